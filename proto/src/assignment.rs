@@ -302,6 +302,8 @@ pub struct HttpRouterRecord {
     pub trusted_proxies: Vec<IpNet>,
     /// What it answers a certificate authority that asks for the proof of host names.
     pub challenges: Vec<AcmeChallenge>,
+    /// It writes a line about each request.
+    pub access_log: bool,
 }
 
 /// A service with HTTP routes.

@@ -134,6 +134,7 @@ fn state(task: SocketAddr) -> Result<State, Box<dyn Error>> {
             service_cluster: None,
             trusted_proxies: Vec::new(),
             challenges: Vec::new(),
+            access_log: true,
         },
         table: Table::new([entry]),
     })

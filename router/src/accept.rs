@@ -75,6 +75,7 @@ impl Shared {
                 service_cluster: None,
                 trusted_proxies: Vec::new(),
                 challenges: Vec::new(),
+                access_log: true,
             },
             table: Table::default(),
         };

@@ -18,6 +18,7 @@ fn exchange(target: &str) -> Exchange<'_> {
         task: Some("web.1"),
         request_id: "r1",
         error: "",
+        logged: true,
     }
 }
 

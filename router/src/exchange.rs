@@ -14,7 +14,7 @@ pub struct Exchange<'a> {
     pub version: &'a str,
     /// Method.
     pub method: &'a str,
-    /// Host name.
+    /// Host name, as the client wrote it.
     pub host: &'a str,
     /// Path and query, as the client wrote them.
     pub target: &'a str,
@@ -34,6 +34,8 @@ pub struct Exchange<'a> {
     pub request_id: &'a str,
     /// Why the router answered itself; empty: it did not.
     pub error: &'a str,
+    /// It belongs into the access log.
+    pub logged: bool,
 }
 
 /// Takes note of answered requests. One for each thread.

@@ -22,6 +22,7 @@ pub(crate) fn settings(service_cluster: Option<&str>) -> Assignment {
         service_cluster: service_cluster.map(ToOwned::to_owned),
         trusted_proxies: Vec::new(),
         challenges: Vec::new(),
+        access_log: true,
     })
 }
 

@@ -23,6 +23,7 @@ fn exchange(service: Option<&'static str>, status: u16, error: &'static str) -> 
         task: None,
         request_id: "",
         error,
+        logged: true,
     }
 }
 

@@ -26,6 +26,8 @@ impl Notes {
 impl Recorder for Notes {
     fn record(&self, exchange: &Exchange<'_>) {
         self.counts.add(exchange);
-        self.lines.add(exchange);
+        if exchange.logged {
+            self.lines.add(exchange);
+        }
     }
 }

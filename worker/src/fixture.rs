@@ -77,6 +77,7 @@ pub(crate) fn routed(revision: u64, host: &str) -> Desired {
         service_cluster: None,
         trusted_proxies: Vec::new(),
         challenges: Vec::new(),
+        access_log: true,
     });
     let labels = [("weft.http.host", host), ("weft.http.port", "8000")];
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));

@@ -61,6 +61,9 @@ struct HttpArgs {
     /// No longer trust this proxy or network (repeatable)
     #[arg(long, value_name = "CIDR", value_parser = network)]
     http_trusted_proxy_rm: Vec<IpNet>,
+    /// Log each request on the node that routes it, with the client's address
+    #[arg(long, value_name = "true|false")]
+    http_access_log: Option<bool>,
     /// E-mail address for an account at Let's Encrypt, whose terms you agree to: it issues the certificates
     /// of routes with tls=auto; empty: order none
     #[arg(long, value_name = "ADDRESS")]
@@ -79,7 +82,8 @@ impl HttpArgs {
         let proxies = self.http_trusted_proxy_add.len() + self.http_trusted_proxy_rm.len();
         let acme = self.acme_email.is_some() || self.acme_directory.is_some();
         let ports = self.http_port.is_some() || self.https_port.is_some();
-        lists + proxies > 0 || acme || ports || self.acme_root.is_some()
+        let rest = self.acme_root.is_some() || self.http_access_log.is_some();
+        lists + proxies > 0 || acme || ports || rest
     }
 
     /// Changes the settings. `root`: content of the file with the root certificate.
@@ -92,6 +96,7 @@ impl HttpArgs {
             &self.http_trusted_proxy_add,
             &self.http_trusted_proxy_rm,
         );
+        settings.access_log = self.http_access_log.unwrap_or(settings.access_log);
         let set = |setting: &mut Option<String>, given: Option<&String>| {
             if let Some(given) = given {
                 *setting = Some(given.clone()).filter(|text| !text.is_empty());
@@ -218,6 +223,7 @@ mod tests {
             http_port: Some(8080),
             http_node_add: vec![edge.clone(), edge.clone()],
             http_node_rm: before.nodes.clone(),
+            http_access_log: Some(false),
             acme_email: Some(String::new()),
             ..HttpArgs::default()
         };
@@ -226,6 +232,7 @@ mod tests {
             port: 8080,
             nodes: vec![edge],
             acme_root: Some("PEM".to_owned()),
+            access_log: false,
             ..HttpSettings::default()
         };
         assert_eq!(settings, expected);

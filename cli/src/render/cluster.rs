@@ -72,6 +72,8 @@ pub(crate) struct HttpRow {
     pub(crate) acme_email: Option<String>,
     /// Null: Let's Encrypt.
     pub(crate) acme_directory: Option<String>,
+    /// Routers log each request.
+    pub(crate) access_log: bool,
 }
 
 impl From<wire::HttpSettings> for HttpRow {
@@ -84,6 +86,7 @@ impl From<wire::HttpSettings> for HttpRow {
             trusted_proxies: settings.trusted_proxies,
             acme_email: filled(settings.acme_email),
             acme_directory: filled(settings.acme_directory),
+            access_log: !settings.no_access_log,
         }
     }
 }
@@ -106,6 +109,9 @@ impl HttpRow {
                 "Certificates",
                 format!("ordered from {directory} as {email}"),
             ));
+        }
+        if !self.access_log {
+            lines.push(("HTTP access log", "off".to_owned()));
         }
         lines
     }

@@ -39,6 +39,7 @@ pub(super) fn router(view: &State, node: NodeId) -> Option<Assignment> {
         service_cluster,
         trusted_proxies: settings.trusted_proxies.clone(),
         challenges: challenges(view).to_vec(),
+        access_log: settings.access_log,
     }))
 }
 

@@ -226,6 +226,7 @@ fn http_settings() -> HttpSettings {
         acme_email: Some("ops@example.com".to_owned()),
         acme_directory: Some("https://ca.example.com/dir".to_owned()),
         acme_root: Some("PEM".to_owned()),
+        access_log: false,
     }
 }
 

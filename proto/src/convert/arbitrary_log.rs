@@ -348,15 +348,17 @@ fn secret_or_config_record() -> impl Strategy<Value = SecretOrConfigRecord> {
 
 fn http_router_record() -> impl Strategy<Value = HttpRouterRecord> {
     let ports = (1..=u16::MAX, 1..=u16::MAX);
-    (ports, option::of("[a-z]{1,9}")).prop_map(|((port, tls_port), service_cluster)| {
-        HttpRouterRecord {
+    let rest = (option::of("[a-z]{1,9}"), any::<bool>());
+    (ports, rest).prop_map(
+        |((port, tls_port), (service_cluster, access_log))| HttpRouterRecord {
             port,
             tls_port,
             service_cluster,
             trusted_proxies: vec!["2001:db8::/32".parse().unwrap()],
             challenges: vec![acme_challenge()],
-        }
-    })
+            access_log,
+        },
+    )
 }
 
 fn http_service_record() -> impl Strategy<Value = HttpServiceRecord> {

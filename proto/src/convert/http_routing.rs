@@ -20,6 +20,7 @@ impl From<&HttpRouterRecord> for wire::HttpRouterRecord {
             service_cluster: record.service_cluster.clone().unwrap_or_default(),
             trusted_proxies: field::texts(&record.trusted_proxies),
             challenges: record.challenges.iter().map(Into::into).collect(),
+            no_access_log: !record.access_log,
         }
     }
 }
@@ -35,6 +36,7 @@ pub(super) fn read_router(wire: wire::HttpRouterRecord) -> Result<HttpRouterReco
         challenges: { wire.challenges.into_iter() }
             .map(acme::read_challenge)
             .collect(),
+        access_log: !wire.no_access_log,
     })
 }
 
@@ -112,6 +114,7 @@ impl From<&HttpSettings> for wire::HttpSettings {
             acme_email: settings.acme_email.clone().unwrap_or_default(),
             acme_directory: settings.acme_directory.clone().unwrap_or_default(),
             acme_root: settings.acme_root.clone().unwrap_or_default(),
+            no_access_log: !settings.access_log,
         }
     }
 }
@@ -134,6 +137,7 @@ fn read_settings(wire: wire::HttpSettings) -> Result<HttpSettings, ConvertError>
         acme_email: filled(wire.acme_email),
         acme_directory: filled(wire.acme_directory),
         acme_root: filled(wire.acme_root),
+        access_log: !wire.no_access_log,
     };
     if settings.port == settings.tls_port {
         let said = format!(

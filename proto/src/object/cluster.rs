@@ -105,6 +105,8 @@ pub struct HttpSettings {
     pub acme_directory: Option<String>,
     /// Root certificate that the directory's own one is checked with, PEM; `None`: public roots.
     pub acme_root: Option<String>,
+    /// Routers write a line about each request.
+    pub access_log: bool,
 }
 
 impl Default for HttpSettings {
@@ -117,6 +119,7 @@ impl Default for HttpSettings {
             acme_email: None,
             acme_directory: None,
             acme_root: None,
+            access_log: true,
         }
     }
 }

@@ -5,6 +5,7 @@
 use crate::exchange::Exchange;
 use serde::Serialize;
 use std::time::Duration;
+use weft_routes::normalize;
 
 /// Adds a line. `time` as text.
 pub(super) fn write(exchange: &Exchange<'_>, time: &str, to: &mut Vec<u8>) {
@@ -13,7 +14,8 @@ pub(super) fn write(exchange: &Exchange<'_>, time: &str, to: &mut Vec<u8>) {
     plain(to, ",\"method\":\"", exchange.method);
     let scheme = if exchange.tls { "https" } else { "http" };
     plain(to, ",\"scheme\":\"", scheme);
-    plain(to, ",\"host\":\"", exchange.host);
+    let host = normalize::host(exchange.host).unwrap_or_default();
+    plain(to, ",\"host\":\"", &host);
     text(to, ",\"target\":\"", exchange.target);
     plain(to, ",\"version\":\"", exchange.version);
     value(to, ",\"status\":", exchange.status);
@@ -90,7 +92,7 @@ mod tests {
             tls: false,
             version: "HTTP/1.1",
             method: "GET",
-            host: "a.test",
+            host: "A.test:8080",
             target: "/\"\\\u{7}ü",
             status: 200,
             sent: 5,
@@ -100,6 +102,7 @@ mod tests {
             task: None,
             request_id: "r1",
             error: "",
+            logged: true,
         };
         let line = |exchange| {
             let mut line = Vec::new();

@@ -11,12 +11,10 @@ use http::StatusCode;
 use http::Version;
 use http::header::HOST;
 use http::request::Parts;
-use std::borrow::Cow;
 use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
-use weft_routes::normalize;
 
 /// Header with the ID of a request.
 pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -40,6 +38,7 @@ pub(crate) struct Flow {
     pub(crate) sent: u64,
     /// Why the router answered itself, or why the answer ended too soon.
     pub(crate) error: &'static str,
+    logged: bool,
     status: Option<StatusCode>,
     began: Instant,
     asked: Option<Instant>,
@@ -68,6 +67,7 @@ impl Flow {
             open: None,
             sent: 0,
             error: "",
+            logged: routes.settings().access_log,
             status: None,
             began: Instant::now(),
             asked: None,
@@ -75,12 +75,11 @@ impl Flow {
         })
     }
 
-    /// The host name that it asks for.
-    pub(crate) fn host(&self) -> Cow<'_, str> {
+    /// The host that it asks for, as the client wrote it.
+    pub(crate) fn host(&self) -> &str {
         let target = self.head.uri.authority().map(|host| host.as_str());
         let header = || self.head.headers.get(HOST)?.to_str().ok();
-        let host = target.or_else(header).unwrap_or_default();
-        normalize::host(host).unwrap_or_default()
+        target.or_else(header).unwrap_or_default()
     }
 
     /// The service whose route it is.
@@ -119,7 +118,7 @@ impl Drop for Flow {
             tls: self.client.tls(),
             version,
             method: self.head.method.as_str(),
-            host: &self.host(),
+            host: self.host(),
             target: target.map_or("", |target| target.as_str()),
             status: self.status.map_or(CLIENT_GONE, |status| status.as_u16()),
             sent: self.sent,
@@ -129,6 +128,7 @@ impl Drop for Flow {
             task: self.open.as_ref().map(Open::task),
             request_id: self.request_id.to_str().unwrap_or_default(),
             error: if gone { "client-gone" } else { self.error },
+            logged: self.logged,
         };
         self.client.worker.recorder.record(&exchange);
         self.client.end();

@@ -32,7 +32,6 @@ use http::Response;
 use http::StatusCode;
 use http::Version;
 use http::header::EXPECT;
-use http::header::HOST;
 use http::header::LOCATION;
 use http::header::SET_COOKIE;
 use http_body::Body;
@@ -165,21 +164,16 @@ fn own_answer(
     tls_port: u16,
 ) -> Result<Option<Response<Payload>>, Problem> {
     let uri = &flow.head.uri;
-    let header = || flow.head.headers.get(HOST)?.to_str().ok();
-    let host = || {
-        let target = uri.authority().map(|host| host.as_str());
-        target.or_else(header).unwrap_or_default()
-    };
     let target = uri.path_and_query().map_or("/", |target| target.as_str());
     let (status, location) = match (member.https_only, &member.plan) {
         (Some(status), _) if flow.origin.scheme == Scheme::Http => {
-            (status, filter::to_https(host(), target, tls_port))
+            (status, filter::to_https(flow.host(), target, tls_port))
         }
         (_, Plan::Forward(_)) => return Ok(None),
         (_, Plan::Deny(status)) => return Err(Problem::Denied(*status)),
         (_, Plan::Redirect(redirect)) => (
             StatusCode::from_u16(redirect.status).unwrap_or(StatusCode::FOUND),
-            filter::location(redirect, flow.origin.scheme, host(), target),
+            filter::location(redirect, flow.origin.scheme, flow.host(), target),
         ),
     };
     let kind = "text/plain; charset=utf-8";

@@ -11,6 +11,7 @@ use http::Response;
 use http::StatusCode;
 use http::header;
 use http::request::Parts;
+use weft_routes::normalize;
 
 /// Seconds after which a client may ask for a service again that was not ready.
 const RETRY_AFTER: u64 = 2;
@@ -29,7 +30,8 @@ enum Form {
 /// Tells the client what is wrong with its request.
 pub(crate) fn page(problem: &Problem, flow: &Flow) -> Response<Payload> {
     let status = problem.status();
-    let (headline, text) = problem.say(&flow.host(), flow.service().unwrap_or("this address"));
+    let host = normalize::host(flow.host()).unwrap_or_default();
+    let (headline, text) = problem.say(&host, flow.service().unwrap_or("this address"));
     let id = flow.request_id.to_str().unwrap_or_default();
     let form = form(&flow.head);
     let (kind, body) = match form {

@@ -72,6 +72,7 @@ impl TestRouter {
             service_cluster: None,
             trusted_proxies: Vec::new(),
             challenges: Vec::new(),
+            access_log: true,
         };
         Self::start_in(Arc::new(tempfile::tempdir().unwrap()), settings).await
     }

@@ -2,6 +2,7 @@
 
 use anyhow::Context;
 use anyhow::ensure;
+use std::fs;
 use weft_rig::Host;
 use weft_rig::contract;
 use weft_tests::Cluster;
@@ -64,6 +65,7 @@ fn every_node_serves_routes_as_the_labels_say() -> anyhow::Result<()> {
     a_service_cluster_has_its_own_nodes(&cluster)?;
     let mut socket = websockets(&cluster)?;
     certificates(&cluster)?;
+    the_access_log_can_be_turned_off(&cluster)?;
 
     // The router is a process of its own, and outlives the daemon with all connections.
     let founder = cluster.founder();
@@ -310,6 +312,26 @@ fn certificates(cluster: &Cluster) -> anyhow::Result<()> {
         cluster.wait("the new certificate", || trusting(&new, node, url).ok())?;
         ensure!(trusting(&old, node, url).is_err(), "{}", node.name());
     }
+    Ok(())
+}
+
+fn the_access_log_can_be_turned_off(cluster: &Cluster) -> anyhow::Result<()> {
+    let (founder, node) = (cluster.founder(), &cluster.workers[0]);
+    for logged in ["false", "true"] {
+        founder.weft_ok(&["cluster", "update", "--http-access-log", logged])?;
+        let info = founder.weft_ok(&["cluster", "info"])?;
+        assert_eq!(info.contains("HTTP access log"), logged == "false");
+        // Returns when all routers have this change, and so the one before it.
+        let host = format!("weft.http.host={logged}.example.com");
+        founder.weft_ok(&["service", "update", "sticky", "--label-add", &host])?;
+        let answer = ask(cluster, node, &format!("http://{logged}.example.com/"))?;
+        assert_eq!(answer.status, 200);
+    }
+    let log = cluster.wait("the last request in the log", || {
+        let log = fs::read_to_string(node.run_dir().join("http-router/access.log")).ok()?;
+        log.contains("true.example.com").then_some(log)
+    })?;
+    ensure!(!log.contains("false.example.com"), "{log}");
     Ok(())
 }
 

@@ -206,6 +206,7 @@ impl World {
             service_cluster: None,
             trusted_proxies: Vec::new(),
             challenges: Vec::new(),
+            access_log: true,
         });
         let service = HttpServiceRecord {
             service: ServiceId::from_entropy(1),

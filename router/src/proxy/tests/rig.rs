@@ -143,6 +143,7 @@ pub(super) fn state(services: Vec<Service>, trusted: &[&str]) -> State {
             service_cluster: None,
             trusted_proxies: trusted.iter().map(|net| net.parse().unwrap()).collect(),
             challenges: Vec::new(),
+            access_log: true,
         },
         table: Table::new(entries),
     }

@@ -10,13 +10,13 @@ use std::path::Path;
 use std::process::Child;
 use weft_worker::http_router::ENVIRONMENT;
 
-/// What a peer does beside forwarding requests.
+/// What a proxy does beside forwarding requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Extras {
     None,
     /// It writes an access log, as the configuration in its package says.
     Log,
-    /// It also tells the task who asks: what Weft does.
+    /// It also tells the task who asks, as Weft always does.
     LogAndHeaders,
 }
 
@@ -30,8 +30,8 @@ impl Extras {
 /// A program that routes HTTP requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Software {
-    /// `weft http-router`.
-    Weft,
+    /// `weft http-router`, with its access log or without.
+    Weft(Extras),
     /// Debian's HAProxy.
     Haproxy(Extras),
     /// Debian's nginx.
@@ -40,8 +40,9 @@ pub(crate) enum Software {
 
 impl Software {
     /// All of them.
-    pub(crate) const ALL: [Software; 7] = [
-        Software::Weft,
+    pub(crate) const ALL: [Software; 8] = [
+        Software::Weft(Extras::None),
+        Software::Weft(Extras::Log),
         Software::Haproxy(Extras::None),
         Software::Haproxy(Extras::Log),
         Software::Haproxy(Extras::LogAndHeaders),
@@ -50,14 +51,20 @@ impl Software {
         Software::Nginx(Extras::LogAndHeaders),
     ];
 
+    /// It writes an access log.
+    pub(crate) fn logs(self) -> bool {
+        let (Self::Weft(extras) | Self::Haproxy(extras) | Self::Nginx(extras)) = self;
+        extras != Extras::None
+    }
+
     /// Ports of HTTP and HTTPS.
     pub(super) fn ports(self) -> [u16; 2] {
         let (first, extras) = match self {
-            Software::Weft => (1, Extras::None),
+            Software::Weft(extras) => (1, extras),
             Software::Haproxy(extras) => (2, extras),
             Software::Nginx(extras) => (3, extras),
         };
-        let port = first + 2 * extras as u16;
+        let port = first + 3 * extras as u16;
         [8080 + port, 8440 + port]
     }
 }
@@ -81,7 +88,7 @@ impl Proxy {
     ) -> anyhow::Result<Proxy> {
         let dir = site.dir().join("router");
         let words = match software {
-            Software::Weft => {
+            Software::Weft(_) => {
                 let environment = ENVIRONMENT.map(|(name, value)| format!("{name}={value}"));
                 let (weft, dir) = (weft.display().to_string(), dir.display().to_string());
                 let words = ["env".to_owned()].into_iter().chain(environment);
@@ -109,8 +116,10 @@ impl Proxy {
             process: site.spawn_proxy(&words)?,
             _router: None,
         };
-        if software == Software::Weft {
-            proxy._router = Some(WeftRouter::configure(site, &dir, routes)?);
+        if let Software::Weft(_) = software {
+            let (ports, logs) = (software.ports(), software.logs());
+            let router = WeftRouter::configure(site, &dir, ports, logs, routes)?;
+            proxy._router = Some(router);
         }
         for port in software.ports() {
             site.wait_for((Ipv4Addr::LOCALHOST, port).into())?;

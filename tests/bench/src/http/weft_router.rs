@@ -1,7 +1,6 @@
 //! Tells a router its routes, as the daemon does.
 
 use crate::http::Site;
-use crate::http::Software;
 use crate::http::proxy::host;
 use crate::http::site::SERVER;
 use anyhow::Context;
@@ -35,11 +34,25 @@ pub(super) struct WeftRouter(UnixStream);
 
 impl WeftRouter {
     /// Sends the routes, and waits until the router works by them.
-    pub(super) fn configure(site: &Site, dir: &Path, routes: usize) -> anyhow::Result<WeftRouter> {
+    pub(super) fn configure(
+        site: &Site,
+        dir: &Path,
+        [port, tls_port]: [u16; 2],
+        access_log: bool,
+        routes: usize,
+    ) -> anyhow::Result<WeftRouter> {
+        let settings = HttpRouterRecord {
+            port,
+            tls_port,
+            service_cluster: None,
+            trusted_proxies: Vec::new(),
+            challenges: Vec::new(),
+            access_log,
+        };
         let socket = dir.join("control.sock");
         let stream = poll::until(CEILING, || UnixStream::connect(&socket).ok());
         let mut router = WeftRouter(stream.context("the router does not start")?);
-        let snapshot = wire::Assignments::from(&assignments(site, routes)?);
+        let snapshot = wire::Assignments::from(&assignments(site, settings, routes)?);
         let bytes = snapshot.encode_length_delimited_to_vec();
         router.0.write_all(&bytes)?;
         let report = router.report()?;
@@ -65,15 +78,11 @@ impl WeftRouter {
     }
 }
 
-fn assignments(site: &Site, routes: usize) -> anyhow::Result<Assignments> {
-    let [port, tls_port] = Software::Weft.ports();
-    let router = HttpRouterRecord {
-        port,
-        tls_port,
-        service_cluster: None,
-        trusted_proxies: Vec::new(),
-        challenges: Vec::new(),
-    };
+fn assignments(
+    site: &Site,
+    settings: HttpRouterRecord,
+    routes: usize,
+) -> anyhow::Result<Assignments> {
     let secret = SecretOrConfigRecord {
         kind: SecretOrConfigKind::Secret,
         id: SecretOrConfigId::from_entropy(1),
@@ -83,7 +92,7 @@ fn assignments(site: &Site, routes: usize) -> anyhow::Result<Assignments> {
         data: Data::new(fs::read(site.certificate())?),
     };
     let mut upserts = vec![
-        Assignment::HttpRouter(router),
+        Assignment::HttpRouter(settings),
         Assignment::SecretOrConfig(secret.clone()),
     ];
     for number in 0..routes {

@@ -1,9 +1,9 @@
 //! P22: measures what an HTTP request costs Weft's router, beside HAProxy and nginx, and its memory with
 //! thousands of routes.
 //!
-//! Each proxy has one core for itself, and forwards to the same server. Weft writes an access log and tells the
-//! server who asks, as it always does. The others are measured three times: without that, with the log that the
-//! configuration in their package has, and with both.
+//! Each proxy has one core for itself, and forwards to the same server. All are measured without an access log, and
+//! with it: that of the others is what the configuration in their package has. Weft always tells the server who asks,
+//! so they are also measured with a log and such headers.
 
 use crate::comparison::weft_binary;
 use crate::http::Extras;
@@ -66,7 +66,7 @@ type Values = fn(&Figures) -> &Vec<f64>;
 
 fn requests(options: &Options, site: &Site, report: &mut Report) -> anyhow::Result<()> {
     let all = Software::ALL.into_iter();
-    let all = all.filter(|software| !options.no_peers || *software == Software::Weft);
+    let all = all.filter(|software| !options.no_peers || matches!(software, Software::Weft(_)));
     let all: Vec<Software> = all.collect();
     for (protocol, name) in [
         (Protocol::Http1, "HTTP/1.1"),
@@ -78,27 +78,34 @@ fn requests(options: &Options, site: &Site, report: &mut Report) -> anyhow::Resu
             let found = both.find(|(one, _)| **one == software);
             found.map(|(_, figures)| figures)
         };
-        let ours = of(Software::Weft).context("Weft was not measured")?;
-        let at = format!("at {RATE} requests a second, {name}");
         let lines: [(String, &str, Values); 5] = [
-            (format!("processor time, {name}"), "µs", |one| &one.micros),
-            (format!("median latency, {name}"), "ms", |one| &one.p50),
-            (format!("p99 latency, {name}"), "ms", |one| &one.p99),
-            (format!("median latency {at}"), "ms", |one| &one.p50_at_rate),
-            (format!("p99 latency {at}"), "ms", |one| &one.p99_at_rate),
+            ("processor time".to_owned(), "µs", |one| &one.micros),
+            ("median latency".to_owned(), "ms", |one| &one.p50),
+            ("p99 latency".to_owned(), "ms", |one| &one.p99),
+            (format!("median latency at {RATE}/s"), "ms", |one| {
+                &one.p50_at_rate
+            }),
+            (format!("p99 latency at {RATE}/s"), "ms", |one| {
+                &one.p99_at_rate
+            }),
         ];
-        for (what, unit, values) in lines {
-            let finding = || {
-                let ours = values(ours).clone();
-                Measurement::new("P22", what.as_str(), unit, Better::Less, ours)
-            };
-            if options.no_peers {
-                report.add(finding());
-            }
-            for (software, name) in PEERS {
-                if let Some(theirs) = of(software) {
-                    let theirs = values(theirs).clone();
-                    report.add(finding().beside(name, theirs).goal(1.0, 0.8));
+        for (extras, log) in [(Extras::None, ""), (Extras::Log, " with access log")] {
+            let ours = of(Software::Weft(extras)).context("Weft was not measured")?;
+            for (what, unit, values) in &lines {
+                let what = format!("{what}, {name}{log}");
+                let finding = || {
+                    let ours = values(ours).clone();
+                    Measurement::new("P22", what.as_str(), unit, Better::Less, ours)
+                };
+                if options.no_peers {
+                    report.add(finding());
+                }
+                for (peer, called) in PEERS {
+                    let alike = peer.logs() == (extras != Extras::None);
+                    if let Some(theirs) = of(peer).filter(|_| alike) {
+                        let theirs = values(theirs).clone();
+                        report.add(finding().beside(called, theirs).goal(1.0, 0.8));
+                    }
                 }
             }
         }
@@ -146,7 +153,13 @@ fn sizes(options: &Options, site: &Site, report: &mut Report) -> anyhow::Result<
         anyhow::Ok(vec![megabytes])
     };
     let what = format!("memory with {} routes", options.routes_in_memory);
-    let finding = Measurement::new("P22", what, "MB", Better::Less, resident(Software::Weft)?);
+    let finding = Measurement::new(
+        "P22",
+        what,
+        "MB",
+        Better::Less,
+        resident(Software::Weft(Extras::Log))?,
+    );
     report.add(match options.no_peers {
         true => finding.goal(50.0, 40.0),
         false => {
