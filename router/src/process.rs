@@ -2,6 +2,7 @@
 
 use crate::router::Router;
 use crate::router::RouterError;
+use rustix::io::fcntl_dupfd_cloexec;
 use rustix::process::DumpableBehavior;
 use rustix::process::Resource;
 use rustix::process::Rlimit;
@@ -10,6 +11,8 @@ use rustix::process::set_dumpable_behavior;
 use rustix::process::setrlimit;
 use rustix::process::setsid;
 use std::fs;
+use std::io;
+use std::os::fd::RawFd;
 use std::path::Path;
 use std::time::SystemTime;
 use tokio::runtime::Builder;
@@ -41,6 +44,8 @@ pub fn run(dir: &Path, clock: Clock) -> Result<(), RouterError> {
     // it, as it would with the daemon's own score. Best effort: a container may forbid it.
     let _ = fs::write("/proc/self/oom_score_adj", "0");
     let room = connections(raise_descriptors());
+    // Best effort: without it, the table grows when it has to.
+    let _ = grow_descriptor_table(2 * room);
     let runtime = Builder::new_current_thread().enable_all().build();
     runtime.map_err(RouterError::Start)?.block_on(async {
         let stop = CancellationToken::new();
@@ -74,6 +79,16 @@ fn raise_descriptors() -> u64 {
     now.current.unwrap_or(DESCRIPTORS)
 }
 
+/// Lets the kernel make room for this many descriptors now, which takes 8 bytes for each. Once a process has threads,
+/// each doubling of the table waits for an RCU grace period: all requests of a thread would stand still for
+/// milliseconds, just when more clients come than ever before.
+fn grow_descriptor_table(descriptors: usize) -> io::Result<()> {
+    let last = RawFd::try_from(descriptors.saturating_sub(1)).map_err(io::Error::other)?;
+    // The table never shrinks.
+    drop(fcntl_dupfd_cloexec(io::stderr(), last)?);
+    Ok(())
+}
+
 /// Returns how many connections fit: each may need another one to a task.
 fn connections(descriptors: u64) -> usize {
     let room = descriptors.saturating_sub(RESERVED).max(RESERVED) / 2;
@@ -83,6 +98,14 @@ fn connections(descriptors: u64) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_table_of_descriptors_grows_before_they_are_needed() {
+        grow_descriptor_table(1000).unwrap();
+        let status = fs::read_to_string("/proc/self/status").unwrap();
+        let size = status.lines().find_map(|line| line.strip_prefix("FDSize:"));
+        assert!(size.unwrap().trim().parse::<u32>().unwrap() >= 1000);
+    }
 
     #[test]
     fn there_is_room_for_a_connection_to_a_task_with_each_of_a_client() {
