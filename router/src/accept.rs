@@ -166,7 +166,8 @@ impl Edge {
                     server_name: None,
                     http2: false,
                 };
-                serve(opening.into_io(), connection, Rc::clone(&self.worker)).await;
+                let io = opening.into_io(&self.worker.outbox);
+                serve(io, connection, Rc::clone(&self.worker)).await;
                 Ok(())
             }
             Scheme::Https => self.serve_tls(opening).await,
@@ -200,7 +201,8 @@ impl Edge {
         }
         let (client, local) = (opening.client, opening.local);
         let acceptor = TlsAcceptor::from(Arc::clone(&self.shared.tls));
-        let stream = timeout_at(limit, acceptor.accept(opening.into_io())).await??;
+        let io = opening.into_io(&self.worker.outbox);
+        let stream = timeout_at(limit, acceptor.accept(io)).await??;
         let protocol = stream.get_ref().1.alpn_protocol();
         if protocol == Some(ACME_TLS) {
             // The handshake was all that the certificate authority wanted.

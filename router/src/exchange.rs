@@ -5,41 +5,41 @@ use std::time::Duration;
 
 /// A request with its answer.
 #[derive(Clone, Copy, Debug)]
-pub struct Exchange<'a> {
+pub(crate) struct Exchange<'a> {
     /// The client's address, as far as proxies in front can be trusted.
-    pub client: IpAddr,
+    pub(crate) client: IpAddr,
     /// Came by HTTPS.
-    pub tls: bool,
+    pub(crate) tls: bool,
     /// `HTTP/1.1` or `HTTP/2.0`.
-    pub version: &'a str,
+    pub(crate) version: &'a str,
     /// Method.
-    pub method: &'a str,
+    pub(crate) method: &'a str,
     /// Host name, as the client wrote it.
-    pub host: &'a str,
+    pub(crate) host: &'a str,
     /// Path and query, as the client wrote them.
-    pub target: &'a str,
+    pub(crate) target: &'a str,
     /// Status of the answer.
-    pub status: u16,
+    pub(crate) status: u16,
     /// Bytes of the answer's body.
-    pub sent: u64,
+    pub(crate) sent: u64,
     /// From the first byte of the request to the last byte of the answer.
-    pub duration: Duration,
+    pub(crate) duration: Duration,
     /// From the request to the task until the headers of its answer; `None`: no task was asked.
-    pub task_duration: Option<Duration>,
+    pub(crate) task_duration: Option<Duration>,
     /// The service; `None`: no route took the request.
-    pub service: Option<&'a str>,
+    pub(crate) service: Option<&'a str>,
     /// The task that answered, as in `web.1`.
-    pub task: Option<&'a str>,
+    pub(crate) task: Option<&'a str>,
     /// Request ID.
-    pub request_id: &'a str,
+    pub(crate) request_id: &'a str,
     /// Why the router answered itself; empty: it did not.
-    pub error: &'a str,
+    pub(crate) error: &'a str,
     /// It belongs into the access log.
-    pub logged: bool,
+    pub(crate) logged: bool,
 }
 
 /// Takes note of answered requests. One for each thread.
-pub trait Recorder {
+pub(crate) trait Recorder {
     /// Takes note of a request.
     fn record(&self, exchange: &Exchange<'_>);
 }

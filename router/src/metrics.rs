@@ -4,7 +4,6 @@ use crate::accept::Shared;
 use crate::exchange::Exchange;
 use crate::state::RoutedService;
 use std::collections::BTreeMap;
-use std::collections::HashMap;
 use std::collections::HashSet;
 use std::fmt::Display;
 use std::fmt::Write;
@@ -24,7 +23,7 @@ const BUCKETS: usize = BOUNDS_MS.len() + 1;
 
 /// Counts the requests of one thread, by service. Clones share the counts.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RequestCounts(Arc<Mutex<HashMap<String, ServiceCounts>>>);
+pub(crate) struct RequestCounts(Arc<Mutex<BTreeMap<String, ServiceCounts>>>);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct ServiceCounts {
@@ -53,7 +52,7 @@ impl RequestCounts {
         self.lock().retain(|name, _| stays(name));
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, ServiceCounts>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, ServiceCounts>> {
         // The counts are whole at any moment.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,6 +1,8 @@
 //! Reads what comes before the first request of a connection: a PROXY header, and the first message of
 //! TLS.
 
+use crate::outbox::Batched;
+use crate::outbox::Outbox;
 use crate::proxy_protocol;
 use crate::proxy_protocol::Received;
 use crate::tls::Hello;
@@ -23,8 +25,6 @@ use tokio::net::TcpStream;
 /// Most bytes before the first request. A first message of TLS has 2 KiB with the keys of today.
 const BYTES_MAX: usize = 16 << 10;
 const READ: usize = 4 << 10;
-/// Most bytes that are copied to be written at once: the head of an answer with a short body.
-const SMALL: usize = 2 << 10;
 
 /// A connection at its beginning.
 #[derive(Debug)]
@@ -78,10 +78,10 @@ impl Opening {
     }
 
     /// Returns the connection as if nothing had been read.
-    pub(crate) fn into_io(self) -> Rewound {
+    pub(crate) fn into_io(self, outbox: &Outbox) -> Rewound {
         Rewound {
             seen: self.seen.freeze(),
-            stream: self.stream,
+            stream: outbox.attach(self.stream),
         }
     }
 
@@ -101,7 +101,7 @@ impl Opening {
 #[derive(Debug)]
 pub(crate) struct Rewound {
     seen: Bytes,
-    stream: TcpStream,
+    stream: Batched,
 }
 
 impl AsyncRead for Rewound {
@@ -128,27 +128,12 @@ impl AsyncWrite for Rewound {
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }
 
-    /// Copies small parts together: the kernel takes one buffer with less work than several.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let stream = Pin::new(&mut self.stream);
-        if let [one] = bufs {
-            return stream.poll_write(cx, one);
-        }
-        let mut small = [0; SMALL];
-        let mut length = 0;
-        for buf in bufs {
-            let end = length + buf.len();
-            let Some(room) = small.get_mut(length..end) else {
-                return stream.poll_write_vectored(cx, bufs);
-            };
-            room.copy_from_slice(buf);
-            length = end;
-        }
-        stream.poll_write(cx, small.get(..length).unwrap_or_default())
+        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -172,11 +157,11 @@ fn canonical(addr: SocketAddr) -> SocketAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::future::poll_fn;
+    use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;
 
     #[tokio::test]
-    async fn parts_of_any_size_are_written_in_their_order() {
+    async fn what_was_seen_is_read_first() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap())
             .await
@@ -184,22 +169,11 @@ mod tests {
         let (stream, addr) = listener.accept().await.unwrap();
         let mut opening = Opening::new(stream, addr).unwrap();
         opening.seen.extend_from_slice(b"seen");
-        let mut io = opening.into_io();
-        for sizes in [&[3, 4][..], &[SMALL, 1], &[0, SMALL], &[5000], &[1, 1, 1]] {
-            let parts: Vec<Vec<u8>> = { (0_u8..).zip(sizes) }
-                .map(|(letter, size)| vec![b'a' + letter; *size])
-                .collect();
-            let slices: Vec<_> = parts.iter().map(|part| IoSlice::new(part)).collect();
-            let write = poll_fn(|cx| Pin::new(&mut io).poll_write_vectored(cx, &slices));
-            let all = parts.concat();
-            assert_eq!(write.await.unwrap(), all.len());
-            let mut read = vec![0; all.len()];
-            client.read_exact(&mut read).await.unwrap();
-            assert_eq!(read, all);
-        }
+        let mut io = opening.into_io(&Outbox::default());
+        client.write_all(b", more").await.unwrap();
         drop(client);
         let mut read = Vec::new();
         io.read_to_end(&mut read).await.unwrap();
-        assert_eq!(read, b"seen");
+        assert_eq!(read, b"seen, more");
     }
 }

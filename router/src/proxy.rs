@@ -41,24 +41,24 @@ use tokio::io::AsyncWrite;
 pub(crate) use limits::Spawn;
 pub(crate) use watch::Alarm;
 pub(crate) use watch::Watch;
-pub use worker::Worker;
+pub(crate) use worker::Worker;
 
 /// What is known of a client's connection before its first request.
 #[derive(Clone, Debug)]
-pub struct Connection {
+pub(crate) struct Connection {
     /// The client, as the socket or a PROXY header from a trusted proxy names it.
-    pub client: SocketAddr,
+    pub(crate) client: SocketAddr,
     /// The address that it called.
-    pub local: SocketAddr,
+    pub(crate) local: SocketAddr,
     /// Server name of the TLS handshake, empty if the client named none; `None`: plain HTTP.
-    pub server_name: Option<String>,
+    pub(crate) server_name: Option<String>,
     /// HTTP/2 was agreed on in the handshake.
-    pub http2: bool,
+    pub(crate) http2: bool,
 }
 
 /// Serves the requests of a connection until it ends, and what it was upgraded to. Must be called in a
-/// `LocalSet`.
-pub async fn serve<I>(io: I, connection: Connection, worker: Rc<Worker>)
+/// `LocalRuntime`.
+pub(crate) async fn serve<I>(io: I, connection: Connection, worker: Rc<Worker>)
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {

@@ -12,37 +12,37 @@ use weft_routes::Table;
 
 /// One revision of the routes. Never changes: a new one replaces it.
 #[derive(Debug)]
-pub struct State {
+pub(crate) struct State {
     /// Revision of the cluster's state.
-    pub revision: u64,
+    pub(crate) revision: u64,
     /// Settings of this node's router.
-    pub settings: HttpRouterRecord,
+    pub(crate) settings: HttpRouterRecord,
     /// All routes with their services.
-    pub table: Table<Arc<RoutedService>>,
+    pub(crate) table: Table<Arc<RoutedService>>,
 }
 
 /// A service with routes.
 #[derive(Debug)]
-pub struct RoutedService {
+pub(crate) struct RoutedService {
     /// Service ID.
-    pub id: ServiceId,
+    pub(crate) id: ServiceId,
     /// Service name.
-    pub name: String,
+    pub(crate) name: String,
     /// Tasks that get new requests.
-    pub backends: Vec<Arc<Backend>>,
+    pub(crate) backends: Vec<Arc<Backend>>,
     /// Data of the secrets that its labels name, by the names that are written there.
-    pub secrets: BTreeMap<String, Data>,
+    pub(crate) secrets: BTreeMap<String, Data>,
 }
 
 /// A task of a service. It stays the same object from one state to the next.
 #[derive(Debug)]
-pub struct Backend {
+pub(crate) struct Backend {
     /// Task ID.
-    pub task: TaskId,
+    pub(crate) task: TaskId,
     /// Task name, as in `web.1`.
-    pub name: String,
+    pub(crate) name: String,
     /// Address.
-    pub addr: Ipv4Addr,
+    pub(crate) addr: Ipv4Addr,
     /// Open requests to it, from all threads. Connections that were upgraded do not count.
-    pub open: AtomicUsize,
+    pub(crate) open: AtomicUsize,
 }

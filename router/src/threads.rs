@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 use tokio::runtime::Builder;
+use tokio::runtime::LocalOptions;
 use tokio::sync::mpsc;
-use tokio::task::LocalSet;
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -44,20 +44,28 @@ impl Threads {
         let cut = CancellationToken::new();
         let mut orders = Vec::new();
         for notes in notes {
-            let runtime = Builder::new_current_thread().enable_all().build()?;
+            let (failed, failure) = std::sync::mpsc::channel();
             let (order, received) = mpsc::unbounded_channel();
             let (shared, cut, alive) = (Arc::clone(shared), cut.clone(), alive.clone());
             let work = move || {
+                let mut runtime = Builder::new_current_thread();
+                let runtime = match runtime.enable_all().build_local(LocalOptions::default()) {
+                    Ok(runtime) => runtime,
+                    Err(error) => return drop(failed.send(error)),
+                };
+                drop(failed);
                 let notes = Rc::new(notes);
                 let edge = Rc::new(Edge::new(shared, notes.clone()));
-                let local = LocalSet::new();
-                local.spawn_local(async move { notes.write_when_due().await });
-                local.block_on(&runtime, serve(edge, received, cut));
-                drop((local, alive));
+                runtime.spawn_local(async move { notes.write_when_due().await });
+                runtime.block_on(serve(edge, received, cut));
+                drop((runtime, alive));
             };
             thread::Builder::new()
                 .name(format!("http-{}", orders.len()))
                 .spawn(work)?;
+            if let Ok(error) = failure.recv() {
+                return Err(error);
+            }
             orders.push(order);
         }
         Ok(Self {

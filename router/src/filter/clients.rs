@@ -6,7 +6,7 @@ use crate::filter::users::Checked;
 /// What all threads know of clients: how often they ask, and which passwords were right. One for the whole
 /// process.
 #[derive(Debug, Default)]
-pub struct Clients {
+pub(crate) struct Clients {
     pub(crate) rates: Rates,
     pub(crate) checked: Checked,
 }

@@ -40,21 +40,36 @@ impl Change {
         })
     }
 
+    /// Returns true if these changes leave none of the values that a header had.
+    pub(crate) fn replace(changes: &[Self], given: &HeaderName) -> bool {
+        changes.iter().any(|change| match change {
+            Self::Set(name, _) | Self::Remove(name) => name == given,
+            Self::Add(..) => false,
+        })
+    }
+
+    /// Passes on the values that these changes bring, and that no later one replaces.
+    pub(crate) fn bring(mut changes: &[Self], mut put: impl FnMut(&HeaderName, &HeaderValue)) {
+        while let [change, later @ ..] = changes {
+            if let Self::Set(name, value) | Self::Add(name, value) = change
+                && !Self::replace(later, name)
+            {
+                put(name, value);
+            }
+            changes = later;
+        }
+    }
+
     /// Makes changes, in their order.
     pub(crate) fn apply(changes: &[Self], headers: &mut HeaderMap) {
         for change in changes {
-            match change {
-                Self::Set(name, value) => {
-                    headers.insert(name, value.clone());
-                }
-                Self::Add(name, value) => {
-                    headers.append(name, value.clone());
-                }
-                Self::Remove(name) => {
-                    headers.remove(name);
-                }
+            if let Self::Set(name, _) | Self::Remove(name) = change {
+                headers.remove(name);
             }
         }
+        Self::bring(changes, |name, value| {
+            headers.append(name, value.clone());
+        });
     }
 }
 
@@ -91,7 +106,9 @@ mod tests {
         headers.insert("x-old", HeaderValue::from_static("1"));
         headers.insert("server", HeaderValue::from_static("nginx"));
         let changes = Change::read(&[
+            HeaderChange::Set("Server".into(), "weft".into()),
             HeaderChange::Remove("Server".into()),
+            HeaderChange::Add("X-Old".into(), "0".into()),
             HeaderChange::Set("X-Old".into(), "2".into()),
             HeaderChange::Add("X-Old".into(), "3".into()),
         ]);

@@ -5,21 +5,11 @@ use http::HeaderName;
 use http::HeaderValue;
 use http::Version;
 use http::header::CONNECTION;
+use http::header::CONTENT_LENGTH;
 use http::header::COOKIE;
-use http::header::EXPECT;
-use http::header::HOST;
-use http::header::PROXY_AUTHENTICATE;
-use http::header::PROXY_AUTHORIZATION;
-use http::header::TE;
 use http::header::TRANSFER_ENCODING;
 use http::header::UPGRADE;
 use http::request::Parts;
-
-const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
-const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
-const HTTP2_SETTINGS: HeaderName = HeaderName::from_static("http2-settings");
-/// Headers that the router adds to most requests.
-const ROOM: usize = 6;
 
 /// Returns what a request wants its connection to become, as in `websocket`. HTTP/2 is no such thing: who
 /// lets a task change to it, lets requests pass that nobody has looked at.
@@ -48,74 +38,98 @@ fn is_option(name: &str) -> bool {
 }
 
 /// Returns true for headers that no connection passes on.
-fn is_of_connection(name: &HeaderName) -> bool {
-    [CONNECTION, TRANSFER_ENCODING, UPGRADE].contains(name)
-        || [KEEP_ALIVE, PROXY_CONNECTION].contains(name)
+fn is_of_connection(name: &str) -> bool {
+    matches!(
+        name,
+        "connection" | "transfer-encoding" | "upgrade" | "keep-alive" | "proxy-connection"
+    )
 }
 
-/// Copies the headers of a request that are for its task, without those that somebody `refuses`. Leaves room
-/// for others.
-pub(crate) fn for_task(given: &HeaderMap, refuses: impl Fn(&HeaderName) -> bool) -> HeaderMap {
-    let listed = names(given).filter(|name| !is_option(name));
-    let listed: Vec<&str> = listed.collect();
-    let is_listed = |name: &HeaderName| {
-        let mut listed = listed.iter();
-        // Whom the request is for is no matter of the connection.
-        listed.any(|listed| listed.eq_ignore_ascii_case(name.as_str())) && name != HOST
-    };
-    // The router itself asks the client to go on, as soon as a task reads the body.
-    let own = |name: &HeaderName| {
-        [TE, EXPECT, PROXY_AUTHORIZATION].contains(name) || *name == HTTP2_SETTINGS
-    };
-    let mut headers = HeaderMap::with_capacity(given.len() + ROOM);
-    let mut trailers = false;
-    let mut cookies = 0;
+/// Passes on the headers of a request that are for its task. `Host` is not among them: HTTP/2 has it elsewhere.
+pub(crate) fn for_task(given: &HeaderMap, mut put: impl FnMut(&HeaderName, &HeaderValue)) {
+    let mut listed = Vec::new();
+    if given.contains_key(CONNECTION) {
+        listed.extend(names(given).filter(|name| !is_option(name)));
+    }
+    let is_listed = |name| listed.iter().any(|one| one.eq_ignore_ascii_case(name));
+    let mut cookies = false;
     for (name, value) in given {
-        trailers |= *name == TE && value.as_bytes().eq_ignore_ascii_case(b"trailers");
-        if !is_of_connection(name) && !own(name) && !is_listed(name) && !refuses(name) {
-            cookies += usize::from(*name == COOKIE);
-            headers.append(name, value.clone());
+        match name.as_str() {
+            // gRPC servers insist on it.
+            "te" if value.as_bytes().eq_ignore_ascii_case(b"trailers") => {
+                put(name, &HeaderValue::from_static("trailers"));
+            }
+            // The router itself asks the client to go on, as soon as a task reads the body.
+            "expect" => {}
+            "host" | "te" | "proxy-authorization" | "http2-settings" => {}
+            name if is_of_connection(name) || is_listed(name) => {}
+            "cookie" => cookies = true,
+            _ => put(name, value),
         }
     }
-    if trailers {
-        // gRPC servers insist on it.
-        headers.insert(TE, HeaderValue::from_static("trailers"));
+    // HTTP/2 clients may send each cookie in a line of its own; HTTP/1 servers expect one line (RFC 9113, 8.2.3).
+    if cookies && let Some(line) = one_line(given.get_all(COOKIE), "; ") {
+        put(&COOKIE, &line);
     }
-    if cookies > 1 {
-        join_cookies(&mut headers);
-    }
-    headers
 }
 
-/// Removes them from a response.
+/// Joins the lines of a header that are not empty. `None`: there is none.
+pub(crate) fn one_line<'a>(
+    lines: impl IntoIterator<Item = &'a HeaderValue>,
+    between: &str,
+) -> Option<HeaderValue> {
+    let mut lines = lines.into_iter().filter(|line| !line.is_empty()).peekable();
+    let first = lines.next()?;
+    if lines.peek().is_none() {
+        return Some(first.clone());
+    }
+    let mut text = first.as_bytes().to_vec();
+    for line in lines {
+        text.extend_from_slice(between.as_bytes());
+        text.extend_from_slice(line.as_bytes());
+    }
+    HeaderValue::try_from(text).ok()
+}
+
+/// Removes them from a response, and leaves it one length at most.
 pub(crate) fn strip_response(headers: &mut HeaderMap) {
-    if headers.contains_key(CONNECTION) {
-        let listed = names(headers).filter(|name| !is_option(name));
-        let listed: Vec<HeaderName> = listed.filter_map(|name| name.parse().ok()).collect();
-        for name in listed {
-            headers.remove(name);
+    // Few answers need a change, and one look at all headers takes less time than a search for each.
+    let mut unwanted = Vec::new();
+    let mut lengths = 0;
+    for (name, value) in &*headers {
+        match name.as_str() {
+            "content-length" => lengths += list(value).count(),
+            text if is_of_connection(text) || text == "proxy-authenticate" => {
+                unwanted.push(name.clone());
+            }
+            _ => {}
         }
-        headers.remove(CONNECTION);
     }
-    // Few answers have any of these, and one look at all headers takes less time than five searches.
-    let own = |name: &HeaderName| is_of_connection(name) || *name == PROXY_AUTHENTICATE;
-    if headers.keys().any(own) {
-        headers.remove(TRANSFER_ENCODING);
-        headers.remove(UPGRADE);
-        headers.remove(KEEP_ALIVE);
-        headers.remove(PROXY_CONNECTION);
-        headers.remove(PROXY_AUTHENTICATE);
+    if lengths > 1 {
+        // HTTP/1 lets a task repeat it (RFC 9110, 8.6). Clients of HTTP/2 refuse that.
+        let first = headers
+            .get(CONTENT_LENGTH)
+            .and_then(|line| list(line).next());
+        if let Some(Ok(first)) = first.map(HeaderValue::from_bytes) {
+            headers.insert(CONTENT_LENGTH, first);
+        }
+    }
+    if unwanted.contains(&TRANSFER_ENCODING) {
+        // The body does not end there (RFC 9112, 6.3).
+        unwanted.push(CONTENT_LENGTH);
+    }
+    if unwanted.contains(&CONNECTION) {
+        let listed = names(headers).filter(|name| !is_option(name));
+        unwanted.extend(listed.filter_map(|name| name.parse().ok()));
+    }
+    for name in unwanted {
+        headers.remove(name);
     }
 }
 
-/// HTTP/2 clients may send each cookie in a line of its own; HTTP/1 servers expect one line (RFC 9113,
-/// 8.2.3).
-fn join_cookies(headers: &mut HeaderMap) {
-    let lines = headers.get_all(COOKIE).iter();
-    let lines: Vec<&[u8]> = lines.map(HeaderValue::as_bytes).collect();
-    if let Ok(joined) = HeaderValue::from_bytes(&lines.join(&b"; "[..])) {
-        headers.insert(COOKIE, joined);
-    }
+fn list(line: &HeaderValue) -> impl Iterator<Item = &[u8]> {
+    let items = line.as_bytes().split(|byte| *byte == b',');
+    items.map(<[u8]>::trim_ascii)
 }
 
 #[cfg(test)]
@@ -137,20 +151,34 @@ mod tests {
             ("cookie", "a=1"),
             ("cookie", "b=2"),
             ("accept", "*/*"),
-            ("x-refused", "1"),
         ] {
             headers.append(HeaderName::from_static(name), value.parse().unwrap());
         }
-        let headers = for_task(&headers, |name| name == "x-refused");
-        let mut left: Vec<String> = headers
-            .iter()
-            .map(|(name, value)| format!("{name}: {}", value.to_str().unwrap()))
-            .collect();
-        left.sort();
-        assert_eq!(
-            left,
-            ["accept: */*", "cookie: a=1; b=2", "host: a", "te: trailers"]
-        );
+        let mut left = Vec::new();
+        for_task(&headers, |name, value| left.push(line((name, value))));
+        assert_eq!(left, ["te: trailers", "accept: */*", "cookie: a=1; b=2"]);
+    }
+
+    fn line((name, value): (&HeaderName, &HeaderValue)) -> String {
+        format!("{name}: {}", value.to_str().unwrap())
+    }
+
+    #[test]
+    fn a_response_keeps_one_true_length_and_nothing_of_its_connection() {
+        for (given, left) in [
+            ("content-length: 2, 2", "content-length: 2"),
+            ("content-length: 2|content-length: 2", "content-length: 2"),
+            ("content-length: 2|transfer-encoding: chunked", ""),
+            ("connection: A|a: 1|b: 2|keep-alive: 5", "b: 2"),
+            ("proxy-authenticate: Basic|upgrade: h2", ""),
+        ] {
+            let lines = given.split('|').map(|line| line.split_once(": ").unwrap());
+            let mut headers: HeaderMap = lines
+                .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
+                .collect();
+            strip_response(&mut headers);
+            assert_eq!(headers.iter().map(line).collect::<String>(), left);
+        }
     }
 
     #[test]

@@ -11,11 +11,12 @@ mod redirect;
 mod turns;
 mod users;
 
-pub use clients::Clients;
+pub(crate) use clients::Clients;
 pub(crate) use gzip::Gzip;
 pub(crate) use gzip::compresses;
 pub(crate) use headers::Change;
 pub(crate) use hop::for_task;
+pub(crate) use hop::one_line;
 pub(crate) use hop::strip_response;
 pub(crate) use hop::upgrade;
 pub(crate) use path::rewritten;

@@ -29,7 +29,7 @@ pub(crate) enum Payload {
 /// The body of a task's answer.
 #[derive(Debug)]
 pub(crate) struct Download {
-    pub(crate) body: Reply,
+    pub(crate) body: Box<Reply>,
     /// The body of the request, which may still be on its way.
     pub(crate) transfer: Option<Rc<Transfer>>,
     /// How long nothing may come in either direction.

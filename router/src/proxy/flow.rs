@@ -90,7 +90,8 @@ impl Flow {
 
     /// A task is asked now.
     pub(crate) fn ask(&mut self) {
-        self.asked = Some(Instant::now());
+        // Only the log tells how long it took.
+        self.asked = self.logged.then(Instant::now);
     }
 
     /// The head of the task's answer is there.

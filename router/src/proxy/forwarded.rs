@@ -1,28 +1,20 @@
 //! Tells tasks who the client is, as far as the proxies in front of the router can be trusted.
 
+use crate::filter::one_line;
 use crate::proxy::client::Client;
 use http::HeaderMap;
 use http::HeaderName;
 use http::HeaderValue;
 use http::header::FORWARDED;
-use http::header::HOST;
 use ipnet::IpNet;
 use std::net::IpAddr;
 use std::net::SocketAddr;
 use weft_routes::Scheme;
 
-const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
-const PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
-const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
-const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
-/// More of the kind, which the router does not set.
-const OTHERS: [HeaderName; 5] = [
-    HeaderName::from_static("x-forwarded-port"),
-    HeaderName::from_static("x-forwarded-prefix"),
-    HeaderName::from_static("x-forwarded-server"),
-    HeaderName::from_static("x-forwarded-ssl"),
-    HeaderName::from_static("x-forwarded-scheme"),
-];
+static FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+static PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+static FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+static REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
 /// Where a request comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +42,7 @@ impl Origin {
                 trusted: false,
             };
         }
-        let lines = headers.get_all(FOR).iter().rev();
+        let lines = headers.get_all(&FOR).iter().rev();
         let names = lines.flat_map(|line| line.to_str().unwrap_or_default().rsplit(','));
         let mut client = peer;
         // The last one that no trusted proxy has: what is before it, anybody can have written.
@@ -60,7 +52,7 @@ impl Origin {
                 break;
             }
         }
-        let scheme = match headers.get(PROTO).map(HeaderValue::as_bytes) {
+        let scheme = match headers.get(&PROTO).map(HeaderValue::as_bytes) {
             Some(proto) if proto.eq_ignore_ascii_case(b"https") => Scheme::Https,
             Some(proto) if proto.eq_ignore_ascii_case(b"http") => Scheme::Http,
             Some(_) | None => scheme,
@@ -72,78 +64,68 @@ impl Origin {
         }
     }
 
-    /// Returns true for headers of a client that are not for tasks: only a trusted proxy may say where a
-    /// request comes from, and nobody what could pass for it.
+    /// Returns true for headers of a client that do not reach tasks as they are: those that the router writes, and
+    /// what could pass for them. Only a trusted proxy may say more of where a request comes from.
     pub(crate) fn refuses(&self, name: &HeaderName) -> bool {
-        let text = name.as_str();
-        let foreign = !self.trusted && text.starts_with("x-forwarded-") && OTHERS.contains(name);
-        foreign || is_alias(text)
+        let name = name.as_str();
+        match name.strip_prefix("x-forwarded-") {
+            Some("for" | "proto" | "host") => true,
+            Some("port" | "prefix" | "server" | "ssl" | "scheme") => !self.trusted,
+            _ => matches!(name, "forwarded" | "x-real-ip" | "x-request-id") || is_alias(name),
+        }
     }
 
-    /// Writes it into the headers for a task. A trusted proxy's word is kept and added to, anybody else's is
-    /// replaced.
-    pub(crate) fn announce(&self, headers: &mut HeaderMap, client: &Client) {
-        let addr = &client.addr_header;
+    /// Writes it as headers for a task. A trusted proxy's word is kept and added to, anybody else's is replaced.
+    pub(crate) fn announce(
+        &self,
+        given: &HeaderMap,
+        host: Option<&HeaderValue>,
+        client: &Client,
+        mut put: impl FnMut(&HeaderName, &HeaderValue),
+    ) {
+        static HTTP: HeaderValue = HeaderValue::from_static("http");
+        static HTTPS: HeaderValue = HeaderValue::from_static("https");
         let proto = match self.scheme {
-            Scheme::Http => "http",
-            Scheme::Https => "https",
+            Scheme::Http => &HTTP,
+            Scheme::Https => &HTTPS,
         };
-        if let Some(before) = headers.get(FORWARDED).cloned() {
-            let element = forwarded(client.addr, proto, headers.get(HOST));
-            let value = match self.trusted {
-                true => joined(Some(&before), &element),
-                false => HeaderValue::try_from(element).ok(),
-            };
-            replace(headers, FORWARDED, value);
-        }
+        let mut put = |name: &HeaderName, value: Option<&HeaderValue>| {
+            if let Some(value) = value {
+                put(name, value);
+            }
+        };
+        let believed = |name: &HeaderName, last: Option<&HeaderValue>| {
+            let before = given.get_all(name).iter().filter(|_| self.trusted);
+            one_line(before.chain(last), ", ")
+        };
+        let addr = Some(&client.addr_header);
         if self.trusted {
-            let before: Vec<&[u8]> = headers
-                .get_all(FOR)
-                .iter()
-                .map(HeaderValue::as_bytes)
-                .collect();
-            let before = HeaderValue::from_bytes(&before.join(&b", "[..])).ok();
-            let before = before.filter(|before| !before.is_empty());
-            let chain = joined(before.as_ref(), &client.addr.to_string());
-            replace(headers, FOR, chain);
             let real = HeaderValue::try_from(self.client.to_string()).ok();
-            replace(headers, REAL_IP, real);
-            if headers.contains_key(PROTO) && headers.contains_key(FORWARDED_HOST) {
-                return;
+            put(&FOR, believed(&FOR, addr).as_ref());
+            put(&REAL_IP, real.as_ref());
+            for (name, own) in [(&PROTO, Some(proto)), (&FORWARDED_HOST, host)] {
+                put(name, believed(name, None).as_ref().or(own));
             }
         } else {
-            headers.insert(FOR, addr.clone());
-            headers.insert(REAL_IP, addr.clone());
+            put(&FOR, addr);
+            put(&REAL_IP, addr);
+            put(&PROTO, Some(proto));
+            put(&FORWARDED_HOST, host);
         }
-        if !self.trusted || !headers.contains_key(PROTO) {
-            headers.insert(PROTO, HeaderValue::from_static(proto));
-        }
-        if !self.trusted || !headers.contains_key(FORWARDED_HOST) {
-            let host = headers.get(HOST).cloned();
-            replace(headers, FORWARDED_HOST, host);
+        if given.contains_key(FORWARDED) {
+            let element = HeaderValue::try_from(forwarded(client.addr, proto, host)).ok();
+            put(&FORWARDED, believed(&FORWARDED, element.as_ref()).as_ref());
         }
     }
-}
-
-fn replace(headers: &mut HeaderMap, name: HeaderName, value: Option<HeaderValue>) {
-    match value {
-        Some(value) => headers.insert(name, value),
-        None => headers.remove(name),
-    };
-}
-
-fn joined(before: Option<&HeaderValue>, last: &str) -> Option<HeaderValue> {
-    let mut text = before.map_or_else(Vec::new, |before| [before.as_bytes(), b", "].concat());
-    text.extend_from_slice(last.as_bytes());
-    HeaderValue::from_bytes(&text).ok()
 }
 
 /// An element of the `Forwarded` header (RFC 7239).
-fn forwarded(client: IpAddr, proto: &str, host: Option<&HeaderValue>) -> String {
+fn forwarded(client: IpAddr, proto: &HeaderValue, host: Option<&HeaderValue>) -> String {
     let client = match client {
         IpAddr::V4(addr) => addr.to_string(),
         IpAddr::V6(addr) => format!("\"[{addr}]\""),
     };
+    let proto = proto.to_str().unwrap_or_default();
     let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
     format!("for={client};proto={proto};host=\"{host}\"")
 }
@@ -160,7 +142,7 @@ fn parse(text: &str) -> Option<IpAddr> {
 /// Returns true for names that a client could pass off as one of these headers: many applications (CGI,
 /// WSGI, PHP) cannot tell `X_Real_IP` from `X-Real-IP`.
 fn is_alias(name: &str) -> bool {
-    name.contains('_') && {
+    name.starts_with('x') && name.contains('_') && {
         let meant = name.replace('_', "-");
         meant.starts_with("x-forwarded-") || meant == "x-real-ip" || meant == "x-request-id"
     }
@@ -173,9 +155,9 @@ mod tests {
     fn origin(peer: &str, chain: &[&str]) -> Origin {
         let mut headers = HeaderMap::new();
         for line in chain {
-            headers.append(FOR, line.parse().unwrap());
+            headers.append(&FOR, line.parse().unwrap());
         }
-        headers.insert(PROTO, HeaderValue::from_static("https"));
+        headers.insert(&PROTO, HeaderValue::from_static("https"));
         let trusted = ["10.0.0.0/8".parse().unwrap()];
         Origin::of(peer.parse().unwrap(), false, &headers, &trusted)
     }

@@ -11,13 +11,13 @@ use crate::proxy::answer::Answer;
 use crate::proxy::answer::Download;
 use crate::proxy::answer::Payload;
 use crate::proxy::client::Client;
-use crate::proxy::deliver::Parcel;
 use crate::proxy::deliver::deliver;
 use crate::proxy::flow::Flow;
 use crate::proxy::flow::REQUEST_ID;
 use crate::proxy::member::Delivery;
 use crate::proxy::member::Member;
 use crate::proxy::member::Plan;
+use crate::proxy::outgoing::Parcel;
 use crate::proxy::outgoing::Upgrade;
 use crate::proxy::page::page;
 use crate::proxy::page::text_response;
@@ -53,7 +53,7 @@ pub(crate) fn handle(
 ) -> impl Future<Output = Result<Response<Answer>, Infallible>> {
     let (head, body) = request.into_parts();
     // Who waits to be asked for a body sends none after an answer.
-    let sends = !client.http2 && !head.headers.contains_key(EXPECT);
+    let sends = !body.is_end_stream() && !client.http2 && !head.headers.contains_key(EXPECT);
     let worker = &client.worker;
     let leftovers = sends.then_some(&worker.leftovers);
     let transfer = Transfer::new(body, &worker.watch, leftovers);
@@ -70,10 +70,8 @@ fn finish(mut flow: Box<Flow>, answered: Result<Answered, Problem>) -> Response<
         flow.error = problem.name();
         (page(&problem, &flow), None)
     });
-    let headers = response.headers_mut();
-    if !headers.contains_key(REQUEST_ID) {
-        headers.insert(REQUEST_ID, flow.request_id.clone());
-    }
+    let id = response.headers_mut().entry(REQUEST_ID);
+    id.or_insert_with(|| flow.request_id.clone());
     flow.answer(response.status());
     match upgraded {
         None => response.map(|payload| Answer::new(payload, Some(flow))),
@@ -216,7 +214,7 @@ async fn admit(
 fn passed_on(
     flow: &mut Flow,
     parcel: &Parcel<'_>,
-    mut response: Response<Reply>,
+    mut response: Response<Box<Reply>>,
     task: u64,
 ) -> Result<Answered, Problem> {
     let delivery = parcel.delivery;

@@ -7,6 +7,9 @@ use crate::proxy::flow::Flow;
 use crate::proxy::flow::REQUEST_ID;
 use crate::proxy::member::Delivery;
 use crate::proxy::problem::Problem;
+use crate::upstream::Direct;
+use crate::upstream::Question;
+use crate::upstream::Transfer;
 use crate::upstream::Upload;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -27,7 +30,12 @@ use http::uri::Authority;
 use http::uri::PathAndQuery;
 use http::uri::Scheme;
 use http_body::Body;
+use std::borrow::Cow;
+use std::rc::Rc;
 use weft_routes::Protocol;
+
+/// Headers that the router adds to most requests.
+const ADDED: usize = 6;
 
 /// What a connection is to become after the answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,68 +67,106 @@ impl Upgrade {
     }
 }
 
-/// Writes the request. `path` in its one spelling; `http2`: the task speaks it.
-pub(crate) fn request(
+/// A request that is to be sent.
+pub(crate) struct Parcel<'a> {
+    pub(crate) delivery: &'a Delivery,
+    /// The path in its one spelling, if the client wrote it in another.
+    pub(crate) path: Option<&'a str>,
+    pub(crate) upgrade: &'a Upgrade,
+    pub(crate) transfer: Option<&'a Rc<Transfer>>,
+    /// It was sent before.
+    pub(crate) again: bool,
+}
+
+impl Question for (&Flow, &Parcel<'_>) {
+    type Error = Problem;
+
+    fn write(&self, to: &mut Direct) -> Result<(), Problem> {
+        let (flow, parcel) = *self;
+        let target = target(&flow.head, parcel.delivery, parcel.path)?;
+        to.ask(&flow.head.method, &target, |lines| {
+            each_header(flow, parcel.delivery, |name, value| lines.add(name, value))
+        })
+    }
+
+    fn request(&self, http2: bool) -> Result<Request<Upload>, Problem> {
+        let (flow, parcel) = *self;
+        let delivery = parcel.delivery;
+        let upload = Upload::of(parcel.transfer);
+        let head = &flow.head;
+        let mut headers = HeaderMap::with_capacity(head.headers.len() + ADDED);
+        each_header(flow, delivery, |name, value| {
+            headers.append(name, value.clone());
+        })?;
+        let mut method = head.method.clone();
+        match parcel.upgrade {
+            Upgrade::None => {}
+            Upgrade::Header(to) => {
+                headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
+                headers.insert(UPGRADE, to.clone());
+            }
+            Upgrade::Stream => {
+                method = Method::GET;
+                become_websocket(&mut headers, flow);
+            }
+        }
+        let target = target(head, delivery, parcel.path)?.into_owned();
+        let uri = if http2 {
+            let secure = matches!(delivery.forward.protocol, Protocol::Https { .. });
+            let host = headers.remove(HOST);
+            absolute(target, host.as_ref(), secure)?
+        } else {
+            let sized = upload.is_end_stream() || upload.size_hint().exact().is_some();
+            if !sized {
+                // Said here, because hyper believes that some methods have no body.
+                headers.insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+            }
+            Uri::from(target)
+        };
+        let mut request = Request::new(upload);
+        *request.method_mut() = method;
+        *request.uri_mut() = uri;
+        *request.headers_mut() = headers;
+        *request.version_mut() = if http2 {
+            Version::HTTP_2
+        } else {
+            Version::HTTP_11
+        };
+        Ok(request)
+    }
+}
+
+/// Passes on all headers that the task gets.
+fn each_header(
     flow: &Flow,
     delivery: &Delivery,
-    path: Option<&str>,
-    upgrade: &Upgrade,
-    upload: Upload,
-    http2: bool,
-) -> Result<Request<Upload>, Problem> {
-    let head = &flow.head;
+    mut put: impl FnMut(&HeaderName, &HeaderValue),
+) -> Result<(), Problem> {
+    let given = &flow.head.headers;
+    let authority = flow.head.uri.authority();
+    let authority = authority.map(|host| HeaderValue::from_str(host.as_str()));
+    let authority = authority.transpose();
+    let authority = authority.map_err(|_| Problem::Malformed("The host is none."))?;
+    let host = authority.as_ref().or_else(|| given.get(HOST));
     let changes = &delivery.request_headers;
-    let mut headers = filter::for_task(&head.headers, |name| {
-        flow.origin.refuses(name) || Change::are_shadowed_by(changes, name)
+    let mut unless_replaced = |name: &HeaderName, value: &HeaderValue| {
+        if !Change::replace(changes, name) {
+            put(name, value);
+        }
+    };
+    if let Some(host) = delivery.host.as_ref().or(host) {
+        unless_replaced(&HOST, host);
+    }
+    let origin = &flow.origin;
+    filter::for_task(given, |name, value| {
+        if !origin.refuses(name) && !Change::are_shadowed_by(changes, name) {
+            unless_replaced(name, value);
+        }
     });
-    if let Some(authority) = head.uri.authority() {
-        let host = HeaderValue::from_str(authority.as_str());
-        headers.insert(
-            HOST,
-            host.map_err(|_| Problem::Malformed("The host is none."))?,
-        );
-    }
-    flow.origin.announce(&mut headers, &flow.client);
-    headers.insert(REQUEST_ID, flow.request_id.clone());
-    if let Some(host) = &delivery.host {
-        headers.insert(HOST, host.clone());
-    }
-    Change::apply(changes, &mut headers);
-    let mut method = head.method.clone();
-    match upgrade {
-        Upgrade::None => {}
-        Upgrade::Header(to) => {
-            headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
-            headers.insert(UPGRADE, to.clone());
-        }
-        Upgrade::Stream => {
-            method = Method::GET;
-            become_websocket(&mut headers, flow);
-        }
-    }
-    let target = target(head, delivery, path)?;
-    let uri = if http2 {
-        let secure = matches!(delivery.forward.protocol, Protocol::Https { .. });
-        let host = headers.remove(HOST);
-        absolute(target, host.as_ref(), secure)?
-    } else {
-        let sized = upload.is_end_stream() || upload.size_hint().exact().is_some();
-        if !sized {
-            // Said here, because hyper believes that some methods have no body.
-            headers.insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
-        }
-        Uri::from(target)
-    };
-    let mut request = Request::new(upload);
-    *request.method_mut() = method;
-    *request.uri_mut() = uri;
-    *request.headers_mut() = headers;
-    *request.version_mut() = if http2 {
-        Version::HTTP_2
-    } else {
-        Version::HTTP_11
-    };
-    Ok(request)
+    origin.announce(given, host, &flow.client, &mut unless_replaced);
+    unless_replaced(&REQUEST_ID, &flow.request_id);
+    Change::bring(changes, put);
+    Ok(())
 }
 
 /// Asks for a websocket in the way of HTTP/1.1.
@@ -138,17 +184,22 @@ fn become_websocket(headers: &mut HeaderMap, flow: &Flow) {
 }
 
 /// Returns path and query for the task.
-fn target(head: &Parts, delivery: &Delivery, path: Option<&str>) -> Result<PathAndQuery, Problem> {
+fn target<'a>(
+    head: &'a Parts,
+    delivery: &Delivery,
+    path: Option<&str>,
+) -> Result<Cow<'a, PathAndQuery>, Problem> {
     let given = head.uri.path_and_query();
     let rewrites = &delivery.forward.rewrites;
     if let (None, true, Some(given)) = (path, rewrites.is_empty(), given) {
-        return Ok(given.clone());
+        return Ok(Cow::Borrowed(given));
     }
     let path = filter::rewritten(rewrites, path.unwrap_or(head.uri.path()));
     let target = match head.uri.query() {
         Some(query) => PathAndQuery::try_from(format!("{path}?{query}")),
         None => PathAndQuery::try_from(path.into_owned()),
     };
+    let target = target.map(Cow::Owned);
     target.map_err(|_| Problem::Malformed("The path cannot be passed on."))
 }
 

@@ -15,7 +15,7 @@ use crate::state::State;
 use crate::upstream::Target;
 use std::borrow::Cow;
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use weft_routes::Request;
 pub(crate) struct Routes {
     state: Arc<State>,
     /// By place and length in the table, which never changes.
-    groups: RefCell<HashMap<(usize, usize), Rc<Group>>>,
+    groups: RefCell<BTreeMap<(usize, usize), Rc<Group>>>,
 }
 
 /// Services that share the same conditions.

@@ -2,6 +2,7 @@
 
 use crate::exchange::Recorder;
 use crate::filter::Clients;
+use crate::outbox::Outbox;
 use crate::proxy::limits::Limits;
 use crate::proxy::retry::Budget;
 use crate::proxy::routes::Routes;
@@ -26,19 +27,19 @@ use std::sync::atomic::fence;
 use tokio_util::sync::CancellationToken;
 
 /// What the connections of one thread share.
-pub struct Worker {
-    /// The routes, replaced as a whole when they change.
-    pub state: Arc<ArcSwap<State>>,
+pub(crate) struct Worker {
     /// Takes note of answered requests.
-    pub recorder: Rc<dyn Recorder>,
+    pub(crate) recorder: Rc<dyn Recorder>,
     /// Ends connections after their current requests.
-    pub shutdown: CancellationToken,
+    pub(crate) shutdown: CancellationToken,
     pub(crate) clients: Arc<Clients>,
     pub(crate) limits: Limits,
     pub(crate) watch: Watch,
     pub(crate) pool: Pool,
+    pub(crate) outbox: Outbox,
     pub(crate) budget: Budget,
     pub(crate) leftovers: Rc<Leftovers>,
+    /// The routes, replaced as a whole when they change.
     current: RefCell<Cache<Arc<ArcSwap<State>>, Arc<State>>>,
     routes: RefCell<Rc<Routes>>,
     chance: RefCell<SmallRng>,
@@ -47,25 +48,24 @@ pub struct Worker {
 
 impl Worker {
     /// Makes the worker of a thread. All threads share `state` and `clients`.
-    pub fn new(
+    pub(crate) fn new(
         state: Arc<ArcSwap<State>>,
         clients: Arc<Clients>,
         recorder: Rc<dyn Recorder>,
         shutdown: CancellationToken,
     ) -> Self {
-        let current = Cache::new(state.clone());
         let routes = Rc::new(Routes::new(state.load_full()));
         Self {
-            state,
             recorder,
             shutdown,
             clients,
             limits: Limits::default(),
             watch: Watch::new(),
             pool: Pool::default(),
+            outbox: Outbox::default(),
             budget: Budget::default(),
             leftovers: Rc::default(),
-            current: RefCell::new(current),
+            current: RefCell::new(Cache::new(state)),
             routes: RefCell::new(routes),
             chance: RefCell::new(SmallRng::from_os_rng()),
             ticking: Cell::new(false),

@@ -51,6 +51,7 @@ pub(crate) async fn dial(
         };
         stream.write_all(&header.build()).await?;
     }
+    let stream = wants.outbox.attach(stream);
     match &way.kind {
         Kind::Http1 if wants.direct() => Ok(Dialed::Direct(Box::new(Direct::new(stream)))),
         Kind::Http1 => Ok(Dialed::Http1(begin_http1(stream).await?)),

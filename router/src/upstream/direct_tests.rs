@@ -1,8 +1,10 @@
 use super::*;
+use crate::outbox::Outbox;
 use std::future::poll_fn;
 use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
+use tokio::net::TcpStream;
 
 /// An answer as it was read.
 #[derive(Debug, PartialEq, Eq)]
@@ -18,12 +20,15 @@ async fn pair() -> (Direct, TcpStream) {
     let io = TcpStream::connect(listener.local_addr().unwrap())
         .await
         .unwrap();
+    let io = Outbox::default().attach(io);
     (Direct::new(io), listener.accept().await.unwrap().0)
 }
 
-fn request(method: &str) -> Request<()> {
-    let request = Request::builder().method(method).uri("/a?b=1");
-    request.header("host", "a.io").body(()).unwrap()
+fn begin(connection: &mut Direct, method: &str, (name, value): (&str, &str)) {
+    let target = PathAndQuery::from_static("/a?b=1");
+    connection.ask(&method.parse().unwrap(), &target, |lines| {
+        lines.add(&name.parse().unwrap(), &value.parse().unwrap());
+    });
 }
 
 /// Asks a task that answers in pieces, and closes the connection if that is part of its answer.
@@ -44,12 +49,12 @@ async fn ask(method: &str, answer: &'static str) -> Result<Read, Box<dyn Error +
         (!closes).then_some(task)
     };
     let reading = async {
-        connection.ask(request(method));
-        let (response, mut rest) = poll_fn(|cx| connection.poll_answer(cx))
+        begin(&mut connection, method, ("host", "a.io"));
+        let response = poll_fn(|cx| connection.poll_answer(cx))
             .await
             .map_err(|lost| lost.error)?;
         let mut body = Vec::new();
-        while let Some(frame) = poll_fn(|cx| connection.poll_body(&mut rest, cx)).await {
+        while let Some(frame) = poll_fn(|cx| connection.poll_body(cx)).await {
             body.extend(frame?.into_data().unwrap_or_default());
         }
         Ok::<_, Box<dyn Error + Send + Sync>>((response, body))
@@ -143,6 +148,8 @@ async fn what_is_no_answer_or_ends_too_soon_is_an_error() {
         "SSH-2.0-OpenSSH_9.2\r\n",
         "HTTP/1.1 200 OK\r\ncontent-length: 5\r\ncontent-length: 6\r\n\r\nhello!",
         "HTTP/1.1 200 OK\r\ncontent-length: -5\r\n\r\nhello",
+        "HTTP/1.1 200 OK\r\ncontent-length:\r\n\r\n",
+        "HTTP/1.1 200 OK\r\ncontent-length: 18446744073709551616\r\n\r\n",
         "HTTP/1.0 200 OK\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n",
         "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhello<end>",
         "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n5\r\nhello\r\n<end>",
@@ -156,21 +163,14 @@ async fn what_is_no_answer_or_ends_too_soon_is_an_error() {
 #[tokio::test]
 async fn a_client_cannot_announce_a_body_that_does_not_follow() {
     let (mut connection, mut task) = pair().await;
-    let mut request = request("POST");
-    request
-        .headers_mut()
-        .insert(CONTENT_LENGTH, HeaderValue::from_static("40"));
-    connection.ask(request);
+    begin(&mut connection, "POST", ("content-length", "40"));
     let (asked, read) = tokio::join!(poll_fn(|cx| connection.poll_answer(cx)), async {
         let mut seen = [0; 200];
         let length = task.read(&mut seen).await.unwrap();
         drop(task);
         String::from_utf8(seen[..length].to_vec()).unwrap()
     });
-    assert_eq!(
-        read,
-        "POST /a?b=1 HTTP/1.1\r\nhost: a.io\r\ncontent-length: 0\r\n\r\n"
-    );
+    assert_eq!(read, "POST /a?b=1 HTTP/1.1\r\ncontent-length: 0\r\n\r\n");
     assert!(!asked.unwrap_err().unsent, "the task has read it");
 }
 
@@ -185,4 +185,18 @@ async fn a_connection_is_not_used_again_once_the_task_has_closed_it_or_speaks_un
             tokio::task::yield_now().await;
         }
     }
+}
+
+#[tokio::test]
+async fn a_request_that_meets_a_closed_connection_is_not_sent_and_known_as_such() {
+    let (mut connection, mut task) = pair().await;
+    task.shutdown().await.unwrap();
+    while connection.is_ready() {
+        tokio::task::yield_now().await;
+    }
+    begin(&mut connection, "POST", ("host", "a.io"));
+    let lost = poll_fn(|cx| connection.poll_answer(cx)).await.unwrap_err();
+    assert!(lost.unsent);
+    drop(connection);
+    assert_eq!(task.read(&mut [0]).await.unwrap(), 0);
 }

@@ -2,8 +2,8 @@
 
 use crate::upstream::connect::begin_http1;
 use crate::upstream::direct::Direct;
-use crate::upstream::direct::Malformed;
-use crate::upstream::direct::Rest;
+use crate::upstream::response::Malformed;
+use crate::upstream::response::Rest;
 use crate::upstream::target::Free;
 use crate::upstream::target::Target;
 use crate::upstream::target::Unreachable;
@@ -21,13 +21,13 @@ use hyper::client::conn::http2;
 use std::cell::Cell;
 use std::error::Error;
 use std::fmt;
-use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::Context;
 use std::task::Poll;
+use std::task::ready;
 
 /// A connection to a task, for one request.
 pub(crate) struct Lease {
@@ -42,6 +42,18 @@ pub(crate) struct Lease {
 /// An answer that hyper waits for.
 type Driven =
     Pin<Box<dyn Future<Output = Result<Response<Incoming>, TrySendError<Request<Upload>>>>>>;
+
+/// A request, in the form that its connection needs.
+pub(crate) trait Question {
+    /// Why it cannot be passed on.
+    type Error;
+
+    /// Writes it into a connection. Only for those without a body.
+    fn write(&self, to: &mut Direct) -> Result<(), Self::Error>;
+
+    /// Makes it for hyper to send. `http2`: the task speaks it.
+    fn request(&self, http2: bool) -> Result<Request<Upload>, Self::Error>;
+}
 
 /// Sends requests by a connection.
 pub(crate) enum Sender {
@@ -116,11 +128,6 @@ impl Lost {
 }
 
 impl Lease {
-    /// The task speaks HTTP/2.
-    pub(crate) fn is_http2(&self) -> bool {
-        matches!(self.sender, Sender::Http2(..))
-    }
-
     /// Makes the connection fit for bodies and upgrades.
     pub(crate) async fn prepare(mut self) -> Result<Self, Unreachable> {
         self.sender = match self.sender {
@@ -133,36 +140,23 @@ impl Lease {
         Ok(self)
     }
 
-    /// Sends a request, and waits for the head of its answer.
-    pub(crate) fn send(
-        mut self,
-        request: Request<Upload>,
-    ) -> impl Future<Output = Result<Response<Reply>, Lost>> {
-        // Boxed, since each request would carry the size of what few do.
-        let driven: Option<Driven> = match &mut self.sender {
+    /// Begins to send a request.
+    pub(crate) fn send<Q: Question>(mut self, question: &Q) -> Result<Box<Reply>, Q::Error> {
+        let source = match &mut self.sender {
             Sender::Direct(connection) => {
-                connection.ask(request);
-                None
+                question.write(connection)?;
+                Source::Direct
             }
-            Sender::Http1(sender) => Some(Box::pin(sender.try_send_request(request))),
-            Sender::Http2(sender, _) => Some(Box::pin(sender.try_send_request(request))),
+            Sender::Http1(sender) => {
+                Source::Awaited(Box::pin(sender.try_send_request(question.request(false)?)))
+            }
+            Sender::Http2(sender, _) => {
+                Source::Awaited(Box::pin(sender.try_send_request(question.request(true)?)))
+            }
         };
-        async move {
-            if let Some(driven) = driven {
-                let response = driven.await.map_err(Lost::of)?;
-                return Ok(response.map(|body| Reply::new(Source::Driven(body), self)));
-            }
-            let (response, rest) = poll_fn(|cx| self.poll_answer(cx)).await?;
-            Ok(response.map(|()| Reply::new(Source::Direct(rest), self)))
-        }
-    }
-
-    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<(Response<()>, Rest), Lost>> {
-        match &mut self.sender {
-            Sender::Direct(connection) => connection.poll_answer(cx),
-            // They answer by themselves.
-            Sender::Http1(_) | Sender::Http2(..) => Poll::Pending,
-        }
+        let lease = Some(self);
+        // Boxed, since it is moved many times on its way to the client.
+        Ok(Box::new(Reply { source, lease }))
     }
 
     /// Leaves the connection to the next request. Only after the answer was read to its end.
@@ -176,30 +170,49 @@ impl Lease {
     }
 }
 
-impl fmt::Debug for Lease {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Lease").finish_non_exhaustive()
-    }
-}
-
-/// The body of a task's answer, with the connection that it comes by.
-#[derive(Debug)]
+/// A task's answer, with the connection that it comes by: first its head, then the body.
 pub(crate) struct Reply {
     source: Source,
     lease: Option<Lease>,
 }
 
-#[derive(Debug)]
 enum Source {
-    Direct(Rest),
+    /// The connection itself knows how far the answer is.
+    Direct,
+    Awaited(Driven),
     Driven(Incoming),
 }
 
+impl fmt::Debug for Reply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reply").finish_non_exhaustive()
+    }
+}
+
 impl Reply {
-    fn new(source: Source, lease: Lease) -> Self {
-        Self {
-            source,
-            lease: Some(lease),
+    /// Waits for the head. It comes once.
+    pub(crate) fn poll_head(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, Lost>> {
+        if let Source::Awaited(answer) = &mut self.source {
+            let response = ready!(answer.as_mut().poll(cx)).map_err(Lost::of)?;
+            return Poll::Ready(Ok(response.map(|body| self.source = Source::Driven(body))));
+        }
+        match self.direct() {
+            Some(connection) => connection.poll_answer(cx),
+            None => Poll::Pending,
+        }
+    }
+
+    fn direct(&mut self) -> Option<&mut Direct> {
+        match &mut self.lease.as_mut()?.sender {
+            Sender::Direct(connection) => Some(connection),
+            Sender::Http1(_) | Sender::Http2(..) => None,
+        }
+    }
+
+    fn rest(&self) -> Option<&Rest> {
+        match &self.lease.as_ref()?.sender {
+            Sender::Direct(connection) => Some(connection.rest()),
+            Sender::Http1(_) | Sender::Http2(..) => None,
         }
     }
 
@@ -219,29 +232,27 @@ impl Body for Reply {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let Self { source, lease } = &mut *self;
-        match source {
-            Source::Driven(body) => Pin::new(body).poll_frame(cx).map_err(Into::into),
-            Source::Direct(rest) => match lease.as_mut().map(|lease| &mut lease.sender) {
-                Some(Sender::Direct(connection)) => connection.poll_body(rest, cx),
-                Some(Sender::Http1(_) | Sender::Http2(..)) | None => Poll::Ready(None),
-            },
+        if let Source::Driven(body) = &mut self.source {
+            return Pin::new(body).poll_frame(cx).map_err(Into::into);
+        }
+        match self.direct() {
+            Some(connection) => connection.poll_body(cx),
+            None => Poll::Ready(None),
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        match &self.source {
-            Source::Driven(body) => body.is_end_stream(),
-            Source::Direct(rest) => rest.has_ended(),
+        if let Source::Driven(body) = &self.source {
+            return body.is_end_stream();
         }
+        self.rest().is_none_or(Rest::has_ended)
     }
 
     fn size_hint(&self) -> SizeHint {
-        match &self.source {
-            Source::Driven(body) => body.size_hint(),
-            Source::Direct(rest) => rest
-                .length()
-                .map_or_else(SizeHint::default, SizeHint::with_exact),
+        if let Source::Driven(body) = &self.source {
+            return body.size_hint();
         }
+        let length = self.rest().and_then(Rest::length);
+        length.map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }

@@ -5,11 +5,14 @@ mod connect;
 mod direct;
 mod lease;
 mod pool;
+mod response;
 mod target;
 mod tls;
 mod upload;
 
+pub(crate) use direct::Direct;
 pub(crate) use lease::Lost;
+pub(crate) use lease::Question;
 pub(crate) use lease::Reply;
 pub(crate) use pool::Pool;
 pub(crate) use pool::Way;

@@ -1,6 +1,7 @@
 //! Keeps the connections of a thread to one port of a task.
 
 use crate::balance;
+use crate::outbox::Outbox;
 use crate::proxy::Watch;
 use crate::state::Backend;
 use crate::upstream::connect::Dialed;
@@ -41,6 +42,7 @@ const REST_MS: (u64, u64) = (500, 8_000);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wants<'a> {
     pub(crate) watch: &'a Watch,
+    pub(crate) outbox: &'a Outbox,
     /// For the connection to be there.
     pub(crate) limit: Duration,
     /// The client and the address that it called, for PROXY headers.

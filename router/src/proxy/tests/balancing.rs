@@ -208,7 +208,7 @@ fn a_change_of_the_routes_counts_from_the_next_request() {
             (vec![], "503", StatusCode::SERVICE_UNAVAILABLE),
             (vec![task(1)], "1", StatusCode::OK),
         ] {
-            rig.worker.state.store(Arc::new(with(&tasks)));
+            rig.state.store(Arc::new(with(&tasks)));
             client.ready().await.unwrap();
             let request = get("a.io", "/").body(empty()).unwrap();
             let response = client.send_request(request).await.unwrap();

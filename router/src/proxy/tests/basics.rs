@@ -72,13 +72,20 @@ fn a_trusted_proxy_is_added_to_the_chain() {
         // The route has no HTTPS: what the proxy says counts.
         let refused = rig.send(request.body(empty()).unwrap()).await;
         assert_eq!(refused.status(), StatusCode::NOT_FOUND);
-        let request = get("a.io", "/").header("x-forwarded-for", "1.2.3.4");
+        let request = get("a.io", "/")
+            .header("x-forwarded-for", "1.2.3.4")
+            .header("x-forwarded-host", "b.io")
+            .header("x-forwarded-port", "8")
+            .header("forwarded", "for=a")
+            .header("forwarded", "for=b");
         let seen = body(rig.send(request.body(empty()).unwrap()).await).await;
-        assert!(
-            seen.contains("x-forwarded-for: 1.2.3.4, 127.0.0.1"),
-            "{seen}"
-        );
-        assert!(seen.contains("x-real-ip: 1.2.3.4"), "{seen}");
+        for line in [
+            "forwarded: for=a, for=b, for=127.0.0.1;",
+            "x-forwarded-for: 1.2.3.4, 127.0.0.1\nx-forwarded-host: b.io\nx-forwarded-port: 8\n",
+            "x-forwarded-proto: http\nx-real-ip: 1.2.3.4\n",
+        ] {
+            assert!(seen.contains(line), "{seen}");
+        }
     });
 }
 

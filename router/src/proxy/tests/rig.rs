@@ -35,7 +35,7 @@ use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::net::TcpStream;
-use tokio::task::LocalSet;
+use tokio::runtime::LocalOptions;
 use tokio_util::sync::CancellationToken;
 use weft_proto::ServiceId;
 use weft_proto::TaskId;
@@ -48,12 +48,12 @@ pub(super) type Reply = Response<BoxBody<Bytes, Infallible>>;
 /// Runs a test as the router's threads run.
 pub(super) fn run<F: Future>(test: F) -> F::Output {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_all().build().unwrap();
+    let runtime = runtime.enable_all().build_local(LocalOptions::default());
     let within = async {
         let limit = std::time::Duration::from_secs(30);
         tokio::time::timeout(limit, test).await.unwrap()
     };
-    LocalSet::new().block_on(&runtime, within)
+    runtime.unwrap().block_on(within)
 }
 
 /// What the recorder was told: status, service, task, error and request line.
@@ -152,7 +152,7 @@ pub(super) fn state(services: Vec<Service>, trusted: &[&str]) -> State {
 /// A router that serves connections to an address.
 pub(super) struct Rig {
     pub(super) addr: SocketAddr,
-    pub(super) worker: Rc<Worker>,
+    pub(super) state: Arc<ArcSwap<State>>,
     pub(super) records: Records,
 }
 
@@ -171,12 +171,11 @@ impl Rig {
         let state = Arc::new(ArcSwap::from_pointee(state));
         let recorder = Rc::new(records.clone());
         let shutdown = CancellationToken::new();
-        let mut worker = Worker::new(state, Arc::<Clients>::default(), recorder, shutdown);
+        let mut worker = Worker::new(state.clone(), Arc::<Clients>::default(), recorder, shutdown);
         worker.limits = limits;
         let worker = Rc::new(worker);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
-        let shared = worker.clone();
         tokio::task::spawn_local(async move {
             loop {
                 let (io, client) = listener.accept().await.unwrap();
@@ -187,12 +186,13 @@ impl Rig {
                     server_name: server_name.map(String::from),
                     http2: false,
                 };
-                tokio::task::spawn_local(serve(io, connection, shared.clone()));
+                let io = worker.outbox.attach(io);
+                tokio::task::spawn_local(serve(io, connection, worker.clone()));
             }
         });
         Self {
             addr,
-            worker,
+            state,
             records,
         }
     }

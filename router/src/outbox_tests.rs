@@ -1,0 +1,118 @@
+use super::*;
+use futures::FutureExt;
+use std::io::Read;
+use std::time::Duration;
+use tokio::io::AsyncReadExt;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpListener;
+use tokio::task::yield_now;
+use tokio::time::timeout;
+
+const CEILING: Duration = Duration::from_secs(30);
+
+async fn pair(outbox: &Outbox) -> (Batched, TcpStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let stream = TcpStream::connect(listener.local_addr().unwrap()).await;
+    let (peer, _) = listener.accept().await.unwrap();
+    (outbox.attach(stream.unwrap()), peer)
+}
+
+async fn read_all(mut peer: TcpStream) -> Vec<u8> {
+    let mut all = Vec::new();
+    let read = timeout(CEILING, peer.read_to_end(&mut all)).await;
+    read.unwrap().unwrap();
+    all
+}
+
+/// Writes small parts until the kernel takes no more, and returns them.
+async fn fill(io: &mut Batched) -> Vec<u8> {
+    let mut all = Vec::new();
+    while io.socket.lock().backlog.is_none() {
+        let part = format!("{:1000}", all.len());
+        io.write_all(part.as_bytes()).await.unwrap();
+        all.extend(part.bytes());
+        yield_now().await;
+    }
+    all
+}
+
+#[tokio::test]
+async fn parts_of_any_size_arrive_in_their_order() {
+    let (mut io, peer) = pair(&Outbox::default()).await;
+    let mut all = Vec::new();
+    for (letter, size) in (b'a'..).zip([3, SMALL, 1, 0, 5000, SMALL - 1, 1, 1]) {
+        let part = vec![letter; size];
+        let (one, other) = part.split_at(size / 2);
+        let halves = [one, other].map(IoSlice::new);
+        assert_eq!(io.write_vectored(&halves).await.unwrap(), size);
+        all.extend(part);
+    }
+    drop(io);
+    assert_eq!(read_all(peer).await, all);
+}
+
+#[tokio::test]
+async fn a_full_batch_leaves_while_the_thread_is_still_busy() {
+    let outbox = Outbox::default();
+    let mut pairs = Vec::new();
+    for _ in 0..BATCH {
+        pairs.push(pair(&outbox).await);
+    }
+    for (io, _) in &mut pairs {
+        io.write_all(b"x").now_or_never().unwrap().unwrap();
+    }
+    for (_open, peer) in pairs {
+        let mut peer = peer.into_std().unwrap();
+        peer.set_nonblocking(false).unwrap();
+        peer.set_read_timeout(Some(CEILING)).unwrap();
+        peer.read_exact(&mut [0]).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_slow_peer_gets_the_last_bytes_though_nobody_writes_any_more() {
+    let (mut io, mut peer) = pair(&Outbox::default()).await;
+    let all = fill(&mut io).await;
+    let mut read = vec![0; all.len()];
+    let done = timeout(CEILING, peer.read_exact(&mut read)).await;
+    done.unwrap().unwrap();
+    assert!(read == all);
+}
+
+#[tokio::test]
+async fn writes_and_the_end_wait_for_a_slow_peer() {
+    for more in [0, SMALL] {
+        let (mut io, peer) = pair(&Outbox::default()).await;
+        let mut all = fill(&mut io).await;
+        all.extend(vec![1; more]);
+        // In a task of its own, which only the connection wakes.
+        let writer = tokio::spawn(async move {
+            io.write_all(&vec![1; more]).await?;
+            io.shutdown().await
+        });
+        yield_now().await;
+        assert!(read_all(peer).await == all);
+        writer.await.unwrap().unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_peer_that_takes_nothing_does_not_keep_a_dropped_connection() {
+    let (mut io, _peer) = pair(&Outbox::default()).await;
+    fill(&mut io).await;
+    let socket = Arc::downgrade(&io.socket);
+    drop(io);
+    yield_now().await;
+    assert_eq!(socket.strong_count(), 0);
+}
+
+#[tokio::test]
+async fn a_write_that_failed_ends_reading_and_writing_and_is_known_as_unsent() {
+    let (mut io, _peer) = pair(&Outbox::default()).await;
+    io.shutdown().await.unwrap();
+    io.write_all(b"lost").await.unwrap();
+    let read = timeout(CEILING, io.read(&mut [0])).await;
+    assert_eq!(read.unwrap().unwrap(), 0);
+    assert!(io.write_all(b"x").await.is_err());
+    assert_eq!(io.take_back(), 4);
+}
