@@ -11,7 +11,7 @@ pub(crate) use load::Protocol;
 pub(crate) use load::RATE;
 pub(crate) use load::latency;
 pub(crate) use load::measure;
-pub(crate) use proxy::Extras;
+pub(crate) use proxy::Log;
 pub(crate) use proxy::Proxy;
 pub(crate) use proxy::Software;
 pub(crate) use site::Site;

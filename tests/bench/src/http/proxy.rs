@@ -10,61 +10,33 @@ use std::path::Path;
 use std::process::Child;
 use weft_worker::http_router::ENVIRONMENT;
 
-/// What a proxy does beside forwarding requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Extras {
-    None,
-    /// It writes an access log, as the configuration in its package says.
-    Log,
-    /// It also tells the task who asks, as Weft always does.
-    LogAndHeaders,
-}
-
-impl Extras {
-    /// Returns a part of a configuration, if it belongs to these extras.
-    fn part(self, belongs_to: Extras, text: &'static str) -> &'static str {
-        if self >= belongs_to { text } else { "" }
-    }
+/// Whether a proxy writes an access log. That of the peers is as the configuration in their packages says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Log {
+    Off,
+    On,
 }
 
 /// A program that routes HTTP requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Software {
-    /// `weft http-router`, with its access log or without.
-    Weft(Extras),
+    /// `weft http-router`.
+    Weft(Log),
     /// Debian's HAProxy.
-    Haproxy(Extras),
+    Haproxy(Log),
     /// Debian's nginx.
-    Nginx(Extras),
+    Nginx(Log),
 }
 
 impl Software {
-    /// All of them.
-    pub(crate) const ALL: [Software; 8] = [
-        Software::Weft(Extras::None),
-        Software::Weft(Extras::Log),
-        Software::Haproxy(Extras::None),
-        Software::Haproxy(Extras::Log),
-        Software::Haproxy(Extras::LogAndHeaders),
-        Software::Nginx(Extras::None),
-        Software::Nginx(Extras::Log),
-        Software::Nginx(Extras::LogAndHeaders),
-    ];
-
-    /// It writes an access log.
-    pub(crate) fn logs(self) -> bool {
-        let (Self::Weft(extras) | Self::Haproxy(extras) | Self::Nginx(extras)) = self;
-        extras != Extras::None
-    }
-
     /// Ports of HTTP and HTTPS.
     pub(super) fn ports(self) -> [u16; 2] {
-        let (first, extras) = match self {
-            Software::Weft(extras) => (1, extras),
-            Software::Haproxy(extras) => (2, extras),
-            Software::Nginx(extras) => (3, extras),
+        let (first, log) = match self {
+            Software::Weft(log) => (1, log),
+            Software::Haproxy(log) => (2, log),
+            Software::Nginx(log) => (3, log),
         };
-        let port = first + 3 * extras as u16;
+        let port = first + 3 * log as u16;
         [8080 + port, 8440 + port]
     }
 }
@@ -94,19 +66,19 @@ impl Proxy {
                 let words = ["env".to_owned()].into_iter().chain(environment);
                 words.chain([weft, "http-router".to_owned(), dir]).collect()
             }
-            Software::Haproxy(extras) => {
+            Software::Haproxy(log) => {
                 let [port, _] = software.ports();
                 let name = format!("haproxy-{port}.conf");
-                let config = site.write(&name, &haproxy_config(site, software, extras))?;
+                let config = site.write(&name, &haproxy_config(site, software, log))?;
                 // As Weft's, its log is a file in memory. Without a log it stays empty.
                 let log = site.dir().join(format!("{name}.log"));
                 let (config, log) = (config.display(), log.display());
                 let line = format!("exec haproxy -db -f {config} >{log}");
                 ["sh", "-c", &line].map(str::to_owned).to_vec()
             }
-            Software::Nginx(extras) => {
+            Software::Nginx(log) => {
                 let [port, _] = software.ports();
-                let config = nginx_config(site, software, extras, routes);
+                let config = nginx_config(site, software, log, routes);
                 let config = site.write(&format!("nginx-{port}.conf"), &config)?;
                 nginx(site.dir(), &config)
             }
@@ -116,8 +88,8 @@ impl Proxy {
             process: site.spawn_proxy(&words)?,
             _router: None,
         };
-        if let Software::Weft(_) = software {
-            let (ports, logs) = (software.ports(), software.logs());
+        if let Software::Weft(log) = software {
+            let (ports, logs) = (software.ports(), log == Log::On);
             let router = WeftRouter::configure(site, &dir, ports, logs, routes)?;
             proxy._router = Some(router);
         }
@@ -147,55 +119,40 @@ pub(super) fn host(number: usize) -> String {
     }
 }
 
-/// What HAProxy needs to write an access log, and the headers that Weft adds.
-const LOG: &str = " log stdout format raw local0 info\n";
-const LOGGED: &str = " log global\n option httplog\n";
-const HEADERS: &str = " option forwardfor\n \
-                       unique-id-format %{+X}o%ci:%cp_%fi:%fp_%Ts_%rt:%pid\n unique-id-header X-Request-ID\n \
-                       http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)]\n \
-                       http-request set-header X-Forwarded-Host %[req.hdr(host)]\n \
-                       http-request set-header X-Real-IP %[src]\n \
-                       http-response set-header X-Request-ID %[unique-id]\n";
-
-fn haproxy_config(site: &Site, software: Software, extras: Extras) -> String {
+fn haproxy_config(site: &Site, software: Software, log: Log) -> String {
     let [http, https] = software.ports();
     let pem = site.certificate();
     let pem = pem.display();
-    let [log, logged] = [LOG, LOGGED].map(|text| extras.part(Extras::Log, text));
-    let headers = extras.part(Extras::LogAndHeaders, HEADERS);
+    let [log, logged] = match log {
+        Log::Off => ["", ""],
+        Log::On => [
+            " log stdout format raw local0 info\n",
+            " log global\n option httplog\n",
+        ],
+    };
     format!(
         "global\n nbthread 1\n maxconn 4096\n{log}\
          defaults\n mode http\n timeout connect 5s\n timeout client 60s\n timeout server 60s\n{logged}\
-         frontend in\n bind :{http}\n bind :{https} ssl crt {pem} alpn h2 ssl-min-ver TLSv1.3\n{headers} \
+         frontend in\n bind :{http}\n bind :{https} ssl crt {pem} alpn h2 ssl-min-ver TLSv1.3\n \
          default_backend tasks\n\
          backend tasks\n http-reuse always\n server one 10.255.1.10:8000\n"
     )
 }
 
-/// The same for nginx. Its log is in the format that Debian chooses.
-const NGINX_LOG: &str = " access_log nginx-access.log combined;\n";
-const NGINX_HEADERS: &str = " proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;\n \
-                             proxy_set_header X-Forwarded-Proto $scheme;\n \
-                             proxy_set_header X-Forwarded-Host $host;\n \
-                             proxy_set_header X-Real-IP $remote_addr;\n \
-                             proxy_set_header X-Request-ID $request_id;\n \
-                             add_header X-Request-ID $request_id;\n";
-
-fn nginx_config(site: &Site, software: Software, extras: Extras, routes: usize) -> String {
+fn nginx_config(site: &Site, software: Software, log: Log, routes: usize) -> String {
     let [http, https] = software.ports();
     let pem = site.certificate();
     let pem = pem.display();
-    let log = match extras {
-        Extras::None => " access_log off;\n",
-        Extras::Log | Extras::LogAndHeaders => NGINX_LOG,
+    let log = match log {
+        Log::Off => " access_log off;\n",
+        Log::On => " access_log nginx-access.log combined;\n",
     };
-    let headers = extras.part(Extras::LogAndHeaders, NGINX_HEADERS);
     let mut config = format!(
         "daemon off;\nmaster_process off;\npid nginx-{http}.pid;\nevents {{ worker_connections 8192; }}\n\
          http {{\n{log} keepalive_requests 1000000000;\n\
          server_names_hash_max_size 65536;\n server_names_hash_bucket_size 128;\n\
          ssl_certificate {pem};\n ssl_certificate_key {pem};\n ssl_protocols TLSv1.3;\n\
-         proxy_http_version 1.1;\n proxy_set_header Connection \"\";\n proxy_set_header Host $host;\n{headers}\
+         proxy_http_version 1.1;\n proxy_set_header Connection \"\";\n proxy_set_header Host $host;\n\
          upstream tasks {{ server 10.255.1.10:8000; keepalive 128; keepalive_requests 1000000000; }}\n"
     );
     for number in 0..routes {

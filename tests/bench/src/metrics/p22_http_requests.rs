@@ -2,11 +2,10 @@
 //! thousands of routes.
 //!
 //! Each proxy has one core for itself, and forwards to the same server. All are measured without an access log, and
-//! with it: that of the others is what the configuration in their package has. Weft always tells the server who asks,
-//! so they are also measured with a log and such headers.
+//! with it. Weft also tells the server who asks, which the others are spared.
 
 use crate::comparison::weft_binary;
-use crate::http::Extras;
+use crate::http::Log;
 use crate::http::Protocol;
 use crate::http::Proxy;
 use crate::http::RATE;
@@ -21,25 +20,6 @@ use crate::report::Measurement;
 use crate::report::Report;
 use anyhow::Context;
 use tokio::task::block_in_place;
-
-/// Names of the peers in the results.
-const PEERS: [(Software, &str); 6] = [
-    (Software::Haproxy(Extras::None), "haproxy 2.6"),
-    (
-        Software::Haproxy(Extras::Log),
-        "haproxy 2.6 with access log",
-    ),
-    (
-        Software::Haproxy(Extras::LogAndHeaders),
-        "haproxy 2.6 with access log and headers",
-    ),
-    (Software::Nginx(Extras::None), "nginx 1.22"),
-    (Software::Nginx(Extras::Log), "nginx 1.22 with access log"),
-    (
-        Software::Nginx(Extras::LogAndHeaders),
-        "nginx 1.22 with access log and headers",
-    ),
-];
 
 /// Measures all of them in alternating rounds.
 pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
@@ -65,52 +45,45 @@ struct Figures {
 type Values = fn(&Figures) -> &Vec<f64>;
 
 fn requests(options: &Options, site: &Site, report: &mut Report) -> anyhow::Result<()> {
-    let all = Software::ALL.into_iter();
-    let all = all.filter(|software| !options.no_peers || matches!(software, Software::Weft(_)));
-    let all: Vec<Software> = all.collect();
-    for (protocol, name) in [
-        (Protocol::Http1, "HTTP/1.1"),
-        (Protocol::Http2Tls, "HTTP/2 with TLS"),
-    ] {
-        let figures = rounds(options, site, &all, protocol)?;
-        let of = |software: Software| {
-            let mut both = all.iter().zip(&figures);
-            let found = both.find(|(one, _)| **one == software);
-            found.map(|(_, figures)| figures)
-        };
-        let lines: [(String, &str, Values); 5] = [
-            ("processor time".to_owned(), "µs", |one| &one.micros),
-            ("median latency".to_owned(), "ms", |one| &one.p50),
-            ("p99 latency".to_owned(), "ms", |one| &one.p99),
-            (format!("median latency at {RATE}/s"), "ms", |one| {
-                &one.p50_at_rate
-            }),
-            (format!("p99 latency at {RATE}/s"), "ms", |one| {
-                &one.p99_at_rate
-            }),
-        ];
-        for (extras, log) in [(Extras::None, ""), (Extras::Log, " with access log")] {
-            let ours = of(Software::Weft(extras)).context("Weft was not measured")?;
-            for (what, unit, values) in &lines {
-                let what = format!("{what}, {name}{log}");
-                let finding = || {
-                    let ours = values(ours).clone();
-                    Measurement::new("P22", what.as_str(), unit, Better::Less, ours)
-                };
-                if options.no_peers {
-                    report.add(finding());
-                }
-                for (peer, called) in PEERS {
-                    let alike = peer.logs() == (extras != Extras::None);
-                    if let Some(theirs) = of(peer).filter(|_| alike) {
-                        let theirs = values(theirs).clone();
-                        report.add(finding().beside(called, theirs).goal(1.0, 0.8));
-                    }
-                }
-            }
+    let logs = [(Log::Off, ""), (Log::On, " with access log")];
+    for (log, with) in logs {
+        let mut all = vec![Software::Weft(log)];
+        if !options.no_peers {
+            all.extend([Software::Haproxy(log), Software::Nginx(log)]);
+        }
+        for (protocol, name) in [
+            (Protocol::Http1, "HTTP/1.1"),
+            (Protocol::Http2Tls, "HTTP/2 with TLS"),
+        ] {
+            let figures = rounds(options, site, &all, protocol)?;
+            let (ours, peers) = figures.split_first().context("Weft was not measured")?;
+            compare(&format!("{name}{with}"), ours, peers, report);
         }
     }
     Ok(())
+}
+
+/// Reports Weft's figures, beside those of HAProxy and nginx if there are any.
+fn compare(case: &str, ours: &Figures, peers: &[Figures], report: &mut Report) {
+    let [p50, p99] = ["median", "p99"].map(|which| format!("{which} latency at {RATE}/s"));
+    let lines: [(&str, &str, Values); 5] = [
+        ("processor time", "µs", |one| &one.micros),
+        ("median latency", "ms", |one| &one.p50),
+        ("p99 latency", "ms", |one| &one.p99),
+        (&p50, "ms", |one| &one.p50_at_rate),
+        (&p99, "ms", |one| &one.p99_at_rate),
+    ];
+    for (what, unit, values) in lines {
+        let what = format!("{what}, {case}");
+        let finding = || Measurement::new("P22", &what, unit, Better::Less, values(ours).clone());
+        if peers.is_empty() {
+            report.add(finding());
+        }
+        for (theirs, name) in peers.iter().zip(["haproxy 2.6", "nginx 1.22"]) {
+            let theirs = values(theirs).clone();
+            report.add(finding().beside(name, theirs).goal(1.0, 0.8));
+        }
+    }
 }
 
 /// Measures each program in turns. It is started for each of them: how its memory lies in the caches changes its time
@@ -158,12 +131,12 @@ fn sizes(options: &Options, site: &Site, report: &mut Report) -> anyhow::Result<
         what,
         "MB",
         Better::Less,
-        resident(Software::Weft(Extras::Log))?,
+        resident(Software::Weft(Log::On))?,
     );
     report.add(match options.no_peers {
         true => finding.goal(50.0, 40.0),
         false => {
-            let theirs = resident(Software::Nginx(Extras::None))?;
+            let theirs = resident(Software::Nginx(Log::Off))?;
             finding.beside("nginx 1.22", theirs).goal(1.0, 0.8)
         }
     });
