@@ -109,7 +109,7 @@ http-soak: ## send [REQUESTS=1000000] to HTTP routes, [RATE=1500] a second, whil
 
 fuzz: ## look for [MINUTES=10] for input that breaks what HTTP routing reads [TARGET=labels]
 	@command -v cargo-fuzz >/dev/null || $(CARGO) install --locked cargo-fuzz
-	for target in $(or $(TARGET),addresses client_hello labels); do \
+	for target in $(or $(TARGET),addresses client_hello headers labels responses); do \
 		mkdir -p tests/fuzz/corpus/$$target; \
 		$(CARGO) fuzz run --fuzz-dir tests/fuzz --sanitizer none $$target tests/fuzz/corpus/$$target \
 			tests/fuzz/seeds/$$target -- -dict=tests/fuzz/http.dict \

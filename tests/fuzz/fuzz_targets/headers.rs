@@ -1,0 +1,48 @@
+//! Reads lists and cookies in headers. Nothing that frames a message on one connection reaches the next one.
+#![no_main]
+
+use http::HeaderMap;
+use http::HeaderName;
+use http::HeaderValue;
+use libfuzzer_sys::fuzz_target;
+
+// By their files: the router around them needs minutes to build.
+#[expect(dead_code, reason = "only what reads is tried")]
+#[path = "../../../router/src/balance/cookie.rs"]
+mod cookie;
+#[path = "../../../router/src/filter/hop.rs"]
+mod hop;
+
+fn parse(bytes: &[u8]) -> Option<HeaderMap> {
+    let mut lines = [httparse::EMPTY_HEADER; 100];
+    let parsed = httparse::parse_headers(bytes, &mut lines).ok()?;
+    let httparse::Status::Complete((_, lines)) = parsed else {
+        return None;
+    };
+    let read = |line: &httparse::Header| {
+        let name: HeaderName = line.name.parse().ok()?;
+        Some((name, HeaderValue::from_bytes(line.value).ok()?))
+    };
+    lines.iter().map(read).collect()
+}
+
+fuzz_target!(|bytes: &[u8]| {
+    let Some(mut response) = parse(bytes) else {
+        return;
+    };
+    let (mut head, ()) = http::Request::new(()).into_parts();
+    head.headers = response.clone();
+    assert!(hop::upgrade(&head).is_none_or(|to| to != "h2c"));
+    cookie::pin(&head.headers, "a");
+    cookie::sets_cookie(&response, "a");
+    let mut request = HeaderMap::new();
+    hop::for_task(&head.headers, |name, value| {
+        request.append(name, value.clone());
+    });
+    hop::strip_response(&mut response);
+    for name in ["connection", "transfer-encoding", "upgrade", "keep-alive"] {
+        assert!(!request.contains_key(name) && !response.contains_key(name));
+    }
+    assert!(request.get_all("cookie").iter().count() <= 1);
+    assert!(response.get_all("content-length").iter().count() <= 1);
+});

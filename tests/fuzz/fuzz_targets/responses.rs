@@ -1,0 +1,49 @@
+//! Reads answers of tasks. What they say, and where they end, does not depend on the pieces that they arrive in.
+#![no_main]
+
+use bytes::Bytes;
+use chunks::Part;
+use libfuzzer_sys::fuzz_target;
+use response::Head;
+
+// By their files: the router around them needs minutes to build.
+#[path = "../../../router/src/upstream/chunks.rs"]
+mod chunks;
+#[path = "../../../router/src/upstream/response.rs"]
+mod response;
+
+/// Returns all that is known of an answer. `None`: it has no good head, or its body is damaged.
+fn read(bytes: &[u8], size: usize) -> Option<impl PartialEq + std::fmt::Debug> {
+    let mut pieces = bytes.chunks(size);
+    let mut received = Bytes::new();
+    let mut head = loop {
+        received = [&received, pieces.next()?].concat().into();
+        if let Some(head) = Head::take(&mut received, false).ok()? {
+            break head;
+        }
+    };
+    let length = head.rest.length();
+    let (mut body, mut trailers) = (Vec::new(), None);
+    while !head.rest.has_ended() {
+        match head.rest.take(&mut received).ok()? {
+            Some(Part::Data(data)) => body.extend_from_slice(&data),
+            Some(Part::Trailers(all)) => trailers = Some(all),
+            None if head.rest.has_ended() => {}
+            None => {
+                assert!(received.is_empty(), "the next read would replace these");
+                let Some(piece) = pieces.next() else { break };
+                received = Bytes::copy_from_slice(piece);
+            }
+        }
+    }
+    let ended = head.rest.has_ended();
+    assert!(length.is_none_or(|length| ended == (length == body.len() as u64)));
+    let left = received.len() + pieces.map(<[u8]>::len).sum::<usize>();
+    let (parts, ()) = head.response.into_parts();
+    let end = (ended, head.last, left);
+    Some((parts.status, parts.headers, body, trailers, end))
+}
+
+fuzz_target!(|bytes: &[u8]| {
+    assert_eq!(read(bytes, usize::MAX), read(bytes, 1 + bytes.len() % 61));
+});
