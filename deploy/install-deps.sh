@@ -49,6 +49,9 @@ docker-registry docker-registry
 nghttpd       nghttp2-server
 nghttp        nghttp2-client
 pebble        pebble
+/usr/lib/python3/dist-packages/h2 python3-h2
+/usr/lib/python3/dist-packages/grpc python3-grpcio
+/usr/lib/python3/dist-packages/websockets python3-websockets
 " ;;
 esac
 

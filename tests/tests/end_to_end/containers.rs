@@ -1,6 +1,7 @@
 //! Container images as tasks, on a Docker that the test starts.
 
 mod own_stacks;
+mod routed_stack;
 mod shop;
 
 use anyhow::Context;
@@ -205,6 +206,7 @@ fn an_image_is_a_service_like_any_other_and_survives_crashes() -> anyhow::Result
     tasks_share_the_network_of_their_node(&cluster, worker)?;
     a_stack_file_deploys_as_it_is(&cluster, &docker)?;
     own_stacks::deploy_and_vanish(&cluster, &docker)?;
+    routed_stack::answers_under_its_name(&cluster, &docker)?;
 
     // A node that leaves takes its containers and its entries with it.
     assert!(docker.config()?.contains("oci-runtime"));

@@ -24,6 +24,7 @@ mod faults;
 mod floods;
 mod guests;
 mod http_certificates;
+mod http_clients;
 mod http_load;
 mod http_routing;
 mod keys;
