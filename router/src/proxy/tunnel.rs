@@ -7,7 +7,6 @@ use std::cell::Cell;
 use std::io;
 use std::pin::Pin;
 use std::pin::pin;
-use std::rc::Rc;
 use std::task::Context;
 use std::task::Poll;
 use std::task::ready;
@@ -28,9 +27,9 @@ pub(crate) async fn tunnel(
         flow.error = "client-gone";
         return;
     };
-    let [from_client, from_task] = [Counter::default(), Counter::default()];
-    let mut client = Counted(TokioIo::new(client), from_client.clone());
-    let mut task = Counted(TokioIo::new(task), from_task.clone());
+    let [of_client, of_task] = [Seen::default(), Seen::default()];
+    let mut client = Watched(TokioIo::new(client), &of_client);
+    let mut task = Watched(TokioIo::new(task), &of_task);
     let alarm = flow.client.worker.watch.alarm(idle);
     let mut seen = 0;
     {
@@ -40,8 +39,12 @@ pub(crate) async fn tunnel(
             if copied.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(());
             }
+            // Chromium never ends its half of a stream, which would count against its limit of streams.
+            if flow.client.http2 && of_client.shut_down.get() {
+                return Poll::Ready(());
+            }
             while alarm.poll(cx).is_ready() {
-                let all = from_client.get() + from_task.get();
+                let all = of_client.read.get() + of_task.read.get();
                 if all == seen {
                     return Poll::Ready(());
                 }
@@ -52,16 +55,22 @@ pub(crate) async fn tunnel(
         })
         .await;
     }
-    flow.sent = from_task.get();
+    flow.sent = of_task.read.get();
 }
 
-/// Bytes that were read.
-type Counter = Rc<Cell<u64>>;
+/// What has happened at one end.
+#[derive(Default)]
+struct Seen {
+    /// Bytes that it has sent.
+    read: Cell<u64>,
+    /// It was told that nothing more comes.
+    shut_down: Cell<bool>,
+}
 
-/// Counts what is read.
-struct Counted<I>(I, Counter);
+/// Takes note of it.
+struct Watched<'a, I>(I, &'a Seen);
 
-impl<I: AsyncRead + Unpin> AsyncRead for Counted<I> {
+impl<I: AsyncRead + Unpin> AsyncRead for Watched<'_, I> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -70,12 +79,12 @@ impl<I: AsyncRead + Unpin> AsyncRead for Counted<I> {
         let before = buf.remaining();
         ready!(Pin::new(&mut self.0).poll_read(cx, buf))?;
         let read = before - buf.remaining();
-        self.1.set(self.1.get() + read as u64);
+        self.1.read.set(self.1.read.get() + read as u64);
         Poll::Ready(Ok(()))
     }
 }
 
-impl<I: AsyncWrite + Unpin> AsyncWrite for Counted<I> {
+impl<I: AsyncWrite + Unpin> AsyncWrite for Watched<'_, I> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -89,6 +98,8 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for Counted<I> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
+        ready!(Pin::new(&mut self.0).poll_shutdown(cx))?;
+        self.1.shut_down.set(true);
+        Poll::Ready(Ok(()))
     }
 }

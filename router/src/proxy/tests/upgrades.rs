@@ -89,6 +89,31 @@ fn a_websocket_passes_by_both_protocols_and_is_no_open_request() {
 }
 
 #[test]
+fn a_websocket_in_a_stream_ends_after_the_last_words_of_its_task() {
+    // More than the client's window.
+    const WORDS: usize = 3_000_000;
+    run(async {
+        let port = start_raw(1, 0, |mut io, _| async move {
+            read_head(&mut io).await;
+            let head = b"HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n";
+            io.write_all(head).await.unwrap();
+            io.write_all(&vec![1; WORDS]).await.unwrap();
+        });
+        let route = route("a.io", Forward::to(port.await));
+        let rig = Rig::new(vec![service(route, &[task(1)])]).await;
+        let mut client = rig.http2().await;
+        let request = Request::connect("http://a.io/");
+        let request = request.extension(hyper::ext::Protocol::from_static("websocket"));
+        let response = client.send_request(request.body(empty()).unwrap()).await;
+        let mut io = TokioIo::new(hyper::upgrade::on(response.unwrap()).await.unwrap());
+        assert_eq!(io.read_to_end(&mut Vec::new()).await.unwrap(), WORDS);
+        // The client's half is still open.
+        let ended = format!("200 web web.1 {WORDS} CONNECT a.io/");
+        assert_eq!(rig.records(1).await, [ended]);
+    });
+}
+
+#[test]
 fn a_route_can_allow_websockets_for_some_paths() {
     run(async {
         let mut forward = Forward::to(start(1, 0, false, twice).await);
