@@ -65,7 +65,6 @@ etcd          etcd-server
 wireguard-go  wireguard-go
 wg            wireguard-tools
 unbound       unbound
-wrk           wrk
 h2load        nghttp2-client
 "
 

@@ -116,6 +116,9 @@ pub(crate) struct Options {
     /// P22: number of HTTP routes whose memory is measured.
     #[arg(long, default_value_t = 5_000)]
     pub(crate) routes_in_memory: usize,
+    /// P22: other builds of `weft` to compare with [default: the same, which shows the noise]
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) builds: Vec<PathBuf>,
     /// P23: number of HTTP routes beside the one that changes.
     #[arg(long, default_value_t = 3_000)]
     pub(crate) routes: usize,

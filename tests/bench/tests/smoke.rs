@@ -1,4 +1,4 @@
-//! Smoke tests of the benchmarks: metrics are measured once, briefly, without peers. The results
+//! Smoke tests of the benchmarks: metrics are measured once, briefly. The results
 //! are ignored, since the machine is shared. Metrics that load a whole cluster for minutes are left
 //! out, since end-to-end tests cover rolling updates, node failures and encryption.
 
@@ -31,5 +31,26 @@ fn a_quick_run_measures_weft_and_leaves_nothing() -> anyhow::Result<()> {
     serde_json::from_slice::<serde_json::Value>(&data)?;
     let left = std::fs::read_dir(disk.path())?.count();
     assert_eq!(left, 0, "files are left in {}", disk.path().display());
+    Ok(())
+}
+
+/// The load generator is our own, so it has to get on with three servers that are not made alike.
+#[test]
+fn all_http_proxies_answer_the_load_in_each_protocol_and_pace() -> anyhow::Result<()> {
+    let out = tempfile::tempdir()?;
+    let ended = Command::new(env!("CARGO_BIN_EXE_weft-bench"))
+        .args("p22 --rounds 1 --seconds 0.1 --routes-in-memory 20 --out".split(' '))
+        .arg(out.path())
+        .output()?;
+    let said = String::from_utf8_lossy(&ended.stderr);
+    anyhow::ensure!(ended.status.success(), "{said}");
+    let table = std::fs::read_to_string(out.path().join("results.md"))?;
+    for peer in ["haproxy", "nginx", "itself"] {
+        let rows = table.lines().filter(|line| {
+            let measured = line.contains(peer) && !line.contains("not measured");
+            measured && line.starts_with("| P22 | processor time")
+        });
+        assert_eq!(rows.count(), 8, "{peer} in {table}");
+    }
     Ok(())
 }

@@ -1,16 +1,19 @@
 //! Tools for measuring HTTP proxies on one core: Weft's router, Debian's HAProxy and nginx, a server behind
 //! them, and load; and a soak of whole clusters.
 
+mod client;
+mod conversation;
 mod load;
 mod proxy;
 mod site;
 mod soak;
 mod weft_router;
 
-pub(crate) use load::Protocol;
-pub(crate) use load::RATE;
-pub(crate) use load::latency;
-pub(crate) use load::measure;
+pub(crate) use conversation::Protocol;
+pub(crate) use load::Answers;
+pub(crate) use load::Load;
+pub(crate) use load::Pace;
+pub(crate) use load::TURN;
 pub(crate) use proxy::Log;
 pub(crate) use proxy::Proxy;
 pub(crate) use proxy::Software;

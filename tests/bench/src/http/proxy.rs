@@ -1,12 +1,14 @@
 //! Starts HTTP proxies with equal settings: one thread, and kept connections to the server.
 
+use crate::http::Load;
+use crate::http::Protocol;
 use crate::http::Site;
 use crate::http::site::HOST;
 use crate::http::site::nginx;
 use crate::http::weft_router::WeftRouter;
 use std::fmt::Write;
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Child;
 use weft_worker::http_router::ENVIRONMENT;
 
@@ -18,85 +20,83 @@ pub(crate) enum Log {
 }
 
 /// A program that routes HTTP requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Software {
-    /// `weft http-router`.
-    Weft(Log),
+    /// `weft http-router` of this build.
+    Weft(PathBuf),
     /// Debian's HAProxy.
-    Haproxy(Log),
+    Haproxy,
     /// Debian's nginx.
-    Nginx(Log),
-}
-
-impl Software {
-    /// Ports of HTTP and HTTPS.
-    pub(super) fn ports(self) -> [u16; 2] {
-        let (first, log) = match self {
-            Software::Weft(log) => (1, log),
-            Software::Haproxy(log) => (2, log),
-            Software::Nginx(log) => (3, log),
-        };
-        let port = first + 3 * log as u16;
-        [8080 + port, 8440 + port]
-    }
+    Nginx,
 }
 
 /// A running proxy. Ended when dropped.
 pub(crate) struct Proxy {
-    /// The program.
-    pub(crate) software: Software,
+    /// For HTTP and HTTPS.
+    ports: [u16; 2],
     process: Child,
     _router: Option<WeftRouter>,
 }
 
 impl Proxy {
     /// Starts a proxy with routes for this number of host names, and waits until it accepts connections.
-    /// `weft`: the program under test.
+    /// Those that run at the same time need a `number` each.
     pub(crate) fn start(
         site: &Site,
-        software: Software,
-        weft: &Path,
+        number: u16,
+        software: &Software,
+        log: Log,
         routes: usize,
     ) -> anyhow::Result<Proxy> {
-        let dir = site.dir().join("router");
+        let ports = [8080 + number, 8440 + number];
+        let dir = site.dir().join(format!("router-{number}"));
         let words = match software {
-            Software::Weft(_) => {
+            Software::Weft(weft) => {
                 let environment = ENVIRONMENT.map(|(name, value)| format!("{name}={value}"));
                 let (weft, dir) = (weft.display().to_string(), dir.display().to_string());
                 let words = ["env".to_owned()].into_iter().chain(environment);
                 words.chain([weft, "http-router".to_owned(), dir]).collect()
             }
-            Software::Haproxy(log) => {
-                let [port, _] = software.ports();
-                let name = format!("haproxy-{port}.conf");
-                let config = site.write(&name, &haproxy_config(site, software, log))?;
+            Software::Haproxy => {
+                let name = format!("haproxy-{number}.conf");
+                let config = site.write(&name, &haproxy_config(site, ports, log))?;
                 // As Weft's, its log is a file in memory. Without a log it stays empty.
                 let log = site.dir().join(format!("{name}.log"));
                 let (config, log) = (config.display(), log.display());
                 let line = format!("exec haproxy -db -f {config} >{log}");
                 ["sh", "-c", &line].map(str::to_owned).to_vec()
             }
-            Software::Nginx(log) => {
-                let [port, _] = software.ports();
-                let config = nginx_config(site, software, log, routes);
-                let config = site.write(&format!("nginx-{port}.conf"), &config)?;
+            Software::Nginx => {
+                // It would add to the log of the one before, which is in memory.
+                site.write("nginx-access.log", "")?;
+                let config = nginx_config(site, ports, log, routes);
+                let config = site.write(&format!("nginx-{number}.conf"), &config)?;
                 nginx(site.dir(), &config)
             }
         };
         let mut proxy = Proxy {
-            software,
+            ports,
             process: site.spawn_proxy(&words)?,
             _router: None,
         };
-        if let Software::Weft(log) = software {
-            let (ports, logs) = (software.ports(), log == Log::On);
-            let router = WeftRouter::configure(site, &dir, ports, logs, routes)?;
+        if let Software::Weft(_) = software {
+            let router = WeftRouter::configure(site, &dir, ports, log == Log::On, routes)?;
             proxy._router = Some(router);
         }
-        for port in software.ports() {
+        for port in ports {
             site.wait_for((Ipv4Addr::LOCALHOST, port).into())?;
         }
         Ok(proxy)
+    }
+
+    /// Connects clients to it, inside of `Site::generate`. `seed`: of the times of their requests.
+    pub(crate) fn connect(
+        &self,
+        site: &Site,
+        protocol: Protocol,
+        seed: u64,
+    ) -> anyhow::Result<Load> {
+        Load::connect(self.ports, protocol, &site.tls, seed)
     }
 
     /// Its process ID.
@@ -119,8 +119,7 @@ pub(super) fn host(number: usize) -> String {
     }
 }
 
-fn haproxy_config(site: &Site, software: Software, log: Log) -> String {
-    let [http, https] = software.ports();
+fn haproxy_config(site: &Site, [http, https]: [u16; 2], log: Log) -> String {
     let pem = site.certificate();
     let pem = pem.display();
     let [log, logged] = match log {
@@ -139,8 +138,7 @@ fn haproxy_config(site: &Site, software: Software, log: Log) -> String {
     )
 }
 
-fn nginx_config(site: &Site, software: Software, log: Log, routes: usize) -> String {
-    let [http, https] = software.ports();
+fn nginx_config(site: &Site, [http, https]: [u16; 2], log: Log, routes: usize) -> String {
     let pem = site.certificate();
     let pem = pem.display();
     let log = match log {

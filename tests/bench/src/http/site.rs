@@ -2,7 +2,12 @@
 
 use crate::data_plane::TempNetns;
 use crate::data_plane::run;
+use crate::http::client::tls_config;
 use anyhow::Context;
+use nix::sched::CpuSet;
+use nix::sched::sched_setaffinity;
+use nix::unistd::Pid;
+use rustls::ClientConfig;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -12,6 +17,7 @@ use std::path::PathBuf;
 use std::process::Child;
 use std::process::Command;
 use std::process::Stdio;
+use std::sync::Arc;
 use tempfile::TempDir;
 use weft_rig::poll;
 use weft_tests::CEILING;
@@ -20,6 +26,8 @@ use weft_tests::CEILING;
 pub(crate) const HOST: &str = "bench.example.com";
 /// Address and port of the server.
 pub(crate) const SERVER: (Ipv4Addr, u16) = (Ipv4Addr::new(10, 255, 1, 10), 8000);
+/// What the server answers.
+pub(super) const BODY: &str = "hello\n";
 
 const SERVER_CONFIG: &str = "daemon off;\nmaster_process off;\npid server.pid;\nevents { worker_connections 8192; }\n\
                              http {\n access_log off;\n keepalive_requests 1000000000;\n\
@@ -32,6 +40,8 @@ pub(crate) struct Site {
     dir: TempDir,
     server: Option<Child>,
     cores: [u32; 2],
+    /// For clients that trust the certificate.
+    pub(super) tls: Arc<ClientConfig>,
 }
 
 impl Site {
@@ -40,11 +50,13 @@ impl Site {
         // In memory, as the router's directory below /run is on real machines.
         let dir = tempfile::tempdir_in("/dev/shm")?;
         let netns = TempNetns::new(dir.path().join("netns"))?;
+        let made = rcgen::generate_simple_self_signed([HOST.to_owned()])?;
         let mut site = Site {
             netns,
             dir,
             server: None,
             cores: cores()?,
+            tls: tls_config(made.cert.der().clone())?,
         };
         let addr = format!("{}/32", SERVER.0);
         run(site.netns.netns(), &["ip", "link", "set", "lo", "up"])?;
@@ -52,7 +64,9 @@ impl Site {
             site.netns.netns(),
             &["ip", "address", "add", &addr, "dev", "lo"],
         )?;
-        site.make_certificate()?;
+        // One file for both: nginx and HAProxy read it so, too.
+        let pem = made.cert.pem() + &made.signing_key.serialize_pem();
+        fs::write(site.certificate(), pem)?;
         let config = site.write("server.conf", SERVER_CONFIG)?;
         let words = nginx(site.dir(), &config);
         site.server = Some(site.spawn(site.cores[1], &words)?);
@@ -82,11 +96,18 @@ impl Site {
         self.spawn(self.cores[0], words)
     }
 
-    /// Runs a load generator to its end, on the other core.
-    pub(crate) fn generate(&self, words: &[&str]) -> anyhow::Result<String> {
-        let core = self.cores[1].to_string();
-        let all = [&["taskset", "-c", &core], words].concat();
-        run(self.netns.netns(), &all)
+    /// Generates load on the other core, which the server has too.
+    pub(crate) fn generate<T: Send>(
+        &self,
+        load: impl FnOnce() -> anyhow::Result<T> + Send,
+    ) -> anyhow::Result<T> {
+        self.netns.netns().run_in(|| {
+            let mut core = CpuSet::new();
+            core.set(self.cores[1].try_into()?)?;
+            // Of this thread, which ends with the load.
+            sched_setaffinity(Pid::from_raw(0), &core)?;
+            load()
+        })?
     }
 
     /// Waits until something accepts connections.
@@ -106,39 +127,6 @@ impl Site {
             .stdout(Stdio::null());
         let child = self.netns.netns().run_in(|| command.spawn())?;
         child.with_context(|| format!("start {words:?}"))
-    }
-
-    fn make_certificate(&self) -> anyhow::Result<()> {
-        let path = self.certificate();
-        let (pem, name) = (path.display().to_string(), format!("DNS:{HOST}"));
-        let alternative = format!("subjectAltName={name}");
-        // One file for both: nginx and HAProxy read it so, too.
-        let key = self.dir().join("key.pem").display().to_string();
-        run(
-            self.netns.netns(),
-            &[
-                "openssl",
-                "req",
-                "-x509",
-                "-newkey",
-                "ec",
-                "-pkeyopt",
-                "ec_paramgen_curve:prime256v1",
-                "-nodes",
-                "-days",
-                "2",
-                "-subj",
-                "/CN=bench",
-                "-addext",
-                &alternative,
-                "-keyout",
-                &key,
-                "-out",
-                &pem,
-            ],
-        )?;
-        let both = [fs::read(&path)?, fs::read(&key)?].concat();
-        Ok(fs::write(path, both)?)
     }
 }
 
