@@ -4,6 +4,7 @@ use crate::filter::Clients;
 use crate::metrics::ConnectionCounts;
 use crate::notes::Notes;
 use crate::opening::Opening;
+use crate::outbox::Outbox;
 use crate::proxy::Connection;
 use crate::proxy::Worker;
 use crate::proxy::serve;
@@ -100,11 +101,12 @@ pub(crate) struct Edge {
 }
 
 impl Edge {
-    pub(crate) fn new(shared: Arc<Shared>, notes: Rc<Notes>) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, notes: Rc<Notes>, outbox: Outbox) -> Self {
         let worker = Worker::new(
             Arc::clone(&shared.state),
             Arc::clone(&shared.clients),
             notes,
+            outbox,
             CancellationToken::new(),
         );
         Self {

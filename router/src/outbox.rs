@@ -1,8 +1,8 @@
-//! Sends the small writes of a thread's connections in batches.
+//! Sends the small writes of a busy thread's connections in batches.
 //!
 //! The kernel's code for sending pushes the router's out of the processor's caches, and the other way round. So a
-//! thread first works on the connections that are ready, and then sends for all of them. Nothing waits for a timer, or
-//! for work that has not arrived yet.
+//! busy thread first works on the connections that are ready, and then sends for all of them. Nothing waits for a timer,
+//! or for work that has not arrived yet. A thread with little to do would save nothing, and sends at once.
 
 use parking_lot::Mutex;
 use socket2::SockRef;
@@ -25,14 +25,24 @@ use tokio_util::task::AbortOnDropHandle;
 /// Most bytes that a connection keeps back: a head with a short body. More are not worth the copy.
 const SMALL: usize = 4 << 10;
 /// Most connections of a batch. The first one waits for the work on all others.
-const BATCH: usize = 16;
+const BATCH: usize = 64;
+/// Writes between two waits for the kernel from which on a thread is busy.
+const BUSY: usize = 6;
 
 /// Only one thread uses it. It has a lock because hyper wants connections that can be sent to others.
 type Shared<T> = Arc<Mutex<T>>;
 
 /// The connections of a thread that have something to send.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Outbox(Shared<Vec<Shared<Socket>>>);
+pub(crate) struct Outbox(Shared<Batch>);
+
+#[derive(Debug, Default)]
+struct Batch {
+    sockets: Vec<Shared<Socket>>,
+    /// Writes since the thread has waited for the kernel, and in the round before.
+    writes: usize,
+    writes_before: usize,
+}
 
 impl Outbox {
     /// Lets a connection write through it.
@@ -50,24 +60,40 @@ impl Outbox {
         }
     }
 
-    fn add(&self, socket: Shared<Socket>) {
+    /// Takes note that the thread has done all it can, and waits for the kernel.
+    pub(crate) fn end_round(&self) {
         let mut batch = self.0.lock();
-        batch.push(socket);
-        if batch.len() >= BATCH {
-            batch.drain(..).for_each(send);
-        } else if batch.len() == 1 {
+        batch.writes_before = std::mem::take(&mut batch.writes);
+    }
+
+    fn add(&self, socket: &Shared<Socket>) {
+        let mut batch = self.0.lock();
+        batch.writes = batch.writes.saturating_add(1);
+        if batch.writes.max(batch.writes_before) < BUSY {
+            return send(socket);
+        }
+        batch.sockets.push(Arc::clone(socket));
+        if batch.sockets.len() >= BATCH {
+            batch.send();
+        } else if batch.sockets.len() == 1 {
             let batch = Arc::clone(&self.0);
             // Its turn comes after the tasks that are ready now.
-            tokio::spawn(async move { batch.lock().drain(..).for_each(send) });
+            tokio::spawn(async move { batch.lock().send() });
         }
     }
 }
 
+impl Batch {
+    fn send(&mut self) {
+        self.sockets.drain(..).for_each(|socket| send(&socket));
+    }
+}
+
 /// Sends what a connection has kept back, now or when the kernel has room for it.
-fn send(shared: Shared<Socket>) {
+fn send(shared: &Shared<Socket>) {
     let mut socket = shared.lock();
     if socket.try_send().is_pending() {
-        let shared = Arc::clone(&shared);
+        let shared = Arc::clone(shared);
         let backlog = tokio::spawn(poll_fn(move |cx| shared.lock().poll_send(cx)));
         socket.backlog = Some(AbortOnDropHandle::new(backlog));
     }
@@ -184,7 +210,7 @@ impl AsyncWrite for Batched {
         }
         drop(socket);
         if first {
-            self.outbox.add(Arc::clone(&self.socket));
+            self.outbox.add(&self.socket);
         }
         Poll::Ready(Ok(length))
     }

@@ -10,6 +10,12 @@ use tokio::time::timeout;
 
 const CEILING: Duration = Duration::from_secs(30);
 
+fn busy() -> Outbox {
+    let outbox = Outbox::default();
+    outbox.0.lock().writes = BUSY;
+    outbox
+}
+
 async fn pair(outbox: &Outbox) -> (Batched, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stream = TcpStream::connect(listener.local_addr().unwrap()).await;
@@ -38,7 +44,7 @@ async fn fill(io: &mut Batched) -> Vec<u8> {
 
 #[tokio::test]
 async fn parts_of_any_size_arrive_in_their_order() {
-    let (mut io, peer) = pair(&Outbox::default()).await;
+    let (mut io, peer) = pair(&busy()).await;
     let mut all = Vec::new();
     for (letter, size) in (b'a'..).zip([3, SMALL, 1, 0, 5000, SMALL - 1, 1, 1]) {
         let part = vec![letter; size];
@@ -52,8 +58,26 @@ async fn parts_of_any_size_arrive_in_their_order() {
 }
 
 #[tokio::test]
-async fn a_full_batch_leaves_while_the_thread_is_still_busy() {
+async fn writes_are_kept_back_only_while_the_thread_is_busy() {
     let outbox = Outbox::default();
+    let (mut io, _peer) = pair(&outbox).await;
+    let mut kept = Vec::new();
+    for writes in [1, BUSY + 1, 1, 1] {
+        let mut count = 0;
+        for _ in 0..writes {
+            io.write_all(b"x").await.unwrap();
+            count += io.socket.lock().unsent.len();
+            yield_now().await;
+        }
+        kept.push(count);
+        outbox.end_round();
+    }
+    assert_eq!(kept, [0, 2, 1, 0]);
+}
+
+#[tokio::test]
+async fn a_full_batch_leaves_while_the_thread_is_still_busy() {
+    let outbox = busy();
     let mut pairs = Vec::new();
     for _ in 0..BATCH {
         pairs.push(pair(&outbox).await);
@@ -71,7 +95,7 @@ async fn a_full_batch_leaves_while_the_thread_is_still_busy() {
 
 #[tokio::test]
 async fn a_slow_peer_gets_the_last_bytes_though_nobody_writes_any_more() {
-    let (mut io, mut peer) = pair(&Outbox::default()).await;
+    let (mut io, mut peer) = pair(&busy()).await;
     let all = fill(&mut io).await;
     let mut read = vec![0; all.len()];
     let done = timeout(CEILING, peer.read_exact(&mut read)).await;
@@ -82,7 +106,7 @@ async fn a_slow_peer_gets_the_last_bytes_though_nobody_writes_any_more() {
 #[tokio::test]
 async fn writes_and_the_end_wait_for_a_slow_peer() {
     for more in [0, SMALL] {
-        let (mut io, peer) = pair(&Outbox::default()).await;
+        let (mut io, peer) = pair(&busy()).await;
         let mut all = fill(&mut io).await;
         all.extend(vec![1; more]);
         // In a task of its own, which only the connection wakes.
@@ -98,7 +122,7 @@ async fn writes_and_the_end_wait_for_a_slow_peer() {
 
 #[tokio::test]
 async fn a_peer_that_takes_nothing_does_not_keep_a_dropped_connection() {
-    let (mut io, _peer) = pair(&Outbox::default()).await;
+    let (mut io, _peer) = pair(&busy()).await;
     fill(&mut io).await;
     let socket = Arc::downgrade(&io.socket);
     drop(io);
@@ -108,7 +132,7 @@ async fn a_peer_that_takes_nothing_does_not_keep_a_dropped_connection() {
 
 #[tokio::test]
 async fn a_write_that_failed_ends_reading_and_writing_and_is_known_as_unsent() {
-    let (mut io, _peer) = pair(&Outbox::default()).await;
+    let (mut io, _peer) = pair(&busy()).await;
     io.shutdown().await.unwrap();
     io.write_all(b"lost").await.unwrap();
     let read = timeout(CEILING, io.read(&mut [0])).await;

@@ -3,6 +3,7 @@
 use crate::accept::Edge;
 use crate::accept::Shared;
 use crate::notes::Notes;
+use crate::outbox::Outbox;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
@@ -48,14 +49,17 @@ impl Threads {
             let (order, received) = mpsc::unbounded_channel();
             let (shared, cut, alive) = (Arc::clone(shared), cut.clone(), alive.clone());
             let work = move || {
+                let outbox = Outbox::default();
+                let parked = outbox.clone();
                 let mut runtime = Builder::new_current_thread();
+                runtime.on_thread_park(move || parked.end_round());
                 let runtime = match runtime.enable_all().build_local(LocalOptions::default()) {
                     Ok(runtime) => runtime,
                     Err(error) => return drop(failed.send(error)),
                 };
                 drop(failed);
                 let notes = Rc::new(notes);
-                let edge = Rc::new(Edge::new(shared, notes.clone()));
+                let edge = Rc::new(Edge::new(shared, notes.clone(), outbox));
                 runtime.spawn_local(async move { notes.write_when_due().await });
                 runtime.block_on(serve(edge, received, cut));
                 drop((runtime, alive));

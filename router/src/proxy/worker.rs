@@ -52,6 +52,7 @@ impl Worker {
         state: Arc<ArcSwap<State>>,
         clients: Arc<Clients>,
         recorder: Rc<dyn Recorder>,
+        outbox: Outbox,
         shutdown: CancellationToken,
     ) -> Self {
         let routes = Rc::new(Routes::new(state.load_full()));
@@ -62,7 +63,7 @@ impl Worker {
             limits: Limits::default(),
             watch: Watch::new(),
             pool: Pool::default(),
-            outbox: Outbox::default(),
+            outbox,
             budget: Budget::default(),
             leftovers: Rc::default(),
             current: RefCell::new(Cache::new(state)),

@@ -3,6 +3,7 @@
 use crate::exchange::Exchange;
 use crate::exchange::Recorder;
 use crate::filter::Clients;
+use crate::outbox::Outbox;
 use crate::proxy::Connection;
 use crate::proxy::Spawn;
 use crate::proxy::Worker;
@@ -171,7 +172,13 @@ impl Rig {
         let state = Arc::new(ArcSwap::from_pointee(state));
         let recorder = Rc::new(records.clone());
         let shutdown = CancellationToken::new();
-        let mut worker = Worker::new(state.clone(), Arc::<Clients>::default(), recorder, shutdown);
+        let mut worker = Worker::new(
+            state.clone(),
+            Arc::<Clients>::default(),
+            recorder,
+            Outbox::default(),
+            shutdown,
+        );
         worker.limits = limits;
         let worker = Rc::new(worker);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
