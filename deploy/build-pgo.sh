@@ -47,5 +47,6 @@ if [ ! "$profile" -nt "$counting/weft" ]; then
     rm -rf "$target/optimised"
     mv "$profile.new" "$profile"
 fi
-build optimised "-Cprofile-use=$profile"
+# Processes that are killed record no values, such as the targets of calls. LLVM would warn of it for each function.
+build optimised "-Cprofile-use=$profile -Awarnings"
 ln -sfn "optimised/$host/release" "$target/release"
