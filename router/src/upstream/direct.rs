@@ -108,19 +108,23 @@ impl Direct {
     /// Sends what is left of the request, and reads the head of its answer. Its state is here and not in a
     /// future: a request's future is moved several times, as a whole.
     pub(crate) fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, Lost>> {
-        ready!(self.poll_send(cx))?;
         loop {
             if !self.received.is_empty() {
                 let head = Head::take(&mut self.received, self.asks_head);
                 if let Some(head) = head.map_err(Lost::malformed)? {
-                    self.last |= head.last;
+                    self.last |= head.last || self.sent < self.head.len();
                     self.rest = head.rest;
                     return Poll::Ready(Ok(head.response));
                 }
                 // It came in parts, which is rare.
                 self.room = BytesMut::from(&*std::mem::take(&mut self.received));
             }
-            let error = match ready!(self.poll_read(cx)) {
+            // Reading comes first: a request that meets a closed connection stays unsent, so another task may get it.
+            let Poll::Ready(read) = self.poll_read(cx) else {
+                ready!(self.poll_send(cx))?;
+                return Poll::Pending;
+            };
+            let error = match read {
                 Ok(0) => io::ErrorKind::UnexpectedEof.into(),
                 Ok(_) => continue,
                 Err(error) => error,

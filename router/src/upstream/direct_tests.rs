@@ -200,3 +200,15 @@ async fn a_request_that_meets_a_closed_connection_is_not_sent_and_known_as_such(
     drop(connection);
     assert_eq!(task.read(&mut [0]).await.unwrap(), 0);
 }
+
+#[tokio::test]
+async fn an_answer_before_the_end_of_the_request_is_the_last_of_its_connection() {
+    let (mut connection, mut task) = pair().await;
+    let answer = b"HTTP/1.1 431 Too Large\r\nContent-Length: 0\r\n\r\n";
+    task.write_all(answer).await.unwrap();
+    // More than the kernel keeps for a task that reads nothing.
+    begin(&mut connection, "GET", ("cookie", &"a".repeat(32 << 20)));
+    let response = poll_fn(|cx| connection.poll_answer(cx)).await.unwrap();
+    assert_eq!(response.status(), 431);
+    assert!(!connection.is_ready());
+}
