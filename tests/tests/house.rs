@@ -636,7 +636,7 @@ fn package(manifest: &str) -> &str {
     line.trim_start_matches("name = ").trim_matches('"')
 }
 
-/// All files below `dir` (relative to the root), without what is built or hidden.
+/// All files below `dir` (relative to the root), without what is built, hidden, or made up by fuzzing.
 fn files(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(root().join(dir)).into_iter().flatten() {
@@ -644,7 +644,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = dir.join(&name);
         if entry.file_type().unwrap().is_dir() {
-            if name != "target" && name != ".git" {
+            if !["target", ".git", "corpus", "artifacts"].contains(&name.as_str()) {
                 found.extend(files(&path));
             }
         } else {
