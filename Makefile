@@ -5,6 +5,8 @@ WEFT := target/release/weft
 PROFILE := $(if $(CI),ci,default)
 # Where `make bench` and `make package` find the programs that they build.
 RELEASE := $(if $(PGO),target/pgo/release,target/release)
+# Stable rustfmt takes this option only on its command line.
+FMT := $(CARGO) fmt --all -- --config imports_granularity=Module
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/sbin:/sbin
 
 # What packets, names and connections go through, from a user's side; without one that keeps four machines
@@ -68,7 +70,7 @@ console: ## test the console's page in Chromium
 	$(CARGO) test --locked --profile ci -p weft-console -- --ignored
 
 verify: ## read-only checks: format, lints, house rules, licences
-	$(CARGO) fmt --all -- --check
+	$(FMT) --check
 	@# Where the tests were built with lints, as in CI, only what is left is done.
 	$(if $(LINTED),,$(CARGO) clippy --workspace --all-targets --locked -- -D warnings)
 	$(if $(LINTED),,$(CARGO) test --locked -q --workspace --test house)
@@ -77,7 +79,7 @@ verify: ## read-only checks: format, lints, house rules, licences
 	else echo "verify: cargo-deny is not installed, licences were not checked (cargo install --locked cargo-deny)"; fi
 
 fix: ## write what verify would complain about and a tool can change
-	$(CARGO) fmt --all
+	$(FMT)
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
 bench: ## measure beside etcd, Swarm mode and networks by hand: ONLY=p1,p6 ROUNDS=3 ARGS=--quick [PGO=1]

@@ -2,8 +2,7 @@
 
 use std::error::Error;
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 const ROOT: &str = "proto";
 const PACKAGE: &str = "proto/weft/v1";
@@ -21,10 +20,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     files.sort();
 
     let mut compiler = protox::Compiler::new([ROOT])?;
-    compiler
-        .include_source_info(true)
-        .include_imports(true)
-        .open_files(files)?;
+    compiler.include_source_info(true).include_imports(true).open_files(files)?;
     let out = std::env::var_os("OUT_DIR").ok_or("cargo sets OUT_DIR for build scripts")?;
     let descriptors: PathBuf = Path::new(&out).join("weft.v1.fds");
     fs::write(descriptors, compiler.encode_file_descriptor_set())?;

@@ -9,24 +9,17 @@ use crate::contexts::Bundle;
 use hyper_util::rt::TokioIo;
 use std::error::Error;
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::net::UnixStream;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use tonic::Code;
-use tonic::Response;
-use tonic::Status;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Response, Status};
 use tower::service_fn;
 use weft_pki::user_channel;
-use weft_proto::Name;
-use weft_proto::wire;
 use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::local_client::LocalClient;
+use weft_proto::{Name, wire};
 
 /// Request timeout. A join waits for its managers, everything else is far quicker; a daemon that
 /// takes longer than this hangs.
@@ -136,8 +129,7 @@ impl RequestError {
 
     /// Adds a note after the last retry of a change: one of the attempts may have been applied.
     fn maybe_applied(mut self) -> RequestError {
-        self.message
-            .push_str("; the change may have been made: check before you retry");
+        self.message.push_str("; the change may have been made: check before you retry");
         self
     }
 
@@ -153,10 +145,7 @@ impl RequestError {
 
     /// Reports whether somebody else may have made, changed or removed the object since it was looked at.
     pub(crate) fn is_overtaken(&self) -> bool {
-        matches!(
-            self.code,
-            Code::AlreadyExists | Code::Aborted | Code::NotFound
-        )
+        matches!(self.code, Code::AlreadyExists | Code::Aborted | Code::NotFound)
     }
 
     /// Reports whether the object does not exist.
@@ -169,11 +158,7 @@ impl From<Status> for RequestError {
     fn from(status: Status) -> Self {
         let code = status.code();
         if let Some(why) = weft_pki::explain(&status) {
-            return RequestError {
-                code,
-                message: why,
-                broken: true,
-            };
+            return RequestError { code, message: why, broken: true };
         }
         let broken = BROKEN.contains(&status.message());
         let message = match (code, status.message()) {
@@ -189,11 +174,7 @@ impl From<Status> for RequestError {
             ),
             (_, message) => message.to_owned(),
         };
-        RequestError {
-            code,
-            message,
-            broken,
-        }
+        RequestError { code, message, broken }
     }
 }
 
@@ -204,11 +185,7 @@ pub(crate) fn is_denied(error: &anyhow::Error) -> bool {
 }
 
 /// Messages that are generated on this side when a connection breaks.
-const BROKEN: [&str; 3] = [
-    "transport error",
-    "h2 protocol error",
-    "operation was canceled",
-];
+const BROKEN: [&str; 3] = ["transport error", "h2 protocol error", "operation was canceled"];
 
 fn innermost(error: &dyn Error) -> String {
     let mut last = error;
@@ -232,10 +209,7 @@ impl Client {
             .connect_with_connector(connector)
             .await
             .map_err(|error| unreachable(socket, &error))?;
-        Ok(Client {
-            channel,
-            stale_reads: StaleReads::default(),
-        })
+        Ok(Client { channel, stale_reads: StaleReads::default() })
     }
 
     /// Connects to the first manager of a bundle that answers.
@@ -248,19 +222,13 @@ impl Client {
             let channel = user_channel(*addr, bundle.credentials.clone());
             match timeout(PROBE_TIMEOUT, probe(channel.clone())).await {
                 Ok(Ok(())) => {
-                    return Ok(Client {
-                        channel,
-                        stale_reads: StaleReads::default(),
-                    });
+                    return Ok(Client { channel, stale_reads: StaleReads::default() });
                 }
                 Ok(Err(why)) => reasons.push(why),
                 Err(_) => reasons.push(format!("{addr} does not answer")),
             }
         }
-        Err(Unreachable::Managers {
-            context: context.clone(),
-            reason: reasons.join("; "),
-        })
+        Err(Unreachable::Managers { context: context.clone(), reason: reasons.join("; ") })
     }
 
     /// Sets the consistency of the lists that are read.
@@ -272,10 +240,7 @@ impl Client {
     /// Client for lists that belong to the last one: they are as new as that or newer, and cost the
     /// leader nothing.
     pub(crate) fn continued(&self) -> Client {
-        Client {
-            channel: self.channel.clone(),
-            stale_reads: self.stale_reads.continued(),
-        }
+        Client { channel: self.channel.clone(), stale_reads: self.stale_reads.continued() }
     }
 
     /// Read options to put into list requests.
@@ -326,10 +291,7 @@ impl Client {
         if status.code() != Code::Unimplemented {
             return status.into();
         }
-        let read = Some(wire::ReadOptions {
-            stale: true,
-            min_revision: 0,
-        });
+        let read = Some(wire::ReadOptions { stale: true, min_revision: 0 });
         let request = wire::GetClusterRequest { read };
         let answer = self.control().get_cluster(request).await.ok();
         let shown = answer.and_then(|answer| answer.into_inner().shown);
@@ -360,13 +322,8 @@ impl Client {
 /// Checks that a manager answers and accepts this user's certificate. Its answer does not matter:
 /// many users may not make this call.
 async fn probe(channel: Channel) -> Result<(), String> {
-    let read = Some(wire::ReadOptions {
-        stale: true,
-        min_revision: 0,
-    });
-    let asked = ControlClient::new(channel)
-        .get_cluster(wire::GetClusterRequest { read })
-        .await;
+    let read = Some(wire::ReadOptions { stale: true, min_revision: 0 });
+    let asked = ControlClient::new(channel).get_cluster(wire::GetClusterRequest { read }).await;
     match asked {
         Ok(_) => Ok(()),
         Err(status) => weft_pki::explain(&status).map_or(Ok(()), Err),
@@ -388,12 +345,7 @@ fn unreachable(socket: &Path, error: &(dyn Error + 'static)) -> Unreachable {
     } else {
         innermost(error)
     };
-    Unreachable::Daemon {
-        socket: socket.to_owned(),
-        kind,
-        reason,
-        contexts: Vec::new(),
-    }
+    Unreachable::Daemon { socket: socket.to_owned(), kind, reason, contexts: Vec::new() }
 }
 
 #[cfg(test)]
@@ -426,9 +378,6 @@ mod tests {
         assert!(RequestError::from(Status::unavailable("no leader")).is_transient());
         assert!(RequestError::from(Status::already_exists("taken")).is_overtaken());
         let silent = RequestError::from(Status::new(Code::Internal, ""));
-        assert_eq!(
-            silent.to_string(),
-            "the daemon gave no reason (Internal error)"
-        );
+        assert_eq!(silent.to_string(), "the daemon gave no reason (Internal error)");
     }
 }

@@ -4,8 +4,7 @@ use crate::command::Command;
 use clap::Parser;
 use std::ffi::OsString;
 use std::path::PathBuf;
-use weft_proto::Name;
-use weft_proto::defaults;
+use weft_proto::{Name, defaults};
 use weft_worker::encryption::ENCRYPTOR;
 use weft_worker::runtime::engine::oci::OCI_RUNTIME;
 use weft_worker::runtime::shim::SUBCOMMANDS;
@@ -81,10 +80,7 @@ pub(crate) fn parse() -> Cli {
 pub(crate) fn task_process() -> Option<impl Iterator<Item = OsString>> {
     let mut args = std::env::args_os().skip(1).peekable();
     let verb = args.peek()?;
-    SUBCOMMANDS
-        .iter()
-        .any(|known| verb == *known)
-        .then_some(args)
+    SUBCOMMANDS.iter().any(|known| verb == *known).then_some(args)
 }
 
 /// Returns the arguments if a container engine started this process as its runtime.
@@ -104,9 +100,7 @@ pub(crate) fn config_dir() -> Option<PathBuf> {
     let set = |name| variable(name).filter(|value| !value.is_empty());
     let home = || Some(PathBuf::from(set("HOME")?).join(".config"));
     let conventional = || set("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home);
-    set("WEFT_CONFIG")
-        .map(PathBuf::from)
-        .or_else(|| Some(conventional()?.join("weft")))
+    set("WEFT_CONFIG").map(PathBuf::from).or_else(|| Some(conventional()?.join("weft")))
 }
 
 /// Files in which Docker and Podman keep the user's logins at image registries.
@@ -126,10 +120,7 @@ pub(crate) fn notify_socket() -> Option<OsString> {
 }
 
 /// Reads an environment variable, for `--env NAME`; `None` if it is not UTF-8.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the one place where the environment is read"
-)]
+#[expect(clippy::disallowed_methods, reason = "the one place where the environment is read")]
 pub(crate) fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
@@ -150,8 +141,7 @@ mod tests {
         let flags = command.get_arguments().map(clap::Arg::get_help);
         let own = own.into_iter().chain(flags).flatten();
         let own = own.map(ToString::to_string);
-        own.chain(command.get_subcommands().flat_map(texts))
-            .collect()
+        own.chain(command.get_subcommands().flat_map(texts)).collect()
     }
 
     #[test]
@@ -167,14 +157,10 @@ mod tests {
 
     #[test]
     fn the_socket_may_be_given_before_and_after_the_command() {
-        for line in [
-            ["weft", "--socket", "/x", "node", "ls"],
-            ["weft", "node", "ls", "--socket", "/x"],
-        ] {
-            assert_eq!(
-                Cli::try_parse_from(line).unwrap().socket,
-                Some(PathBuf::from("/x"))
-            );
+        for line in
+            [["weft", "--socket", "/x", "node", "ls"], ["weft", "node", "ls", "--socket", "/x"]]
+        {
+            assert_eq!(Cli::try_parse_from(line).unwrap().socket, Some(PathBuf::from("/x")));
         }
     }
 }

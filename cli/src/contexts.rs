@@ -8,18 +8,13 @@
 
 mod bundle;
 
-pub(crate) use bundle::Bundle;
-pub(crate) use bundle::BundleError;
-pub(crate) use bundle::write_new;
+pub(crate) use bundle::{Bundle, BundleError, write_new};
 
 use crate::text_file;
-use std::fs;
-use std::io;
 use std::io::Write;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 use weft_pki::RootCert;
 use weft_proto::Name;
 
@@ -171,24 +166,17 @@ impl Contexts {
 
     fn prepare(&self) -> Result<(), ContextError> {
         let dir = self.dir.join("contexts");
-        let made = fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&dir);
+        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir);
         made.map_err(|source| ContextError::File { path: dir, source })
     }
 }
 
 /// Reads a bundle from a file.
 pub(crate) fn read(path: &Path) -> Result<Bundle, ContextError> {
-    let text = text_file::read(path).map_err(|source| ContextError::File {
-        path: path.to_owned(),
-        source,
-    })?;
-    Bundle::from_text(&text).map_err(|source| ContextError::Bundle {
-        path: path.to_owned(),
-        source,
-    })
+    let text = text_file::read(path)
+        .map_err(|source| ContextError::File { path: path.to_owned(), source })?;
+    Bundle::from_text(&text)
+        .map_err(|source| ContextError::Bundle { path: path.to_owned(), source })
 }
 
 /// Writes key, certificate and roots under the names that Docker's tools look for.
@@ -220,11 +208,7 @@ fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}
     }
-    let mut file = fs::OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&new)?;
+    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
     file.write_all(content)?;
     file.sync_all()?;
     fs::rename(new, path)
@@ -277,10 +261,7 @@ mod tests {
             write_for_docker(&dir, &bundle("alice")).unwrap();
         }
         let key = dir.join("key.pem");
-        assert_eq!(
-            fs::metadata(&key).unwrap().permissions().mode() & 0o777,
-            0o600
-        );
+        assert_eq!(fs::metadata(&key).unwrap().permissions().mode() & 0o777, 0o600);
         assert!(fs::read_to_string(key).unwrap().contains("PRIVATE KEY"));
         for name in ["ca.pem", "cert.pem"] {
             let text = fs::read_to_string(dir.join(name)).unwrap();

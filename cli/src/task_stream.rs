@@ -1,27 +1,17 @@
 //! Reaches into tasks through a manager: opens a stream, and passes data between it and the streams of this
 //! side.
 
-use crate::client::Client;
-use crate::client::RequestError;
+use crate::client::{Client, RequestError};
 use std::io;
 use std::pin::pin;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWrite;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
-use weft_proto::access::AccessOrder;
-use weft_proto::access::CHUNK;
-use weft_proto::access::FRAMES;
-use weft_proto::access::SendCredit;
-use weft_proto::access::Taken;
-use weft_proto::access::WINDOW;
+use weft_proto::access::{AccessOrder, CHUNK, FRAMES, SendCredit, Taken, WINDOW};
 use weft_proto::wire;
-use weft_proto::wire::AccessEnded;
-use weft_proto::wire::AccessFrame;
 use weft_proto::wire::access_frame::Kind;
+use weft_proto::wire::{AccessEnded, AccessFrame};
 
 /// An open way into a task. Dropping it ends what runs there.
 #[derive(Debug)]
@@ -54,10 +44,8 @@ impl TaskStream {
         order: &AccessOrder,
     ) -> Result<TaskStream, StreamError> {
         let (to_task, queue) = mpsc::channel(FRAMES);
-        let start = Kind::Start(wire::AccessStart {
-            target: target.to_owned(),
-            kind: Some(order.into()),
-        });
+        let start =
+            Kind::Start(wire::AccessStart { target: target.to_owned(), kind: Some(order.into()) });
         // There is room for it.
         let _ = to_task.try_send(start.into());
         let answer = client.control().access(ReceiverStream::new(queue)).await;
@@ -67,11 +55,7 @@ impl TaskStream {
         };
         let first = from_task.message().await.map_err(RequestError::from)?;
         match first.and_then(|frame| frame.kind) {
-            Some(Kind::Begun(begun)) => Ok(TaskStream {
-                to_task,
-                from_task,
-                begun,
-            }),
+            Some(Kind::Begun(begun)) => Ok(TaskStream { to_task, from_task, begun }),
             Some(Kind::Ended(ended)) => Err(StreamError::Refused(ended)),
             Some(_) | None => Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
         }
@@ -97,11 +81,7 @@ impl TaskStream {
         errors: impl AsyncWrite + Unpin,
         mut events: mpsc::Receiver<Kind>,
     ) -> Result<AccessEnded, StreamError> {
-        let TaskStream {
-            to_task,
-            mut from_task,
-            ..
-        } = self;
+        let TaskStream { to_task, mut from_task, .. } = self;
         let (chunks, queue) = mpsc::channel(WINDOW as usize);
         let mut chunks = Some(chunks);
         let mut writing = pin!(write(queue, output, errors, to_task.clone()));

@@ -1,10 +1,6 @@
 //! Hands the terminal over to a program elsewhere: raw mode, and its size.
 
-use rustix::termios::OptionalActions;
-use rustix::termios::Termios;
-use rustix::termios::tcgetattr;
-use rustix::termios::tcgetwinsize;
-use rustix::termios::tcsetattr;
+use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use std::io;
 use weft_proto::access::TerminalSize;
 
@@ -31,18 +27,12 @@ impl Drop for RawTerminal {
 }
 
 /// Size that programs expect if there is none to be found.
-const USUAL: TerminalSize = TerminalSize {
-    rows: 24,
-    columns: 80,
-};
+const USUAL: TerminalSize = TerminalSize { rows: 24, columns: 80 };
 
 /// Returns the size of the terminal that shows standard output.
 pub(crate) fn size() -> TerminalSize {
     let found = tcgetwinsize(io::stdout()).or_else(|_| tcgetwinsize(io::stdin()));
-    let found = found.map(|size| TerminalSize {
-        rows: size.ws_row,
-        columns: size.ws_col,
-    });
+    let found = found.map(|size| TerminalSize { rows: size.ws_row, columns: size.ws_col });
     // Serial lines do not know theirs.
     let known = found.ok().filter(|size| size.rows > 0 && size.columns > 0);
     known.unwrap_or(USUAL)

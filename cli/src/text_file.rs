@@ -1,8 +1,7 @@
 //! Reads text files as editors save them: UTF-8 or UTF-16, with or without a byte order mark.
 
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 use zeroize::Zeroizing;
 
 /// Byte order mark.

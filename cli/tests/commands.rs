@@ -70,10 +70,7 @@ fn every_word_of_the_rig_is_understood() {
         let init = memory.init.as_ref().unwrap();
         assert_eq!(init.advertise_addr, "192.0.2.1");
         let join = memory.join.as_ref().unwrap();
-        assert_eq!(
-            (&*join.token, &*join.remote_addr),
-            ("tok", "192.0.2.1:2377")
-        );
+        assert_eq!((&*join.token, &*join.remote_addr), ("tok", "192.0.2.1:2377"));
         assert_eq!(join.advertise_addr, "192.0.2.2");
     }
     let token = ok(&fake, &contract::join_token("manager"));
@@ -95,40 +92,21 @@ fn every_word_of_the_rig_is_understood() {
     let services = json(&fake, &contract::service_ls());
     assert_eq!(contract::rows(&services).len(), 1);
     ok(&fake, &contract::service_rm("web"));
-    assert_eq!(
-        contract::rows(&json(&fake, &contract::service_ls())).len(),
-        0
-    );
+    assert_eq!(contract::rows(&json(&fake, &contract::service_ls())).len(), 0);
 }
 
 #[test]
 fn init_says_how_others_join_and_works_without_cluster() {
     let fake = Fake::start();
     let text = ok(&fake, &["init", "--default-addr-pool", "10.20.0.0/16"]);
-    assert!(
-        text.contains("weft cluster join --token secret-token 192.0.2.1:2377"),
-        "{text}"
-    );
-    let pools = fake
-        .memory
-        .lock()
-        .unwrap()
-        .init
-        .clone()
-        .unwrap()
-        .address_pools;
+    assert!(text.contains("weft cluster join --token secret-token 192.0.2.1:2377"), "{text}");
+    let pools = fake.memory.lock().unwrap().init.clone().unwrap().address_pools;
     assert_eq!(pools, ["10.20.0.0/16"]);
-    assert_eq!(
-        refused(&fake, "init"),
-        "weft: this node is in a cluster already\n"
-    );
+    assert_eq!(refused(&fake, "init"), "weft: this node is in a cluster already\n");
     assert!(refused(&fake, "leave").contains("use --force"));
     ok(&fake, &["leave", "--force"]);
     let text = ok(&fake, &["cluster", "join-token", "worker", "--rotate"]);
-    assert!(
-        text.contains("join --token token-NODE_ROLE_WORKER-true"),
-        "{text}"
-    );
+    assert!(text.contains("join --token token-NODE_ROLE_WORKER-true"), "{text}");
 }
 
 #[test]
@@ -153,19 +131,13 @@ fn a_token_for_a_purpose_is_made_listed_and_removed() {
             "rack 7",
         ],
     );
-    assert!(
-        text.contains("join --token told-once 192.0.2.1:2377"),
-        "{text}"
-    );
+    assert!(text.contains("join --token told-once 192.0.2.1:2377"), "{text}");
     assert!(text.contains("not shown again"), "{text}");
     // The short form, and only the token.
     let short = ["cluster", "join-token", "worker", "--ttl", "30m", "-q"];
     assert_eq!(ok(&fake, &short), "told-once\n");
     let made = fake.memory.lock().unwrap().tokens.clone();
-    assert_eq!(
-        (made[0].role(), made[1].role()),
-        (wire::NodeRole::Manager, wire::NodeRole::Worker)
-    );
+    assert_eq!((made[0].role(), made[1].role()), (wire::NodeRole::Manager, wire::NodeRole::Worker));
     assert_eq!((made[0].uses_left, made[1].uses_left), (Some(2), None));
     assert!(made[0].approve && made[0].name == "rack 7" && made[0].labels[0].key == "zone");
     let rows = json(&fake, &["cluster", "join-token", "ls", "--format", "json"]);
@@ -188,11 +160,7 @@ fn who_waits_to_be_let_in_reads_for_what_and_asks_again() {
     fake.memory.lock().unwrap().waits = 2;
     let run = weft(&fake.socket(), &["join", "--token", "tok", "192.0.2.1"]);
     assert_eq!(run.code, 0, "{run:?}");
-    assert_eq!(
-        run.err.matches("waiting for approval").count(),
-        1,
-        "{run:?}"
-    );
+    assert_eq!(run.err.matches("waiting for approval").count(), 1, "{run:?}");
     assert!(run.err.contains("weft node accept"), "{run:?}");
     assert!(run.out.contains("joined the cluster"), "{run:?}");
     assert_eq!(ok(&fake, &["node", "accept", "n7"]), "n7\n");
@@ -205,53 +173,19 @@ fn who_waits_to_be_let_in_reads_for_what_and_asks_again() {
 fn a_service_lives_its_life() {
     let fake = Fake::start();
     ok(&fake, &["network", "create", "net"]);
-    let create = [
-        "service",
-        "create",
-        "--name",
-        "web",
-        "--network",
-        "net",
-        "sleep",
-        "9",
-    ];
+    let create = ["service", "create", "--name", "web", "--network", "net", "sleep", "9"];
     let run = weft(&fake.socket(), &create);
     assert_eq!(run.code, 0, "{run:?}");
-    assert_eq!(
-        run.out.trim().len(),
-        25,
-        "the identifier, and nothing else: {run:?}"
-    );
+    assert_eq!(run.out.trim().len(), 25, "the identifier, and nothing else: {run:?}");
     assert!(run.err.contains("web: 1/1 tasks running"), "{run:?}");
-    assert_eq!(
-        ok(&fake, &["service", "scale", "web=4"]),
-        "web scaled to 4\n"
-    );
-    ok(
-        &fake,
-        &[
-            "service",
-            "update",
-            "web",
-            "--env-add",
-            "A=1",
-            "--network-rm",
-            "net",
-            "-d",
-        ],
-    );
+    assert_eq!(ok(&fake, &["service", "scale", "web=4"]), "web scaled to 4\n");
+    ok(&fake, &["service", "update", "web", "--env-add", "A=1", "--network-rm", "net", "-d"]);
     let inspect = json(&fake, &["service", "inspect", "web"]);
     assert_eq!(inspect[0]["spec"]["task"]["env"][0], "A=1");
-    assert_eq!(
-        inspect[0]["spec"]["task"]["networks"],
-        serde_json::json!([])
-    );
+    assert_eq!(inspect[0]["spec"]["task"]["networks"], serde_json::json!([]));
     let table = ok(&fake, &["service", "ls"]);
     assert!(table.contains("4/4"), "{table}");
-    assert_eq!(
-        ok(&fake, &["service", "ps", "-q", "web"]).lines().count(),
-        4
-    );
+    assert_eq!(ok(&fake, &["service", "ps", "-q", "web"]).lines().count(), 4);
     assert!(ok(&fake, &["service", "inspect", "--format", "table", "web"]).contains("sleep 9"));
     assert_eq!(ok(&fake, &["node", "ps"]).lines().count(), 5);
     let logs = weft(&fake.socket(), &["service", "logs", "web"]);
@@ -299,24 +233,13 @@ fn a_stack_brings_the_logins_that_its_images_need() {
     let deploy = |option: &str| {
         let args = ["stack", "deploy", option, "--detach", "-c", &file, "shop"];
         let none = dir.path().join("none.json");
-        let variables = [
-            ("DOCKER_CONFIG", dir.path()),
-            ("REGISTRY_AUTH_FILE", none.as_path()),
-        ];
+        let variables = [("DOCKER_CONFIG", dir.path()), ("REGISTRY_AUTH_FILE", none.as_path())];
         let run = weft_with(&fake.socket(), &args, &variables);
         assert_eq!(run.code, 0, "{run:?}");
         run
     };
     let logins = || std::mem::take(&mut fake.memory.lock().unwrap().secrets);
-    let would = [
-        "stack",
-        "deploy",
-        "--with-registry-auth",
-        "--dry-run",
-        "-c",
-        &file,
-        "shop",
-    ];
+    let would = ["stack", "deploy", "--with-registry-auth", "--dry-run", "-c", &file, "shop"];
     ok(&fake, &would);
     deploy("--quiet");
     assert!(logins().is_empty());
@@ -335,26 +258,14 @@ fn a_stack_brings_the_logins_that_its_images_need() {
 fn a_service_that_cannot_work_is_reported_with_its_error() {
     let fake = Fake::start();
     let err = refused(&fake, "service create --name bad -- fail");
-    assert!(
-        err.contains("bad.1 ended 3 times: cannot start fail: no such file"),
-        "{err}"
-    );
+    assert!(err.contains("bad.1 ended 3 times: cannot start fail: no such file"), "{err}");
     assert!(err.contains("weft service logs bad"), "{err}");
-    let err = refused(
-        &fake,
-        "service create --name slow --wait-timeout 500ms -- wait",
-    );
-    assert!(
-        err.contains("slow.1: no node has 1 TiB of memory free"),
-        "{err}"
-    );
+    let err = refused(&fake, "service create --name slow --wait-timeout 500ms -- wait");
+    assert!(err.contains("slow.1: no node has 1 TiB of memory free"), "{err}");
     assert!(err.contains("did not converge within 500ms"), "{err}");
     let table = ok(&fake, &["service", "ps", "slow"]);
     assert!(table.contains("no node has 1 TiB"), "{table}");
-    ok(
-        &fake,
-        &["service", "create", "-d", "--name", "later", "--", "wait"],
-    );
+    ok(&fake, &["service", "create", "-d", "--name", "later", "--", "wait"]);
 }
 
 #[test]
@@ -371,10 +282,7 @@ fn what_servers_refuse_is_shown_in_their_words_only() {
     fake.memory.lock().unwrap().worker = true;
     assert!(refused(&fake, "node ls").contains("there is one at 192.0.2.9:2377"));
     let info = ok(&fake, &["cluster", "info"]);
-    assert!(
-        info.contains("worker") && info.contains("192.0.2.9:2377"),
-        "{info}"
-    );
+    assert!(info.contains("worker") && info.contains("192.0.2.9:2377"), "{info}");
 }
 
 #[test]
@@ -437,14 +345,8 @@ fn shells_get_a_completion_and_the_shim_is_not_for_people() {
     let nowhere = Path::new("/nonexistent");
     assert!(weft(nowhere, &["completion", "bash"]).out.contains("_weft"));
     let help = weft(nowhere, &["--help"]).out;
-    assert!(
-        !help.contains("shim") && !help.contains("task-init"),
-        "{help}"
-    );
-    let shim = Command::new(env!("CARGO_BIN_EXE_weft"))
-        .arg("shim")
-        .output()
-        .unwrap();
+    assert!(!help.contains("shim") && !help.contains("task-init"), "{help}");
+    let shim = Command::new(env!("CARGO_BIN_EXE_weft")).arg("shim").output().unwrap();
     assert_eq!(shim.status.code(), Some(2));
 }
 
@@ -466,12 +368,7 @@ fn a_backup_that_came_in_part_becomes_no_file() {
 #[test]
 fn a_node_says_where_it_moved_to() {
     let fake = Fake::start();
-    let args = [
-        "cluster",
-        "update-addr",
-        "--advertise-addr",
-        "192.0.2.9:2377",
-    ];
+    let args = ["cluster", "update-addr", "--advertise-addr", "192.0.2.9:2377"];
     assert_eq!(
         ok(&fake, &args),
         "This node now advertises 192.0.2.9:2377, and 192.0.2.1 for data path traffic.\n"
@@ -532,9 +429,7 @@ fn the_root_is_shown_changed_and_waited_for_and_certificates_get_another_life() 
         path.to_str().unwrap().to_owned()
     };
     let (cert, key) = (file("a.crt"), file("a.key"));
-    let given = [
-        "cluster", "ca", "--rotate", "--detach", "--cert", &cert, "--key", &key,
-    ];
+    let given = ["cluster", "ca", "--rotate", "--detach", "--cert", &cert, "--key", &key];
     ok(&fake, &given);
     let sent = fake.memory.lock().unwrap().root.clone();
     assert_eq!(sent, Some(("a.crt".to_owned(), "a.key".to_owned())));
@@ -561,10 +456,7 @@ fn a_command_runs_once_with_its_output_and_exit_code_and_leaves_nothing() {
     let failed = weft(&fake.socket(), &words("run --like web -e A=1 fail -x"));
     assert_eq!(failed.code, 3, "{failed:?}");
     assert_eq!(fake.memory.lock().unwrap().services.len(), 1);
-    let detached = ok(
-        &fake,
-        &words("run --like web --name later --detach -- true"),
-    );
+    let detached = ok(&fake, &words("run --like web --name later --detach -- true"));
     assert_eq!(detached, "later\n");
     assert_eq!(fake.memory.lock().unwrap().services.len(), 2);
     let unknown = weft(&fake.socket(), &words("run --like nobody -- true"));
@@ -575,10 +467,7 @@ fn a_command_runs_once_with_its_output_and_exit_code_and_leaves_nothing() {
 fn a_service_is_stopped_started_and_restarted() {
     let fake = Fake::start();
     let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
-    ok(
-        &fake,
-        &words("service create --detach --name web --replicas 2 -- nginx"),
-    );
+    ok(&fake, &words("service create --detach --name web --replicas 2 -- nginx"));
     assert_eq!(ok(&fake, &words("service stop --detach web")), "web\n");
     let shown = ok(&fake, &words("service ls --format {{.Name}}:{{.Replicas}}"));
     assert_eq!(shown, "web:0/0 stopped\n");
@@ -599,10 +488,7 @@ fn a_service_is_stopped_started_and_restarted() {
 fn details_are_formatted_by_templates_and_times_are_readable() {
     let fake = Fake::start();
     let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
-    ok(
-        &fake,
-        &words("service create --detach --name web --replicas 2 -- nginx"),
-    );
+    ok(&fake, &words("service create --detach --name web --replicas 2 -- nginx"));
     let format = "{{.Spec.Name}}={{.Spec.Mode.Replicated.Replicas}}";
     let shown = ok(&fake, &["service", "inspect", "--format", format, "web"]);
     assert_eq!(shown, "web=2\n");

@@ -1,11 +1,9 @@
 //! Makes the few changes that the page offers, after it asked. Managers check who may.
 
 use crate::cluster::STALE;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::json::Json;
-use crate::server::Console;
-use crate::server::Person;
+use crate::server::{Console, Person};
 use axum::Router;
 use axum::extract::Path;
 use axum::http::StatusCode;
@@ -31,10 +29,7 @@ async fn scale(
     Json(scale): Json<Scale>,
 ) -> Result<StatusCode> {
     let mut control = person.cluster.control().await?;
-    let request = wire::ListServicesRequest {
-        target,
-        read: STALE,
-    };
+    let request = wire::ListServicesRequest { target, read: STALE };
     let found = control.list_services(request).await?.into_inner().services;
     let service = found.into_iter().find_map(|found| found.service);
     let service = service.unwrap_or_default();
@@ -61,10 +56,8 @@ async fn scale(
 }
 
 async fn roll_back(person: Person, Path(target): Path<String>) -> Result<StatusCode> {
-    let request = wire::RollbackServiceRequest {
-        target,
-        ..wire::RollbackServiceRequest::default()
-    };
+    let request =
+        wire::RollbackServiceRequest { target, ..wire::RollbackServiceRequest::default() };
     let mut control = person.cluster.control().await?;
     control.rollback_service(request).await?;
     Ok(StatusCode::NO_CONTENT)

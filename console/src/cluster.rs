@@ -1,7 +1,6 @@
 //! Connects to the cluster, and again when the connection breaks: pages stay open for days.
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use futures::future::BoxFuture;
 use std::fmt;
 use std::sync::Arc;
@@ -14,10 +13,8 @@ use weft_proto::wire::control_client::ControlClient;
 const MESSAGE_MAX: usize = 64 << 20;
 
 /// Reads the state of the manager at hand, which needs no majority.
-pub(crate) const STALE: Option<wire::ReadOptions> = Some(wire::ReadOptions {
-    stale: true,
-    min_revision: 0,
-});
+pub(crate) const STALE: Option<wire::ReadOptions> =
+    Some(wire::ReadOptions { stale: true, min_revision: 0 });
 
 /// Connects to a manager that answers, or says why there is none.
 pub type Connect = Arc<dyn Fn() -> BoxFuture<'static, Result<Channel, String>> + Send + Sync>;
@@ -35,9 +32,7 @@ pub struct Cluster {
 
 impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Cluster")
-            .field("person", &self.person)
-            .finish_non_exhaustive()
+        f.debug_struct("Cluster").field("person", &self.person).finish_non_exhaustive()
     }
 }
 
@@ -45,11 +40,7 @@ impl Cluster {
     /// Calls the cluster through what `connect` returns. `person` is shown on the page, as in
     /// "alice, prod".
     pub fn new(person: &str, connect: Connect) -> Self {
-        Cluster {
-            connect,
-            channel: Arc::default(),
-            person: person.into(),
-        }
+        Cluster { connect, channel: Arc::default(), person: person.into() }
     }
 
     /// Returns a client, over a new connection if there is none.

@@ -2,11 +2,9 @@
 
 use crate::json::Json;
 use axum::http::StatusCode;
-use axum::response::IntoResponse;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use serde::Serialize;
-use tonic::Code;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// Result of a handler.
 pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
@@ -44,10 +42,7 @@ impl ApiError {
     }
 
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        ApiError {
-            status,
-            message: message.into(),
-        }
+        ApiError { status, message: message.into() }
     }
 }
 
@@ -87,9 +82,7 @@ struct Message {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let body = Message {
-            error: self.message,
-        };
+        let body = Message { error: self.message };
         (self.status, Json(body)).into_response()
     }
 }

@@ -5,8 +5,7 @@
 //! told.
 
 use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
 use weft_proto::wire::ObjectKind;
@@ -146,16 +145,7 @@ impl Tracker {
 }
 
 fn event((kind, id): Key, name: String, node: String, text: String, bad: bool) -> Event {
-    Event {
-        revision: 0,
-        at: 0,
-        kind,
-        id,
-        name,
-        node,
-        text,
-        bad,
-    }
+    Event { revision: 0, at: 0, kind, id, name, node, text, bad }
 }
 
 /// Says which facts changed; empty if none did. Without an old version only what speaks for itself is told.
@@ -171,9 +161,7 @@ fn changed(old: Option<&[(&'static str, String)]>, new: &Facts) -> String {
             (None, _) => None,
         }
     });
-    told.filter(|text| !text.is_empty())
-        .collect::<Vec<_>>()
-        .join(", ")
+    told.filter(|text| !text.is_empty()).collect::<Vec<_>>().join(", ")
 }
 
 fn shown(value: &str) -> &str {
@@ -196,24 +184,15 @@ fn see(object: wire::Object) -> Option<Seen> {
     let meta = meta.unwrap_or_default();
     let key = (word, id.clone());
     let is_new = meta.created_at_ms == meta.updated_at_ms;
-    let seen = |name: String, facts| Seen {
-        key,
-        name,
-        node: String::new(),
-        facts,
-        is_new,
-        bad: false,
-    };
+    let seen =
+        |name: String, facts| Seen { key, name, node: String::new(), facts, is_new, bad: false };
     Some(match kind {
         Kind::Task(task) => {
             let (text, bad) = task_text(&task);
             Seen {
                 node: task.node_id,
                 bad,
-                ..seen(
-                    format!("{}.{}", task.service_name, task.slot),
-                    vec![("", text)],
-                )
+                ..seen(format!("{}.{}", task.service_name, task.slot), vec![("", text)])
             }
         }
         Kind::Node(node) => {
@@ -236,10 +215,7 @@ fn see(object: wire::Object) -> Option<Seen> {
                 matches!(update.state(), State::Paused | State::RollbackPaused)
             });
             let name = service.spec.clone().unwrap_or_default().name;
-            Seen {
-                bad,
-                ..seen(name, service_facts(service))
-            }
+            Seen { bad, ..seen(name, service_facts(service)) }
         }
         Kind::Network(network) => seen(network.spec.unwrap_or_default().name, Vec::new()),
         Kind::Volume(volume) => seen(volume.spec.unwrap_or_default().name, Vec::new()),
@@ -250,10 +226,7 @@ fn see(object: wire::Object) -> Option<Seen> {
         Kind::Secret(object) | Kind::Config(object) => {
             let version = object.versions.iter().map(|version| version.number).max();
             let version = version.unwrap_or_default().to_string();
-            seen(
-                object.spec.unwrap_or_default().name,
-                vec![("version", version)],
-            )
+            seen(object.spec.unwrap_or_default().name, vec![("version", version)])
         }
         Kind::Cluster(_) | Kind::KeyRing(_) | Kind::JoinToken(_) => return None,
     })
@@ -300,10 +273,7 @@ fn service_facts(service: wire::Service) -> Facts {
     let update = match (update.state().as_str_name(), update.message.as_str()) {
         ("STATE_UNSPECIFIED", _) => String::new(),
         (state, message) => {
-            let state = state
-                .trim_start_matches("STATE_")
-                .to_lowercase()
-                .replace('_', " ");
+            let state = state.trim_start_matches("STATE_").to_lowercase().replace('_', " ");
             let message = Some(message).filter(|message| !message.is_empty());
             message.map_or_else(|| state.clone(), |message| format!("{state}: {message}"))
         }
@@ -311,14 +281,8 @@ fn service_facts(service: wire::Service) -> Facts {
     let ports = service.ports.iter().map(|port| port.published.to_string());
     vec![
         ("", update),
-        (
-            "replicas",
-            replicas.map(|count| count.to_string()).unwrap_or_default(),
-        ),
-        (
-            "image",
-            task.image.map(|image| image.reference).unwrap_or_default(),
-        ),
+        ("replicas", replicas.map(|count| count.to_string()).unwrap_or_default()),
+        ("image", task.image.map(|image| image.reference).unwrap_or_default()),
         ("command", task.command.join(" ")),
         ("ports", ports.collect::<Vec<_>>().join(", ")),
     ]
@@ -344,19 +308,11 @@ mod tests {
 
     fn change(revision: u64, before: Option<Kind>, after: Kind) -> wire::WatchEvent {
         let object = |kind| wire::Object { kind: Some(kind) };
-        let step = wire::WatchStep {
-            kind: Some(Step::Put(object(after))),
-            before: before.map(object),
-        };
-        let change = wire::WatchChange {
-            revision,
-            previous: revision - 1,
-            at_ms: 5,
-            steps: vec![step],
-        };
-        wire::WatchEvent {
-            kind: Some(Happening::Change(change)),
-        }
+        let step =
+            wire::WatchStep { kind: Some(Step::Put(object(after))), before: before.map(object) };
+        let change =
+            wire::WatchChange { revision, previous: revision - 1, at_ms: 5, steps: vec![step] };
+        wire::WatchEvent { kind: Some(Happening::Change(change)) }
     }
 
     fn task(state: TaskState, error: &str) -> Kind {
@@ -376,11 +332,7 @@ mod tests {
     fn service(replicas: u32, created_at_ms: i64) -> Kind {
         Kind::Service(wire::Service {
             id: "s1".to_owned(),
-            meta: Some(wire::Meta {
-                version: 1,
-                created_at_ms,
-                updated_at_ms: 9,
-            }),
+            meta: Some(wire::Meta { version: 1, created_at_ms, updated_at_ms: 9 }),
             spec: Some(wire::ServiceSpec {
                 name: "web".to_owned(),
                 replicated: Some(wire::ReplicatedMode { replicas }),
@@ -409,10 +361,7 @@ mod tests {
         tracker.follow(change(3, None, task(TaskState::Running, "")));
         tracker.follow(change(4, None, task(TaskState::Running, "")));
         tracker.follow(change(5, None, task(TaskState::Failed, "out of memory")));
-        assert_eq!(
-            told(&mut tracker),
-            ["task web.1 running", "!task web.1 failed: out of memory"]
-        );
+        assert_eq!(told(&mut tracker), ["task web.1 running", "!task web.1 failed: out of memory"]);
         assert_eq!(tracker.revision(), 5);
     }
 
@@ -425,10 +374,7 @@ mod tests {
         tracker.follow(change(3, None, service(3, 1)));
         let mut other = Tracker::default();
         other.follow(change(4, Some(service(3, 1)), service(0, 1)));
-        assert_eq!(
-            told(&mut tracker),
-            ["service web created", "service web replicas 2 → 3"]
-        );
+        assert_eq!(told(&mut tracker), ["service web created", "service web replicas 2 → 3"]);
         assert_eq!(told(&mut other), ["service web replicas 3 → 0"]);
     }
 

@@ -2,12 +2,10 @@
 
 use crate::error::Result;
 use crate::json::Json;
-use crate::server::Console;
-use crate::server::Person;
+use crate::server::{Console, Person};
 use axum::Router;
 use axum::routing::post;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 use weft_proto::wire::finding::Grade;
 
@@ -52,11 +50,7 @@ struct Backend {
 }
 
 async fn explain(person: Person, Json(way): Json<Way>) -> Result<Json<Explained>> {
-    let request = wire::ExplainRequest {
-        task: way.task,
-        name: way.name,
-        port: way.port,
-    };
+    let request = wire::ExplainRequest { task: way.task, name: way.name, port: way.port };
     let answer = person.cluster.control().await?.explain(request).await?;
     let answer = answer.into_inner();
     let findings = answer.findings.into_iter().map(|finding| Finding {

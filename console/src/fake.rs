@@ -2,26 +2,19 @@
 
 use crate::cluster::Cluster;
 use axum::Router;
-use axum::body::Body;
-use axum::body::Bytes;
-use axum::body::to_bytes;
+use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::Request;
-use axum::http::HeaderMap;
-use axum::http::HeaderValue;
+use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
-use futures::FutureExt;
-use futures::StreamExt;
-use futures::stream;
+use futures::{FutureExt, StreamExt, stream};
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use tonic::Status;
 use tonic::service::Routes;
-use tonic::transport::Endpoint;
-use tonic::transport::Server;
+use tonic::transport::{Endpoint, Server};
 
 /// Answer to a call: messages, after which a stream stays open.
 #[derive(Clone, Debug)]
@@ -58,9 +51,7 @@ impl FakeCluster {
     pub(crate) fn asked<T: Message + Default>(&self, method: &str) -> Vec<T> {
         let asked = self.asked.lock().unwrap();
         let requests = asked.iter().filter(|(asked, _)| asked == method);
-        requests
-            .map(|(_, request)| T::decode(&**request).unwrap())
-            .collect()
+        requests.map(|(_, request)| T::decode(&**request).unwrap()).collect()
     }
 
     /// Connects a person to it.
@@ -92,10 +83,7 @@ impl FakeCluster {
         let body = to_bytes(request.into_body(), usize::MAX).await.unwrap();
         // One message: a flag and its length come first.
         let request = body.get(5..).unwrap_or_default().to_vec();
-        self.asked
-            .lock()
-            .unwrap()
-            .push((method.to_owned(), request));
+        self.asked.lock().unwrap().push((method.to_owned(), request));
         let reply = self.replies.lock().unwrap().get(method).cloned();
         let unknown =
             || Reply::Refusal(Status::unimplemented(format!("{method}: not in this test")));

@@ -14,11 +14,7 @@ pub(crate) type File = (&'static str, &'static str, &'static str);
 
 macro_rules! file {
     ($path:literal, $kind:ident) => {
-        (
-            concat!("/", $path),
-            $kind,
-            include_str!(concat!("../page/", $path)),
-        )
+        (concat!("/", $path), $kind, include_str!(concat!("../page/", $path)))
     };
 }
 
@@ -44,9 +40,7 @@ pub(crate) const FILES: &[File] = &[
 
 /// Serves them.
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    FILES
-        .iter()
-        .fold(Router::new(), |router, (path, kind, text)| {
-            router.route(path, get(async || ([(CONTENT_TYPE, *kind)], *text)))
-        })
+    FILES.iter().fold(Router::new(), |router, (path, kind, text)| {
+        router.route(path, get(async || ([(CONTENT_TYPE, *kind)], *text)))
+    })
 }

@@ -1,11 +1,7 @@
 //! Refuses requests that other pages made, and tells browsers what this page may do.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use axum::http::HeaderMap;
-use axum::http::HeaderValue;
-use axum::http::Method;
-use axum::http::header;
+use crate::error::{ApiError, Result};
+use axum::http::{HeaderMap, HeaderValue, Method, header};
 
 /// Nothing but the page's own files: no inline code, no other servers, no frames.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -60,18 +56,13 @@ impl Site {
         if text(header::ORIGIN) == Some(&own) {
             return Ok(());
         }
-        Err(ApiError::foreign(
-            "this request does not come from the console's own page",
-        ))
+        Err(ApiError::foreign("this request does not come from the console's own page"))
     }
 
     /// Returns the cookie that signs a browser in, or out if the secret is empty.
     pub(crate) fn cookie(&self, secret: &str) -> String {
         let gone = if secret.is_empty() { "; Max-Age=0" } else { "" };
-        format!(
-            "{}={secret}; Path=/; HttpOnly; SameSite=Strict{gone}",
-            self.cookie
-        )
+        format!("{}={secret}; Path=/; HttpOnly; SameSite=Strict{gone}", self.cookie)
     }
 
     /// Finds the secret in the cookies of a request.
@@ -125,10 +116,7 @@ mod tests {
     fn a_secret_is_kept_from_scripts_other_sites_and_other_ports() {
         let site = Site::loopback(8090);
         let cookie = site.cookie("abc");
-        assert_eq!(
-            cookie,
-            "weft-console-8090=abc; Path=/; HttpOnly; SameSite=Strict"
-        );
+        assert_eq!(cookie, "weft-console-8090=abc; Path=/; HttpOnly; SameSite=Strict");
         assert!(site.cookie("").ends_with("; Max-Age=0"));
         let sent = headers(&[("cookie", "a=b; weft-console-8090=abc; c=d")]);
         assert_eq!(site.secret(&sent), Some("abc"));

@@ -2,13 +2,11 @@
 
 use crate::error::Result;
 use crate::json::Json;
-use crate::server::Console;
-use crate::server::Person;
+use crate::server::{Console, Person};
 use axum::Router;
 use axum::extract::Query;
 use axum::routing::get;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
 /// Records that are shown at most: one page to look through.

@@ -1,16 +1,12 @@
 //! Reads and writes JSON: whole bodies, and streams with one object a line.
 
 use crate::error::ApiError;
-use axum::body::Body;
-use axum::body::Bytes;
-use axum::extract::FromRequest;
-use axum::extract::Request;
+use axum::body::{Body, Bytes};
+use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
-use axum::response::IntoResponse;
-use axum::response::Response;
-use futures::Stream;
-use futures::StreamExt;
+use axum::response::{IntoResponse, Response};
+use futures::{Stream, StreamExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::convert::Infallible;

@@ -28,19 +28,9 @@ mod sign_in;
 #[cfg(test)]
 mod tests;
 
-pub use cluster::Cluster;
-pub use cluster::Connect;
+pub use cluster::{Cluster, Connect};
 pub use lists::Lists;
-pub use overview::Managers;
-pub use overview::Overview;
-pub use problem::Grade;
-pub use problem::Problem;
-pub use row::Health;
-pub use row::NetworkRow;
-pub use row::NodeRow;
-pub use row::ServiceRow;
-pub use row::TaskRow;
-pub use row::UpdateRow;
-pub use server::Console;
-pub use server::Site;
-pub use server::serve;
+pub use overview::{Managers, Overview};
+pub use problem::{Grade, Problem};
+pub use row::{Health, NetworkRow, NodeRow, ServiceRow, TaskRow, UpdateRow};
+pub use server::{Console, Site, serve};

@@ -1,8 +1,7 @@
 //! Reads the lists of one manager, which everything on the page is derived from.
 
 use crate::cluster::Control;
-use tonic::Code;
-use tonic::Status;
+use tonic::{Code, Status};
 use weft_proto::wire;
 
 /// Nodes, services, tasks and networks, as one manager knows them.
@@ -23,10 +22,7 @@ impl Lists {
     /// The manager refused, or the connection broke.
     pub async fn read(mut control: Control, revision: u64) -> Result<Self, Status> {
         let read = at_least(revision);
-        let request = wire::ListServicesRequest {
-            read,
-            ..wire::ListServicesRequest::default()
-        };
+        let request = wire::ListServicesRequest { read, ..wire::ListServicesRequest::default() };
         // The first one says who asks.
         let services = control.list_services(request).await?.into_inner();
         let is_limited = !services.stack.is_empty();
@@ -37,21 +33,14 @@ impl Lists {
                 false => nodes(control, revision).await,
             }
         };
-        let tasks = for_tasks.list_tasks(wire::ListTasksRequest {
-            read,
-            ..wire::ListTasksRequest::default()
-        });
+        let tasks = for_tasks
+            .list_tasks(wire::ListTasksRequest { read, ..wire::ListTasksRequest::default() });
         let networks = for_networks.list_networks(wire::ListNetworksRequest {
             read,
             ..wire::ListNetworksRequest::default()
         });
         let (nodes, tasks, networks) = futures::try_join!(nodes, tasks, networks)?;
-        Ok(Lists {
-            nodes,
-            services,
-            tasks: tasks.into_inner(),
-            networks: networks.into_inner(),
-        })
+        Ok(Lists { nodes, services, tasks: tasks.into_inner(), networks: networks.into_inner() })
     }
 
     /// Asks again how the managers are, of which the state knows nothing.
@@ -64,10 +53,7 @@ impl Lists {
 
     /// Revision that all lists have at least: that of the first one.
     pub(crate) fn revision(&self) -> u64 {
-        self.services
-            .shown
-            .as_ref()
-            .map_or(0, |shown| shown.revision)
+        self.services.shown.as_ref().map_or(0, |shown| shown.revision)
     }
 
     /// All nodes, or those of the tasks if the person may not list them.
@@ -80,19 +66,14 @@ impl Lists {
 }
 
 fn at_least(min_revision: u64) -> Option<wire::ReadOptions> {
-    Some(wire::ReadOptions {
-        stale: true,
-        min_revision,
-    })
+    Some(wire::ReadOptions { stale: true, min_revision })
 }
 
 async fn nodes(
     mut control: Control,
     revision: u64,
 ) -> Result<Option<wire::ListNodesResponse>, Status> {
-    let request = wire::ListNodesRequest {
-        read: at_least(revision),
-    };
+    let request = wire::ListNodesRequest { read: at_least(revision) };
     match control.list_nodes(request).await {
         Ok(listed) => Ok(Some(listed.into_inner())),
         // Older managers do not say that somebody is limited to a stack.

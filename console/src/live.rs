@@ -4,25 +4,16 @@
 //! since only they have the managers' own reasons, and compared with what the page has. However much
 //! happens, that takes a fifth of the time at most.
 
-use crate::cluster::Cluster;
-use crate::cluster::Control;
-use crate::diff::Changes;
-use crate::diff::changes;
+use crate::cluster::{Cluster, Control};
+use crate::diff::{Changes, changes};
 use crate::error::ApiError;
-use crate::event::Event;
-use crate::event::KINDS;
-use crate::event::Tracker;
+use crate::event::{Event, KINDS, Tracker};
 use crate::json;
 use crate::lists::Lists;
-use crate::overview::Managers;
-use crate::overview::Overview;
+use crate::overview::{Managers, Overview};
 use crate::problem::Problem;
-use crate::row::NetworkRow;
-use crate::row::NodeRow;
-use crate::row::ServiceRow;
-use crate::row::TaskRow;
-use crate::server::Console;
-use crate::server::Person;
+use crate::row::{NetworkRow, NodeRow, ServiceRow, TaskRow};
+use crate::server::{Console, Person};
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -34,13 +25,8 @@ use serde::Serialize;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::MissedTickBehavior;
-use tokio::time::interval;
-use tokio::time::sleep;
-use tokio::time::sleep_until;
-use tonic::Status;
-use tonic::Streaming;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
+use tonic::{Status, Streaming};
 use weft_proto::time::Clock;
 use weft_proto::wire;
 
@@ -164,10 +150,7 @@ impl Feed {
                 Err(Interrupted::Cluster(error)) => error,
             };
             self.cluster.disconnect().await;
-            let message = Message {
-                trouble: Some(&error.message),
-                ..Message::default()
-            };
+            let message = Message { trouble: Some(&error.message), ..Message::default() };
             if self.send(message).await.is_err() {
                 return;
             }

@@ -2,16 +2,14 @@
 
 use crate::error::Result;
 use crate::json;
-use crate::server::Console;
-use crate::server::Person;
+use crate::server::{Console, Person};
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::Query;
 use axum::response::Response;
 use axum::routing::get;
 use futures::StreamExt;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tonic::Status;
 use weft_proto::wire;
 
@@ -53,9 +51,7 @@ impl From<Result<wire::LogLine, Status>> for Line {
             task: line.task_name,
             at: line.at_ms,
             err: line.stderr,
-            text: String::from_utf8_lossy(&line.line)
-                .trim_end_matches('\n')
-                .to_owned(),
+            text: String::from_utf8_lossy(&line.line).trim_end_matches('\n').to_owned(),
             note: line.note,
         }
     }
@@ -68,12 +64,7 @@ async fn logs(person: Person, Query(query): Query<LogsQuery>) -> Result<Response
         tail: query.tail,
         ..wire::ServiceLogsRequest::default()
     };
-    let lines = person
-        .cluster
-        .control()
-        .await?
-        .service_logs(request)
-        .await?;
+    let lines = person.cluster.control().await?.service_logs(request).await?;
     let lines = lines.into_inner().ready_chunks(PORTION);
     let lines = lines.map(|lines| {
         let lines = lines.into_iter().map(|line| json::line(&Line::from(line)));

@@ -3,17 +3,10 @@
 use crate::lists::Lists;
 use crate::problem;
 use crate::problem::Problem;
-use crate::row::Health;
-use crate::row::NetworkRow;
-use crate::row::NodeRow;
-use crate::row::ServiceRow;
-use crate::row::Surroundings;
-use crate::row::TaskRow;
+use crate::row::{Health, NetworkRow, NodeRow, ServiceRow, Surroundings, TaskRow};
 use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
@@ -53,19 +46,13 @@ impl Managers {
     fn new(lists: &Lists) -> Self {
         let shown = lists.services.shown.clone().unwrap_or_default();
         let Some(listed) = &lists.nodes else {
-            return Managers {
-                answered: shown.hostname,
-                ..Managers::default()
-            };
+            return Managers { answered: shown.hostname, ..Managers::default() };
         };
         let voters = listed.members.iter().filter(|member| member.voter);
         let answers = |member: &&wire::ManagerMember| {
             member.reachable || member.node_id == listed.leader_node_id
         };
-        let leader = listed
-            .nodes
-            .iter()
-            .find(|node| node.id == listed.leader_node_id);
+        let leader = listed.nodes.iter().find(|node| node.id == listed.leader_node_id);
         let leader = leader.and_then(|node| Some(node.description.as_ref()?.hostname.clone()));
         Managers {
             known: true,
@@ -104,12 +91,8 @@ impl Overview {
         });
         let mut services: Vec<ServiceRow> = services.collect();
         services.sort_by(|a, b| a.name.cmp(&b.name));
-        let mut networks: Vec<NetworkRow> = lists
-            .networks
-            .networks
-            .iter()
-            .map(NetworkRow::new)
-            .collect();
+        let mut networks: Vec<NetworkRow> =
+            lists.networks.networks.iter().map(NetworkRow::new).collect();
         networks.sort_by(|a, b| a.name.cmp(&b.name));
         let managers = Managers::new(lists);
         Overview {

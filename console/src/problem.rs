@@ -1,9 +1,7 @@
 //! Finds what is wrong with a cluster, and says in words what to do about it. Pure.
 
 use crate::overview::Managers;
-use crate::row::Health;
-use crate::row::NodeRow;
-use crate::row::ServiceRow;
+use crate::row::{Health, NodeRow, ServiceRow};
 use serde::Serialize;
 
 /// How bad a problem is.
@@ -109,10 +107,7 @@ fn of_node(node: &NodeRow, managers: &Managers) -> Option<Problem> {
             format!("{name} asks to join the cluster"),
             format!("It comes from {}.", node.address),
             "If you know this machine:",
-            format!(
-                "weft node accept {}",
-                node.id.chars().take(12).collect::<String>()
-            ),
+            format!("weft node accept {}", node.id.chars().take(12).collect::<String>()),
         ),
         _ if node.unreached => problem(
             Grade::Problem,
@@ -170,18 +165,11 @@ fn of_service(service: &ServiceRow) -> Option<Problem> {
             let what = match service.completed {
                 Some(done) => format!("{name} has completed {done} of {} tasks", service.wanted),
                 None if service.running < service.wanted => {
-                    format!(
-                        "{name} runs {} of {} tasks",
-                        service.running, service.wanted
-                    )
+                    format!("{name} runs {} of {} tasks", service.running, service.wanted)
                 }
                 None => format!("{name} runs, with problems"),
             };
-            (
-                what,
-                "See its tasks and their logs:",
-                format!("weft service ps {name}"),
-            )
+            (what, "See its tasks and their logs:", format!("weft service ps {name}"))
         }
     };
     Some(Problem {

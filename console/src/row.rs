@@ -9,9 +9,8 @@ mod task;
 
 pub use network::NetworkRow;
 pub use node::NodeRow;
-pub use service::ServiceRow;
-pub use service::UpdateRow;
 pub(crate) use service::count;
+pub use service::{ServiceRow, UpdateRow};
 pub(crate) use task::Surroundings;
 pub use task::TaskRow;
 
@@ -55,8 +54,7 @@ rows!(NodeRow, ServiceRow, TaskRow, NetworkRow);
 
 /// Name of the stack in an object's labels; empty if it belongs to none.
 fn stack(labels: &[wire::Label]) -> String {
-    use weft_proto::spec::DOCKER_STACK_LABEL;
-    use weft_proto::spec::STACK_LABEL;
+    use weft_proto::spec::{DOCKER_STACK_LABEL, STACK_LABEL};
     let value = |key| labels.iter().find(|label| label.key == key);
     let label = value(STACK_LABEL).or_else(|| value(DOCKER_STACK_LABEL));
     label.map(|label| label.value.clone()).unwrap_or_default()

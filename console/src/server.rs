@@ -2,42 +2,24 @@
 
 pub use crate::guard::Site;
 
-use crate::actions;
 use crate::cluster::Cluster;
-use crate::error::ApiError;
-use crate::error::Result;
-use crate::explain;
-use crate::files;
-use crate::guard;
-use crate::history;
-use crate::live;
-use crate::logs;
-use crate::sign_in;
+use crate::error::{ApiError, Result};
 use crate::sign_in::SignIns;
+use crate::{actions, explain, files, guard, history, live, logs, sign_in};
 use axum::Router;
-use axum::extract::DefaultBodyLimit;
-use axum::extract::FromRequestParts;
-use axum::extract::Request;
-use axum::extract::State;
-use axum::http::HeaderMap;
-use axum::http::StatusCode;
+use axum::extract::{DefaultBodyLimit, FromRequestParts, Request, State};
 use axum::http::header::SET_COOKIE;
 use axum::http::request::Parts;
-use axum::middleware::Next;
-use axum::middleware::from_fn_with_state;
-use axum::response::IntoResponse;
-use axum::response::Response;
+use axum::http::{HeaderMap, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use std::fmt;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use weft_proto::time::Clock;
-use weft_proto::time::Timestamp;
+use weft_proto::time::{Clock, Timestamp};
 
 /// Limit of a request's body, all of which are a few words.
 const BODY_MAX: usize = 16 << 10;
@@ -58,9 +40,7 @@ struct Shared {
 
 impl fmt::Debug for Console {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Console")
-            .field("site", &self.0.site)
-            .finish_non_exhaustive()
+        f.debug_struct("Console").field("site", &self.0.site).finish_non_exhaustive()
     }
 }
 
@@ -70,12 +50,7 @@ impl Console {
 
     /// Creates a console where nobody is signed in. `chance` must be fit for secrets.
     pub fn new(site: Site, clock: Arc<dyn Clock>, chance: Chance) -> Self {
-        Console(Arc::new(Shared {
-            site,
-            clock,
-            chance,
-            sign_ins: Mutex::default(),
-        }))
+        Console(Arc::new(Shared { site, clock, chance, sign_ins: Mutex::default() }))
     }
 
     /// Creates a link that signs one browser in as a person, once. Returns what follows the page's
@@ -117,10 +92,7 @@ impl Console {
     }
 
     fn sign_ins(&self) -> MutexGuard<'_, SignIns<Cluster>> {
-        self.0
-            .sign_ins
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.0.sign_ins.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -133,9 +105,7 @@ pub async fn serve(
     console: Console,
     stop: CancellationToken,
 ) -> std::io::Result<()> {
-    axum::serve(listener, console.routes())
-        .with_graceful_shutdown(stop.cancelled_owned())
-        .await
+    axum::serve(listener, console.routes()).with_graceful_shutdown(stop.cancelled_owned()).await
 }
 
 /// The person who makes a request. Handlers with it are closed to everybody else.
@@ -163,11 +133,7 @@ impl FromRequestParts<Console> for Person {
         let secret = console.0.site.secret(&parts.headers);
         let session = secret.and_then(|secret| console.sign_ins().find(secret, now));
         let session = session.ok_or_else(ApiError::signed_out)?;
-        Ok(Person {
-            left: session.until.since(now),
-            cluster: session.person,
-            ended: session.ended,
-        })
+        Ok(Person { left: session.until.since(now), cluster: session.person, ended: session.ended })
     }
 }
 

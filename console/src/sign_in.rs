@@ -34,10 +34,7 @@ pub(crate) struct Session<P> {
 
 impl<P> Default for SignIns<P> {
     fn default() -> Self {
-        SignIns {
-            links: HashMap::new(),
-            sessions: HashMap::new(),
-        }
+        SignIns { links: HashMap::new(), sessions: HashMap::new() }
     }
 }
 
@@ -59,11 +56,8 @@ impl<P: Clone> SignIns<P> {
         }
         self.sessions.retain(|_, session| session.until > now);
         make_room(&mut self.sessions, |session| session.until);
-        let session = Session {
-            person,
-            until: now.after(SESSION_TTL),
-            ended: CancellationToken::new(),
-        };
+        let session =
+            Session { person, until: now.after(SESSION_TTL), ended: CancellationToken::new() };
         self.sessions.insert(secret, session);
         true
     }

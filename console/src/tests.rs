@@ -6,20 +6,15 @@ mod judging;
 
 use crate::cluster::Cluster;
 use crate::files::FILES;
-use crate::server::Console;
-use crate::server::Site;
+use crate::server::{Console, Site};
 use axum::Router;
 use axum::body::Body;
-use axum::http::Request;
-use axum::http::StatusCode;
+use axum::http::{Request, StatusCode};
 use axum::response::Response;
-use futures::FutureExt;
-use futures::StreamExt;
-use serde_json::Value;
-use serde_json::json;
+use futures::{FutureExt, StreamExt};
+use serde_json::{Value, json};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU8;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU8, Ordering};
 use tonic::Status;
 use tonic::transport::Channel;
 use tower::ServiceExt;
@@ -44,10 +39,7 @@ impl Browser {
     async fn open(person: Cluster) -> Browser {
         let console = Console::new(Site::loopback(8090), Arc::new(fixture::Still), chance);
         let link = console.invite(person);
-        let mut browser = Browser {
-            routes: console.routes(),
-            cookie: String::new(),
-        };
+        let mut browser = Browser { routes: console.routes(), cookie: String::new() };
         let code = link.strip_prefix("/#sign-in=").unwrap();
         let answer = browser.post("/api/sign-in", code).await;
         assert_eq!(answer.status(), StatusCode::NO_CONTENT);
@@ -94,18 +86,14 @@ async fn text(answer: Response) -> String {
 #[tokio::test]
 async fn only_who_opened_a_link_sees_the_cluster() {
     let browser = Browser::open(fixture::cluster(2).connect("ada")).await;
-    let stranger = Browser {
-        routes: browser.routes.clone(),
-        cookie: "weft-console-8090=guess".to_owned(),
-    };
+    let stranger =
+        Browser { routes: browser.routes.clone(), cookie: "weft-console-8090=guess".to_owned() };
     for path in ["/api/live", "/api/logs?target=web&tail=9", "/api/audit"] {
         let answer = stranger.get(path).await;
         assert_eq!(answer.status(), StatusCode::UNAUTHORIZED, "{path}");
         assert!(text(answer).await.contains("weft console"), "{path}");
     }
-    let answer = stranger
-        .post("/api/services/web/scale", "{\"replicas\": 0}")
-        .await;
+    let answer = stranger.post("/api/services/web/scale", "{\"replicas\": 0}").await;
     assert_eq!(answer.status(), StatusCode::UNAUTHORIZED);
     assert_eq!(browser.get("/api/live").await.status(), StatusCode::OK);
     browser.post("/api/sign-out", "").await;
@@ -118,9 +106,7 @@ async fn every_answer_keeps_other_pages_out() {
     let browser = Browser::open(fixture::cluster(2).connect("ada")).await;
     for path in ["/", "/main.js", "/api/live", "/nothing"] {
         let answer = browser.get(path).await;
-        let policy = answer.headers()["content-security-policy"]
-            .to_str()
-            .unwrap();
+        let policy = answer.headers()["content-security-policy"].to_str().unwrap();
         assert!(policy.contains("default-src 'none'"), "{path}");
         assert!(!policy.contains("unsafe"), "{path}");
         assert_eq!(answer.headers()["x-frame-options"], "DENY", "{path}");
@@ -144,20 +130,14 @@ fn the_page_is_complete_small_and_without_inline_code() {
             let file = line.split('\'').nth(1).unwrap().trim_start_matches('.');
             assert!(paths.contains(&file), "{path} imports {file}");
         }
-        assert!(
-            !text.contains("innerHTML") && !text.contains("eval("),
-            "{path}"
-        );
+        assert!(!text.contains("innerHTML") && !text.contains("eval("), "{path}");
     }
     let html = FILES[0].2;
     assert!(!html.contains("style=") && !html.contains(" on"), "{html}");
     assert_eq!(html.matches("<script").count(), 1);
     // All at once, and not one after another as they are imported.
     for path in paths.iter().filter(|path| path.ends_with(".js")) {
-        assert!(
-            html.contains(&format!("=\"{path}\"")),
-            "{path} is not named"
-        );
+        assert!(html.contains(&format!("=\"{path}\"")), "{path} is not named");
     }
     let size: usize = FILES.iter().map(|(_, _, text)| text.len()).sum();
     assert!(size < 100_000, "{size} bytes");
@@ -169,10 +149,7 @@ async fn a_page_gets_everything_first_and_then_what_changes() {
     let browser = Browser::open(fake.connect("ada, prod")).await;
     let mut live = browser.live().await;
     let first = live.next().await.unwrap();
-    assert_eq!(
-        first["me"],
-        json!({"name": "ada, prod", "role": "operator", "stack": ""})
-    );
+    assert_eq!(first["me"], json!({"name": "ada, prod", "role": "operator", "stack": ""}));
     assert_eq!(
         first["managers"],
         json!({"known": true, "answered": "n1", "leader": "n1", "voters": 1, "reachable": 1})
@@ -220,10 +197,7 @@ async fn a_page_gets_everything_first_and_then_what_changes() {
     assert_eq!(change["tasks"]["put"].as_array().unwrap().len(), 1);
     assert_eq!(change["tasks"]["put"][0]["says"], "exit code 7");
     assert_eq!(change["problems"][0]["kind"], "service");
-    assert!(
-        events.iter().any(|event| event["text"] == "replicas 1 → 2"),
-        "{events:?}"
-    );
+    assert!(events.iter().any(|event| event["text"] == "replicas 1 → 2"), "{events:?}");
 }
 
 #[tokio::test]
@@ -266,9 +240,7 @@ async fn scaling_changes_nothing_else_and_no_newer_service() {
     let fake = fixture::cluster(2);
     fake.answer("UpdateService", &[wire::UpdateServiceResponse::default()]);
     let browser = Browser::open(fake.connect("ada")).await;
-    let answer = browser
-        .post("/api/services/s1/scale", "{\"replicas\": 5}")
-        .await;
+    let answer = browser.post("/api/services/s1/scale", "{\"replicas\": 5}").await;
     assert_eq!(answer.status(), StatusCode::NO_CONTENT);
     let asked: Vec<wire::UpdateServiceRequest> = fake.asked("UpdateService");
     let mut spec = fixture::service(2).spec.unwrap();

@@ -1,13 +1,11 @@
 //! Connects to the cluster: clients for the handlers.
 
 use crate::engine::Engine;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use std::sync::Arc;
 use tonic::Code;
 use tonic::transport::Channel;
-use weft_proto::time::Clock;
-use weft_proto::time::Timestamp;
+use weft_proto::time::{Clock, Timestamp};
 use weft_proto::wire;
 use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::local_client::LocalClient;
@@ -16,10 +14,8 @@ use weft_proto::wire::local_client::LocalClient;
 const MESSAGE_MAX: usize = 64 << 20;
 
 /// Reads the state of the manager at hand, which needs no majority.
-pub(crate) const STALE: Option<wire::ReadOptions> = Some(wire::ReadOptions {
-    stale: true,
-    min_revision: 0,
-});
+pub(crate) const STALE: Option<wire::ReadOptions> =
+    Some(wire::ReadOptions { stale: true, min_revision: 0 });
 
 /// Connection to a cluster, shared by all handlers.
 #[derive(Clone, Debug)]
@@ -34,22 +30,12 @@ pub struct Cluster {
 impl Cluster {
     /// Calls the cluster through the daemon of this machine, and the node's own container engine.
     pub fn local(channel: Channel, engine: Engine, clock: Arc<dyn Clock>) -> Self {
-        Cluster {
-            channel,
-            is_local: true,
-            engine,
-            clock,
-        }
+        Cluster { channel, is_local: true, engine, clock }
     }
 
     /// Calls the cluster through a manager elsewhere, with the rights of the channel's certificate.
     pub fn remote(channel: Channel, clock: Arc<dyn Clock>) -> Self {
-        Cluster {
-            channel,
-            is_local: false,
-            engine: Engine::none(),
-            clock,
-        }
+        Cluster { channel, is_local: false, engine: Engine::none(), clock }
     }
 
     /// Client for calls about the cluster.

@@ -2,11 +2,9 @@
 
 use crate::body::Json;
 use axum::http::StatusCode;
-use axum::response::IntoResponse;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use serde::Serialize;
-use tonic::Code;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// Result of a handler.
 pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
@@ -52,10 +50,7 @@ impl ApiError {
     }
 
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        ApiError {
-            status,
-            message: message.into(),
-        }
+        ApiError { status, message: message.into() }
     }
 }
 
@@ -97,9 +92,7 @@ struct Message {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let body = Message {
-            message: self.message,
-        };
+        let body = Message { message: self.message };
         (self.status, Json(body)).into_response()
     }
 }
@@ -111,21 +104,13 @@ mod tests {
     #[test]
     fn a_node_that_is_no_manager_is_told_by_dockers_sentence_and_code() {
         let mut status = Status::failed_precondition("this node is not part of a cluster");
-        assert_eq!(
-            ApiError::from(status.clone()).status,
-            StatusCode::BAD_REQUEST
-        );
-        status.metadata_mut().insert(
-            NOT_A_MANAGER,
-            tonic::metadata::MetadataValue::from_static("1"),
-        );
+        assert_eq!(ApiError::from(status.clone()).status, StatusCode::BAD_REQUEST);
+        status
+            .metadata_mut()
+            .insert(NOT_A_MANAGER, tonic::metadata::MetadataValue::from_static("1"));
         let error = ApiError::from(status);
         assert_eq!(error.status, StatusCode::SERVICE_UNAVAILABLE);
-        assert!(
-            error
-                .message
-                .starts_with("This node is not a swarm manager")
-        );
+        assert!(error.message.starts_with("This node is not a swarm manager"));
     }
 
     #[test]

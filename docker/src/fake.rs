@@ -3,31 +3,21 @@
 use crate::cluster::Cluster;
 use crate::engine::Engine;
 use axum::Router;
-use axum::body::Body;
-use axum::body::Bytes;
-use axum::body::to_bytes;
+use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::Request;
-use axum::http::HeaderMap;
-use axum::http::HeaderValue;
+use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
 use hyper_util::rt::TokioIo;
 use prost::Message;
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::task::Context;
-use std::task::Poll;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
+use std::time::{Duration, SystemTime};
 use tonic::Status;
 use tonic::service::Routes;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
-use tonic::transport::Server;
+use tonic::transport::{Channel, Endpoint, Server};
 use weft_proto::time::Clock;
 
 /// The time in tests: 2023-11-14T22:13:20Z.
@@ -89,19 +79,13 @@ impl FakeCluster {
     pub(crate) fn asked<T: Message + Default>(&self, method: &str) -> Vec<T> {
         let table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let requests = table.asked.iter().filter(|(asked, _)| asked == method);
-        requests
-            .map(|(_, request)| T::decode(request.as_slice()).unwrap())
-            .collect()
+        requests.map(|(_, request)| T::decode(request.as_slice()).unwrap()).collect()
     }
 
     /// How often a method was called.
     pub(crate) fn calls(&self, method: &str) -> usize {
         let table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        table
-            .asked
-            .iter()
-            .filter(|(asked, _)| asked == method)
-            .count()
+        table.asked.iter().filter(|(asked, _)| asked == method).count()
     }
 
     /// Connects to it, without a container engine. Must be called in a tokio runtime.
@@ -156,10 +140,7 @@ async fn serve(fake: FakeCluster, request: Request) -> Response {
         Reply::Refusal(status) => status.into_http(),
         Reply::Messages(messages) => Response::builder()
             .header("content-type", "application/grpc")
-            .body(Body::new(Frames {
-                messages: messages.into(),
-                ended: false,
-            }))
+            .body(Body::new(Frames { messages: messages.into(), ended: false }))
             .unwrap(),
     }
 }

@@ -1,7 +1,6 @@
 //! Reads the `filters` parameter of lists.
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -30,14 +29,9 @@ impl Filters {
         }
         let values = |values| match values {
             Values::List(list) => list,
-            Values::Set(set) => set
-                .into_iter()
-                .filter_map(|(v, on)| on.then_some(v))
-                .collect(),
+            Values::Set(set) => set.into_iter().filter_map(|(v, on)| on.then_some(v)).collect(),
         };
-        Ok(Filters(
-            read.into_iter().map(|(key, v)| (key, values(v))).collect(),
-        ))
+        Ok(Filters(read.into_iter().map(|(key, v)| (key, values(v))).collect()))
     }
 
     /// Values of a key; none if it was not given.
@@ -53,12 +47,10 @@ impl Filters {
 
     /// Reports whether `labels` has every label that the key asks for: `name` or `name=value`.
     pub(crate) fn labels(&self, key: &str, labels: &BTreeMap<String, String>) -> bool {
-        self.values(key)
-            .iter()
-            .all(|wanted| match wanted.split_once('=') {
-                Some((name, value)) => labels.get(name).is_some_and(|has| has == value),
-                None => labels.contains_key(wanted),
-            })
+        self.values(key).iter().all(|wanted| match wanted.split_once('=') {
+            Some((name, value)) => labels.get(name).is_some_and(|has| has == value),
+            None => labels.contains_key(wanted),
+        })
     }
 }
 
@@ -73,9 +65,7 @@ mod tests {
         assert_eq!(go, python);
         let filters = go.unwrap();
         let labels = |text: &[(&str, &str)]| {
-            text.iter()
-                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
-                .collect()
+            text.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()
         };
         assert!(filters.labels("label", &labels(&[("a", "b"), ("c", "")])));
         assert!(!filters.labels("label", &labels(&[("a", "b")])));

@@ -1,16 +1,10 @@
 //! Reads JSON as Go does, which Docker's clients rely on: the case of a field's name does not matter,
 //! and `null` leaves a field at its default.
 
-use serde::Deserializer;
-use serde::de::DeserializeOwned;
-use serde::de::IntoDeserializer;
-use serde::de::Visitor;
-use serde::de::value::MapDeserializer;
-use serde::de::value::SeqDeserializer;
-use serde::forward_to_deserialize_any;
-use serde_json::Error;
-use serde_json::Map;
-use serde_json::Value;
+use serde::de::value::{MapDeserializer, SeqDeserializer};
+use serde::de::{DeserializeOwned, IntoDeserializer, Visitor};
+use serde::{Deserializer, forward_to_deserialize_any};
+use serde_json::{Error, Map, Value};
 
 /// Reads a value. Its structs need `#[serde(default)]` where fields may be absent.
 pub(crate) fn from_slice<T: DeserializeOwned>(text: &[u8]) -> Result<T, Error> {
@@ -25,11 +19,8 @@ struct Loose(Value);
 /// Renames the keys of an object to the fields that they mean, and drops what is `null`. A key that
 /// is written as the field wins, wherever it stands.
 fn fit(object: Map<String, Value>, fields: &'static [&'static str]) -> Vec<(String, Loose)> {
-    let exact: Vec<&str> = fields
-        .iter()
-        .copied()
-        .filter(|field| object.contains_key(*field))
-        .collect();
+    let exact: Vec<&str> =
+        fields.iter().copied().filter(|field| object.contains_key(*field)).collect();
     let entries = object.into_iter().filter(|(_, value)| !value.is_null());
     let mut fitted: Vec<(String, Loose)> = Vec::new();
     for (key, value) in entries {
@@ -159,11 +150,7 @@ mod tests {
             r#"{"HealthCheck":{"test":["CMD","a"],"INTERVAL":7,"Ratio":1},
                 "ports":[{"interval":1}],"Labels":{"Test":"a","test":"b"},"Unknown":{"a":[1]}}"#,
         );
-        let inner = Inner {
-            test: vec!["CMD".to_owned(), "a".to_owned()],
-            interval: 7,
-            ratio: 1.0,
-        };
+        let inner = Inner { test: vec!["CMD".to_owned(), "a".to_owned()], interval: 7, ratio: 1.0 };
         assert_eq!(outer.healthcheck, Some(inner));
         assert_eq!(outer.ports[0].interval, 1);
         assert_eq!(outer.labels.len(), 2);
@@ -177,22 +164,16 @@ mod tests {
 
     #[test]
     fn a_field_under_its_own_name_wins_wherever_it_stands() {
-        for text in [
-            r#"{"Ports":[{"Interval":1}],"ports":[]}"#,
-            r#"{"ports":[],"Ports":[{"Interval":1}]}"#,
-        ] {
+        for text in
+            [r#"{"Ports":[{"Interval":1}],"ports":[]}"#, r#"{"ports":[],"Ports":[{"Interval":1}]}"#]
+        {
             assert_eq!(read(text).ports.len(), 1, "{text}");
         }
     }
 
     #[test]
     fn what_does_not_fit_is_refused() {
-        for text in [
-            r#"{"Ports":7}"#,
-            r#"{"Ports":[{"Interval":"x"}]}"#,
-            "[",
-            "7",
-        ] {
+        for text in [r#"{"Ports":7}"#, r#"{"Ports":[{"Interval":"x"}]}"#, "[", "7"] {
             assert!(from_slice::<Outer>(text.as_bytes()).is_err(), "{text}");
         }
     }

@@ -23,9 +23,7 @@ impl From<Option<wire::Meta>> for ObjectMeta {
     fn from(meta: Option<wire::Meta>) -> Self {
         let meta = meta.unwrap_or_default();
         ObjectMeta {
-            version: Version {
-                index: meta.version,
-            },
+            version: Version { index: meta.version },
             created_at: rfc3339(meta.created_at_ms),
             updated_at: rfc3339(meta.updated_at_ms),
         }

@@ -1,7 +1,6 @@
 //! Reads flags in queries: clients write `1`, `true` or `True`.
 
-use serde::Deserialize;
-use serde::Deserializer;
+use serde::{Deserialize, Deserializer};
 
 /// Flag of a query; absent is off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -18,9 +17,7 @@ impl<'de> Deserialize<'de> for Flag {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // Docker takes every other text for true.
         let text = String::deserialize(deserializer)?.trim().to_lowercase();
-        Ok(Flag(
-            !["", "0", "no", "false", "none"].contains(&text.as_str()),
-        ))
+        Ok(Flag(!["", "0", "no", "false", "none"].contains(&text.as_str())))
     }
 }
 

@@ -1,33 +1,19 @@
 //! Serves the API on a socket, with the headers that Docker's clients expect on every answer.
 
 use crate::cluster::Cluster;
-use crate::engine;
 use crate::error::ApiError;
-use crate::events;
-use crate::logs;
-use crate::node;
-use crate::objects;
-use crate::swarm;
-use crate::system;
-use crate::version;
 use crate::version::ApiVersion;
+use crate::{engine, events, logs, node, objects, swarm, system, version};
 use axum::Router;
-use axum::body::Body;
-use axum::body::to_bytes;
-use axum::extract::DefaultBodyLimit;
-use axum::extract::Request;
-use axum::http::HeaderMap;
-use axum::http::HeaderValue;
-use axum::http::StatusCode;
-use axum::http::header;
+use axum::body::{Body, to_bytes};
+use axum::extract::{DefaultBodyLimit, Request};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::from_fn_with_state;
-use axum::response::IntoResponse;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixListener;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
@@ -45,9 +31,7 @@ pub async fn serve(
     cluster: Cluster,
     stop: CancellationToken,
 ) -> std::io::Result<()> {
-    axum::serve(listener, routes(cluster))
-        .with_graceful_shutdown(stop.cancelled_owned())
-        .await
+    axum::serve(listener, routes(cluster)).with_graceful_shutdown(stop.cancelled_owned()).await
 }
 
 /// Serves the API on one connection, until it ends. Without a cluster, its client is a stranger, and told so.
@@ -86,10 +70,7 @@ pub fn routes(cluster: Cluster) -> Router {
         .merge(engine::routes())
         .fallback(page_not_found)
         .method_not_allowed_fallback(page_not_found)
-        .layer(from_fn_with_state(
-            cluster.clone(),
-            engine::with_local_networks,
-        ))
+        .layer(from_fn_with_state(cluster.clone(), engine::with_local_networks))
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(cluster);
     // Around the routes, since layers see a request only after its route was chosen.

@@ -1,9 +1,7 @@
 //! Writes and reads times as Docker does: RFC 3339 in answers, Unix seconds in queries.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use chrono::DateTime;
-use chrono::SecondsFormat;
+use crate::error::{ApiError, Result};
+use chrono::{DateTime, SecondsFormat};
 
 /// Writes a time in milliseconds since the epoch, with nine digits of the second.
 pub(crate) fn rfc3339(millis: i64) -> String {

@@ -37,11 +37,7 @@ impl TlsInfo {
     /// That of a node: the cluster's, unless another root issued its certificate.
     pub(crate) fn of_node(node: &wire::Node, ca: &wire::GetCaResponse, cluster: &Self) -> Self {
         let issuer = node.certificate.as_ref().map(|own| hex(&own.issuer_sha256));
-        if issuer.as_ref() == Some(&ca.digest) {
-            cluster.clone()
-        } else {
-            TlsInfo::default()
-        }
+        if issuer.as_ref() == Some(&ca.digest) { cluster.clone() } else { TlsInfo::default() }
     }
 }
 
@@ -55,14 +51,9 @@ mod tests {
 
     #[test]
     fn only_nodes_with_a_certificate_of_the_present_root_share_its_description() {
-        let ca = wire::GetCaResponse {
-            digest: "0aff".to_owned(),
-            ..wire::GetCaResponse::default()
-        };
-        let cluster = TlsInfo {
-            trust_root: "root".to_owned(),
-            ..TlsInfo::default()
-        };
+        let ca =
+            wire::GetCaResponse { digest: "0aff".to_owned(), ..wire::GetCaResponse::default() };
+        let cluster = TlsInfo { trust_root: "root".to_owned(), ..TlsInfo::default() };
         let node = |issuer: &[u8]| wire::Node {
             certificate: Some(wire::NodeCertificate {
                 issuer_sha256: issuer.to_vec(),
@@ -78,9 +69,6 @@ mod tests {
 
     #[test]
     fn what_is_no_certificate_is_not_described() {
-        assert_eq!(
-            TlsInfo::of(&wire::GetCaResponse::default()),
-            TlsInfo::default()
-        );
+        assert_eq!(TlsInfo::of(&wire::GetCaResponse::default()), TlsInfo::default());
     }
 }

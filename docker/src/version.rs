@@ -1,7 +1,6 @@
 //! Reads the API version in front of a path.
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use axum::http::Uri;
 use axum::http::uri::PathAndQuery;
 use std::fmt;
@@ -41,10 +40,7 @@ impl FromStr for ApiVersion {
     fn from_str(text: &str) -> Result<Self> {
         let parts = text.split_once('.');
         let parsed = parts.and_then(|(major, minor)| {
-            Some(ApiVersion {
-                major: major.parse().ok()?,
-                minor: minor.parse().ok()?,
-            })
+            Some(ApiVersion { major: major.parse().ok()?, minor: minor.parse().ok()? })
         });
         parsed.ok_or_else(|| {
             ApiError::invalid(format!(
@@ -100,10 +96,7 @@ mod tests {
         assert_eq!(taken("/volumes/v1"), plain("/volumes/v1"));
         assert_eq!(
             taken("/v1.24/services?filters=%7B%7D"),
-            Ok((
-                Some(ApiVersion::v1(24)),
-                "/services?filters=%7B%7D".to_owned()
-            ))
+            Ok((Some(ApiVersion::v1(24)), "/services?filters=%7B%7D".to_owned()))
         );
     }
 

@@ -5,28 +5,16 @@
 #![expect(clippy::cast_precision_loss, reason = "figures for people")]
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use weft_manager::leader::Planner;
-use weft_manager::store::State;
-use weft_manager::store::Store;
-use weft_proto::ClusterId;
-use weft_proto::CommandId;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::addr::NodeNumber;
-use weft_proto::addr::Vni;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
-use weft_proto::command::StoreSnapshot;
-use weft_proto::defaults;
+use weft_manager::store::{State, Store};
+use weft_proto::addr::{NodeNumber, Vni};
+use weft_proto::command::{Change, Command, StoreSnapshot};
 use weft_proto::object::*;
 use weft_proto::spec::*;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
+use weft_proto::{ClusterId, CommandId, NetworkId, NodeId, Role, ServiceId, TaskId, defaults};
 
 const NODES: u16 = 1_000;
 /// Changes in a transaction, as the leader bounds it.
@@ -70,9 +58,7 @@ impl Bench {
     fn settle(&mut self) {
         loop {
             let view = self.store.view();
-            let changed = self
-                .seen
-                .and_then(|seen| self.store.changes_since(seen).ok());
+            let changed = self.seen.and_then(|seen| self.store.changes_since(seen).ok());
             self.seen = Some(view.revision());
             let ids = &mut self.ids;
             let mut new_id = || {
@@ -82,9 +68,7 @@ impl Bench {
             };
             let begun = cpu();
             let now = Timestamp::from_millis(1);
-            let round = self
-                .planner
-                .round(&view, changed.as_deref(), now, &mut new_id);
+            let round = self.planner.round(&view, changed.as_deref(), now, &mut new_id);
             self.planning += cpu() - begun;
             if round.changes.is_empty() {
                 return;
@@ -96,13 +80,7 @@ impl Bench {
 
 fn main() {
     println!("tasks  services  planned+applied/s  planning us/task  log us/task  log bytes/task");
-    for (services, replicas) in [
-        (1, 100),
-        (1, 1_000),
-        (10, 1_000),
-        (100, 1_000),
-        (10_000, 10),
-    ] {
+    for (services, replicas) in [(1, 100), (1, 1_000), (10, 1_000), (100, 1_000), (10_000, 10)] {
         let bench = create(services, replicas);
         let tasks = f64::from(services * replicas);
         println!(
@@ -138,10 +116,7 @@ fn create(services: u32, replicas: u32) -> Bench {
     }
     let placed = |task: &std::sync::Arc<Task>| task.status.state == TaskState::Assigned;
     let view = bench.store.view();
-    assert_eq!(
-        view.tasks().filter(|t| placed(t)).count(),
-        (services * replicas) as usize
-    );
+    assert_eq!(view.tasks().filter(|t| placed(t)).count(), (services * replicas) as usize);
     bench
 }
 
@@ -180,10 +155,7 @@ fn cpu() -> f64 {
 /// Bytes of memory in use by this process.
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))
-        .unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
     let kib: u64 = line.trim().trim_end_matches(" kB").trim().parse().unwrap();
     kib << 10
 }
@@ -233,10 +205,7 @@ fn node(n: u16) -> Node {
             os: "linux".to_owned(),
             arch: "x86_64".to_owned(),
             version: "0.1.0".to_owned(),
-            resources: Resources {
-                nano_cpus: 64_000_000_000,
-                memory_bytes: 256 << 30,
-            },
+            resources: Resources { nano_cpus: 64_000_000_000, memory_bytes: 256 << 30 },
             runtimes: vec![Runtime::Process],
             generic: GenericResources::new(),
             encrypts: false,
@@ -267,10 +236,7 @@ fn node(n: u16) -> Node {
 fn service(n: u32, replicas: u32) -> Service {
     let spec = TaskSpec {
         env: vec!["NGINX_PORT=8080".to_owned(), "LOG_LEVEL=info".to_owned()],
-        reservations: Resources {
-            nano_cpus: 100_000_000,
-            memory_bytes: 64 << 20,
-        },
+        reservations: Resources { nano_cpus: 100_000_000, memory_bytes: 64 << 20 },
         constraints: vec!["node.role==worker".parse().unwrap()],
         networks: vec![NetworkRef {
             id: NetworkId::from_entropy(1),

@@ -16,12 +16,9 @@ mod relay;
 mod tickets;
 
 pub use broker::AccessBroker;
-pub use cluster::AccessPeers;
-pub use cluster::ClusterAccess;
+pub use cluster::{AccessPeers, ClusterAccess};
 pub use relay::relay;
-pub use tickets::BadTicket;
-pub use tickets::Ticket;
-pub use tickets::Tickets;
+pub use tickets::{BadTicket, Ticket, Tickets};
 
 use futures::stream::BoxStream;
 use std::fmt;

@@ -9,21 +9,17 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use layer::Authorize;
-pub use layer::AuthorizeLayer;
+pub use layer::{Authorize, AuthorizeLayer};
 pub use stream_revocation::RevocableBody;
-pub use table::authorize;
-pub use table::authorize_stack;
-pub use table::rpcs;
+pub use table::{authorize, authorize_stack, rpcs};
 
 use crate::request_context::Grant;
 use futures::future::BoxFuture;
 use std::fmt;
 use std::sync::Arc;
 use weft_pki::UserProof;
-use weft_proto::Name;
-use weft_proto::NodeId;
 use weft_proto::object::UserRole;
+use weft_proto::{Name, NodeId};
 
 /// Looks up the current rights of managers and users.
 pub trait Directory: Send + Sync {

@@ -1,26 +1,14 @@
 //! Builds objects for tests: `task(1).on(node).running()`.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use weft_proto::ClusterId;
-use weft_proto::DnsName;
-use weft_proto::Name;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::addr::NodeNumber;
-use weft_proto::addr::Vni;
-use weft_proto::defaults;
-use weft_proto::key::SecretKey;
-use weft_proto::key::TunnelKey;
+use std::net::{IpAddr, Ipv4Addr};
+use weft_proto::addr::{NodeNumber, Vni};
+use weft_proto::key::{SecretKey, TunnelKey};
 use weft_proto::object::*;
 use weft_proto::spec::*;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{ClusterId, DnsName, Name, NetworkId, NodeId, Role, ServiceId, TaskId, defaults};
 
 pub(crate) fn name(text: &str) -> Name {
     text.parse().unwrap()
@@ -98,10 +86,7 @@ pub(crate) fn cluster() -> Cluster {
         previous_root: None,
         // Tests that need an encrypted mesh turn it on; in all others its keys would only get in
         // the way.
-        settings: ClusterSettings {
-            ingress_encrypted: false,
-            ..defaults::settings()
-        },
+        settings: ClusterSettings { ingress_encrypted: false, ..defaults::settings() },
         keys_wanted: 0,
     }
 }
@@ -121,10 +106,7 @@ pub(crate) fn node(n: u16) -> Node {
             os: "linux".to_owned(),
             arch: "x86_64".to_owned(),
             version: "0.1.0".to_owned(),
-            resources: Resources {
-                nano_cpus: 4_000_000_000,
-                memory_bytes: 8 << 30,
-            },
+            resources: Resources { nano_cpus: 4_000_000_000, memory_bytes: 8 << 30 },
             runtimes: vec![Runtime::Process],
             generic: std::collections::BTreeMap::new(),
             encrypts: false,
@@ -166,10 +148,7 @@ pub(crate) fn key_ring(epochs: &[(u8, KeyPhase)]) -> KeyRing {
         phase: *phase,
         since: Timestamp::default(),
     };
-    KeyRing {
-        meta: Meta::default(),
-        epochs: epochs.iter().map(epoch).collect(),
-    }
+    KeyRing { meta: Meta::default(), epochs: epochs.iter().map(epoch).collect() }
 }
 
 pub(crate) fn network(n: u8) -> Network {
@@ -272,10 +251,7 @@ impl TaskFixture for Task {
 
 /// A state at revision 1 that holds these objects.
 pub(crate) fn state(objects: Vec<Object>) -> crate::store::State {
-    let changes = objects
-        .into_iter()
-        .map(weft_proto::command::Change::create)
-        .collect();
+    let changes = objects.into_iter().map(weft_proto::command::Change::create).collect();
     let command = weft_proto::command::Command {
         id: weft_proto::CommandId::from_entropy(7),
         at: Timestamp::default(),

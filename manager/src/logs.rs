@@ -9,16 +9,13 @@ mod subscription;
 mod tests;
 
 pub use broker::LogBroker;
-pub use cluster::ClusterLogs;
-pub use cluster::Peers;
-pub use follow::Followed;
-pub use follow::follow;
+pub use cluster::{ClusterLogs, Peers};
+pub use follow::{Followed, follow};
 
 use futures::Stream;
 use std::pin::Pin;
 use std::time::Duration;
-use weft_proto::TaskId;
-use weft_proto::wire;
+use weft_proto::{TaskId, wire};
 
 /// Stream of log lines. Dropping it cancels the query everywhere.
 pub type LogLines = Pin<Box<dyn Stream<Item = wire::LogLine> + Send>>;
@@ -57,9 +54,5 @@ pub trait LogSource: Send + Sync {
 
 /// A line that is not from a task, and says what could not be read.
 fn note(node: impl ToString, text: String) -> wire::LogLine {
-    wire::LogLine {
-        node_id: node.to_string(),
-        note: text,
-        ..wire::LogLine::default()
-    }
+    wire::LogLine { node_id: node.to_string(), note: text, ..wire::LogLine::default() }
 }

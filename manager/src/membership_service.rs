@@ -7,31 +7,20 @@ mod tests;
 use crate::api::Members;
 use crate::ca::check_advertise;
 use crate::propose::Proposer;
-use crate::propose::retry::Decision;
-use crate::propose::retry::transact;
-use crate::quorum;
+use crate::propose::retry::{Decision, transact};
 use crate::store::State;
-use crate::volumes;
+use crate::{quorum, volumes};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use weft_pki::peer_of;
-use weft_pki::removed_status;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use tokio::time::{sleep, timeout};
+use tonic::{Request, Response, Status};
+use weft_pki::{peer_of, removed_status};
 use weft_proto::command::Change;
-use weft_proto::object::Cluster;
-use weft_proto::object::ManagerStatus;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
+use weft_proto::object::{Cluster, ManagerStatus, Node, NodeState};
 use weft_proto::spec::Availability;
-use weft_proto::wire;
 use weft_proto::wire::membership_server::Membership;
+use weft_proto::{NodeId, Role, wire};
 
 /// Timeout for the other managers to remove a leaving one from the Raft group.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(8);
@@ -61,10 +50,7 @@ impl MembershipService {
     /// vote could be missing for its own removal. An unknown node counts as removed.
     async fn remove_node(&self, id: NodeId, force: bool) -> Result<(), Status> {
         let members = || self.members.members();
-        transact(&*self.proposer, |state| {
-            plan_departure(state, id, force, &members())
-        })
-        .await?;
+        transact(&*self.proposer, |state| plan_departure(state, id, force, &members())).await?;
         let name = id.to_string();
         let gone = async {
             while members().iter().any(|member| member.node_id == name) {
@@ -129,10 +115,7 @@ fn plan_departure(
         changes.push(Change::remove(Node::clone(node)));
         changes.extend(loss.changes);
     }
-    Ok(Decision {
-        changes,
-        outcome: (),
-    })
+    Ok(Decision { changes, outcome: () })
 }
 
 fn plan_announcement(state: &State, id: NodeId, addr: SocketAddr) -> Result<Decision<()>, Status> {
@@ -171,10 +154,7 @@ fn plan_announcement(state: &State, id: NodeId, addr: SocketAddr) -> Result<Deci
     if new != **node {
         changes.push(Change::update(new));
     }
-    Ok(Decision {
-        changes,
-        outcome: (),
-    })
+    Ok(Decision { changes, outcome: () })
 }
 
 fn find(state: &State, id: NodeId) -> Result<&Arc<Node>, Status> {
@@ -225,9 +205,7 @@ impl Membership for MembershipService {
         let node = caller(&request)?;
         // Linearizable, so that no manager steps down because of a stale state.
         let view = self.proposer.fresh_view().await?;
-        Ok(Response::new(wire::GetStandingResponse {
-            standing: Some(standing(&view, node)?),
-        }))
+        Ok(Response::new(wire::GetStandingResponse { standing: Some(standing(&view, node)?) }))
     }
 
     async fn announce(

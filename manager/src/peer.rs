@@ -1,32 +1,21 @@
 //! Implements `weft.v1.Peer`: serves other managers with forwarded proposals, presence reports and
 //! relayed logs.
 
-use crate::access::AccessBroker;
-use crate::access::Frames;
-use crate::access::NoAccess;
+use crate::access::{AccessBroker, Frames, NoAccess};
 use crate::consensus::ClusterProposer;
-use crate::leader::AgentBalancer;
-use crate::leader::Liveness;
-use crate::leader::RebalancePlan;
-use crate::leader::answering;
+use crate::leader::{AgentBalancer, Liveness, RebalancePlan, answering};
 use crate::logs::LogBroker;
 use crate::propose::Proposer;
-use crate::trace::NoTrace;
-use crate::trace::TraceBroker;
-use futures::Stream;
-use futures::StreamExt;
+use crate::trace::{NoTrace, TraceBroker};
+use futures::{Stream, StreamExt};
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::watch;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use tonic::Streaming;
-use weft_proto::NodeId;
+use tonic::{Request, Response, Status, Streaming};
 use weft_proto::convert::ConvertError;
-use weft_proto::wire;
 use weft_proto::wire::access_frame::Kind as AccessKind;
 use weft_proto::wire::peer_server::Peer;
+use weft_proto::{NodeId, wire};
 use weft_raft::RaftNode;
 
 /// Implements the gRPC service `weft.v1.Peer`.
@@ -44,9 +33,7 @@ pub struct PeerService {
 
 impl std::fmt::Debug for PeerService {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("PeerService")
-            .field("raft", &self.raft)
-            .finish_non_exhaustive()
+        f.debug_struct("PeerService").field("raft", &self.raft).finish_non_exhaustive()
     }
 }
 
@@ -138,19 +125,11 @@ impl Peer for PeerService {
             answering: answering(&status, now).into_iter().collect(),
             move_to: move_to.iter().map(ToString::to_string).collect(),
             agents,
-            keys_awaited: self
-                .liveness
-                .keys_awaited()
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            keys_awaited: self.liveness.keys_awaited().iter().map(ToString::to_string).collect(),
             refused: self.liveness.refused(now),
             programmed: progress.all,
             behind: behind
-                .map(|(node, revision)| wire::NodeBehind {
-                    node_id: node.to_string(),
-                    revision,
-                })
+                .map(|(node, revision)| wire::NodeBehind { node_id: node.to_string(), revision })
                 .collect(),
         }))
     }
@@ -161,9 +140,7 @@ impl Peer for PeerService {
         &self,
         request: Request<wire::RelayLogsRequest>,
     ) -> Result<Response<Self::RelayLogsStream>, Status> {
-        Ok(Response::new(Box::pin(
-            self.logs.relay(request.into_inner()).map(Ok),
-        )))
+        Ok(Response::new(Box::pin(self.logs.relay(request.into_inner()).map(Ok))))
     }
 
     async fn follow_lock(

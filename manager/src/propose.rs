@@ -9,8 +9,7 @@ use crate::store::View;
 use std::future::Future;
 use std::pin::Pin;
 use weft_proto::CommandId;
-use weft_proto::command::Change;
-use weft_proto::command::Conflict;
+use weft_proto::command::{Change, Conflict};
 
 /// Boxed future, which keeps [`Proposer`] usable as `dyn`.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

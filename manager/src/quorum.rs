@@ -103,11 +103,7 @@ pub fn check_removal(
         return Err(QuorumLoss::Last { node });
     }
     if after.spare().is_none() {
-        return Err(QuorumLoss::Needed {
-            node,
-            before,
-            after,
-        });
+        return Err(QuorumLoss::Needed { node, before, after });
     }
     Ok(after)
 }
@@ -150,21 +146,9 @@ mod tests {
     #[test]
     fn a_manager_may_go_as_long_as_a_majority_of_the_rest_answers() {
         for (answering, id, left) in [
-            (
-                vec![true, true],
-                "m2",
-                "1/1 manager reachable; the cluster tolerates no failure",
-            ),
-            (
-                vec![true; 3],
-                "m2",
-                "2/2 managers reachable; the cluster tolerates no failure",
-            ),
-            (
-                vec![true; 4],
-                "m2",
-                "3/3 managers reachable; the cluster tolerates 1 failure",
-            ),
+            (vec![true, true], "m2", "1/1 manager reachable; the cluster tolerates no failure"),
+            (vec![true; 3], "m2", "2/2 managers reachable; the cluster tolerates no failure"),
+            (vec![true; 4], "m2", "3/3 managers reachable; the cluster tolerates 1 failure"),
             (
                 vec![true, true, false],
                 "m3",
@@ -176,11 +160,7 @@ mod tests {
                 "2/3 managers reachable; the cluster tolerates no failure",
             ),
         ] {
-            assert_eq!(
-                go(&answering, id).unwrap().to_string(),
-                left,
-                "{answering:?}"
-            );
+            assert_eq!(go(&answering, id).unwrap().to_string(), left, "{answering:?}");
         }
     }
 
@@ -202,10 +182,7 @@ mod tests {
     fn those_that_are_leaving_already_and_learners_do_not_count() {
         let leaving = BTreeSet::from(["m2".to_owned()]);
         let three = members(&[true; 3]);
-        assert_eq!(
-            check_removal(&three, "m3", "m3", &leaving).unwrap().voters,
-            1
-        );
+        assert_eq!(check_removal(&three, "m3", "m3", &leaving).unwrap().voters, 1);
         let mut learner = members(&[true, true]);
         learner[1].voter = false;
         assert!(check_removal(&learner, "m1", "m1", &BTreeSet::new()).is_err());

@@ -12,8 +12,7 @@ mod log_limiter;
 mod stack_scope;
 
 pub use log_limiter::LogLimiter;
-pub use stack_scope::Grant;
-pub use stack_scope::Scope;
+pub use stack_scope::{Grant, Scope};
 
 use crate::store::State;
 use parking_lot::Mutex;
@@ -22,10 +21,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::task::futures::TaskLocalFuture;
 use weft_proto::NodeId;
-use weft_proto::audit::ACTOR_TEXT;
-use weft_proto::audit::Actor;
-use weft_proto::command::Change;
-use weft_proto::command::Precondition;
+use weft_proto::audit::{ACTOR_TEXT, Actor};
+use weft_proto::command::{Change, Precondition};
 use weft_proto::object::ObjectKey;
 
 tokio::task_local! {
@@ -172,10 +169,7 @@ fn cut(mut text: String) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::network;
-    use crate::fixture::node;
-    use crate::fixture::node_id;
-    use crate::fixture::state;
+    use crate::fixture::{network, node, node_id, state};
 
     fn context() -> Option<RequestContext> {
         let identity = "local/uid/0".to_owned();
@@ -220,10 +214,8 @@ mod tests {
         let later = serve(Some(granted), async { ungranted("ended".to_owned()) });
         let later = later.await;
         assert!(later.is_some());
-        let (actor, guard) = serve(later, async {
-            (current_actor(&state, node_id(1), &[]), grant_guard())
-        })
-        .await;
+        let (actor, guard) =
+            serve(later, async { (current_actor(&state, node_id(1), &[]), grant_guard()) }).await;
         let actor = actor.unwrap();
         assert_eq!(actor.identity, "local/uid/0");
         assert_eq!(actor.summary, "ended");

@@ -16,55 +16,31 @@ pub use presence_report::PresenceReporter;
 #[cfg(test)]
 mod tests;
 
-pub use crate::vault::Vault;
-pub use crate::vault::key_file;
+pub use crate::vault::{Vault, key_file};
 pub use weft_raft::KeyFileError;
 
-use crate::access::AccessBroker;
-use crate::access::ClusterAccess;
+use crate::access::{AccessBroker, ClusterAccess};
 use crate::acme::HttpsClients;
-use crate::api::ControlService;
-use crate::api::ImageRegistries;
-use crate::api::Replica;
-use crate::authz::AuthorizeLayer;
-use crate::authz::Directory;
-use crate::ca::CaService;
-use crate::ca::CertifyError;
-use crate::ca::certify;
-use crate::ca::certify_host;
-use crate::consensus::ClusterProposer;
-use crate::consensus::ManagerDialer;
-use crate::consensus::StoreMachine;
-use crate::consensus::raft_config;
-use crate::dispatcher::Dispatcher;
-use crate::dispatcher::DispatcherConfig;
-use crate::dispatcher::SessionTimings;
+use crate::api::{ControlService, ImageRegistries, Replica};
+use crate::authz::{AuthorizeLayer, Directory};
+use crate::ca::{CaService, CertifyError, certify, certify_host};
+use crate::consensus::{ClusterProposer, ManagerDialer, StoreMachine, raft_config};
+use crate::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
 use crate::entropy::Entropy;
-use crate::leader::AgentBalancer;
-use crate::leader::ControlLoops;
-use crate::leader::Liveness;
-use crate::leader::LoopCounts;
-use crate::leader::TcpProbe;
-use crate::logs::ClusterLogs;
-use crate::logs::LogBroker;
+use crate::leader::{AgentBalancer, ControlLoops, Liveness, LoopCounts, TcpProbe};
+use crate::logs::{ClusterLogs, LogBroker};
 use crate::membership_service::MembershipService;
-use crate::metrics::CallCounts;
-use crate::metrics::ManagerMetrics;
-use crate::metrics::count_leaders;
+use crate::metrics::{CallCounts, ManagerMetrics, count_leaders};
 use crate::peer::PeerService;
-use crate::propose::ProposeError;
-use crate::propose::Proposer;
+use crate::propose::{ProposeError, Proposer};
 use crate::request_context::Grant;
 use crate::run::autolock::LockFollowers;
 use crate::run::bulk_channels::BulkChannels;
 use crate::run::host_names::host_names;
 use crate::run::manager_peers::ManagerPeers;
 use crate::sessions::SessionRegistry;
-use crate::store::Claim;
-use crate::store::State;
-use crate::store::Store;
-use crate::trace::ClusterTraces;
-use crate::trace::TraceBroker;
+use crate::store::{Claim, State, Store};
+use crate::trace::{ClusterTraces, TraceBroker};
 use crate::users::UserService;
 use async_recursion::async_recursion as boxed;
 use futures::future::BoxFuture;
@@ -72,8 +48,7 @@ use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -82,27 +57,19 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::transport::Channel;
 use tower::Layer;
-use weft_pki::Credentials;
-use weft_pki::LiveCredentials;
-use weft_pki::PeerIdentity;
-use weft_pki::UserProof;
 use weft_pki::host_certificate::HostCertificate;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
+use weft_pki::{Credentials, LiveCredentials, PeerIdentity, UserProof};
 use weft_proto::command::Change;
 use weft_proto::defaults::CONTROL_PORT;
-use weft_proto::metrics::Counter;
-use weft_proto::metrics::Registry;
+use weft_proto::metrics::{Counter, Registry};
 use weft_proto::object::ObjectKey;
 use weft_proto::time::Clock;
 use weft_proto::wire::ca_server::CaServer;
 use weft_proto::wire::control_server::ControlServer;
 use weft_proto::wire::membership_server::MembershipServer;
 use weft_proto::wire::peer_server::PeerServer;
-use weft_raft::Dialer;
-use weft_raft::Member;
-use weft_raft::RaftId;
-use weft_raft::RaftNode;
+use weft_proto::{ClusterId, NodeId};
+use weft_raft::{Dialer, Member, RaftId, RaftNode};
 
 /// Largest message between managers: the largest command and its envelope.
 const MAX_MESSAGE: usize = 8 << 20;
@@ -234,9 +201,7 @@ pub struct Manager {
 
 impl std::fmt::Debug for Manager {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Manager")
-            .field("raft", &self.raft)
-            .finish_non_exhaustive()
+        f.debug_struct("Manager").field("raft", &self.raft).finish_non_exhaustive()
     }
 }
 
@@ -266,12 +231,8 @@ impl Manager {
         let access = AccessBroker::new(presence.clone());
         let liveness = Arc::new(Liveness::default());
         let balance = Arc::new(AgentBalancer::new(store.clone()));
-        let peers = ManagerPeers::new(
-            raft.clone(),
-            proposer.clone(),
-            store.clone(),
-            liveness.clone(),
-        );
+        let peers =
+            ManagerPeers::new(raft.clone(), proposer.clone(), store.clone(), liveness.clone());
         let peers = Arc::new(peers);
         let dispatcher = Dispatcher::new(DispatcherConfig {
             store: store.clone(),
@@ -369,19 +330,8 @@ impl Manager {
         ));
         let (locked, locked_seen) = watch::channel(0);
         let (seen, held) = (store.clone(), config.vault.clone());
-        tasks.spawn(autolock::follow(
-            seen,
-            proposer.clone(),
-            held,
-            locked,
-            followed,
-            stop.clone(),
-        ));
-        tasks.spawn(release_mark::follow(
-            store.clone(),
-            config.dir.clone(),
-            stop.clone(),
-        ));
+        tasks.spawn(autolock::follow(seen, proposer.clone(), held, locked, followed, stop.clone()));
+        tasks.spawn(release_mark::follow(store.clone(), config.dir.clone(), stop.clone()));
         let retire = rekey::retire(config.dir, raft.clone(), config.vault, stop.clone());
         tasks.spawn(retire);
         tasks.spawn(revocation::follow(
@@ -467,8 +417,7 @@ impl Manager {
     /// Returns the cluster's root certificate in the local state, DER.
     pub fn root_certificate(&self) -> Option<Vec<u8>> {
         let view = self.proposer.local_view();
-        view.cluster()
-            .map(|cluster| cluster.root_certificate.clone())
+        view.cluster().map(|cluster| cluster.root_certificate.clone())
     }
 
     /// Ends when this manager stops.
@@ -536,9 +485,7 @@ impl Manager {
         self.transfer_leadership().await;
         let others = self.voters();
         if !others.is_empty() {
-            self.presence
-                .hand_over(&others, AGENT_HANDOVER_TIMEOUT)
-                .await;
+            self.presence.hand_over(&others, AGENT_HANDOVER_TIMEOUT).await;
         }
         self.stop.cancel();
         let mut tasks = std::mem::take(&mut *self.tasks.lock());
@@ -555,10 +502,7 @@ impl Manager {
         if !status.is_leader {
             return;
         }
-        let voters = status
-            .followers
-            .iter()
-            .filter(|(id, _)| status.voters.contains(id));
+        let voters = status.followers.iter().filter(|(id, _)| status.voters.contains(id));
         let best = voters.max_by_key(|(_, follower)| (follower.matched, follower.last_ack));
         if let Some((id, _)) = best
             && let Err(err) = self.raft.transfer_leader(*id).await
@@ -625,11 +569,7 @@ async fn consensus(
     store: &Arc<Store>,
     dialer: Arc<dyn Dialer>,
 ) -> Result<RaftNode, StartError> {
-    let me = Member {
-        raft_id: RaftId(config.raft_id),
-        node_id: config.node,
-        addr: config.addr,
-    };
+    let me = Member { raft_id: RaftId(config.raft_id), node_id: config.node, addr: config.addr };
     let raft = raft_config(me, config.cluster, &config.dir, &config.vault);
     let raft = raft.map_err(|source| StartError::Keys {
         dir: config.dir.clone(),
@@ -637,15 +577,13 @@ async fn consensus(
         source,
     })?;
     let machine = Arc::new(StoreMachine(store.clone()));
-    RaftNode::start(raft, machine, dialer)
-        .await
-        .map_err(|source| {
-            let (dir, source) = (config.dir.clone(), Box::new(source));
-            if source.is_damage() {
-                let node = config.node;
-                StartError::Damaged { dir, node, source }
-            } else {
-                StartError::Raft { dir, source }
-            }
-        })
+    RaftNode::start(raft, machine, dialer).await.map_err(|source| {
+        let (dir, source) = (config.dir.clone(), Box::new(source));
+        if source.is_damage() {
+            let node = config.node;
+            StartError::Damaged { dir, node, source }
+        } else {
+            StartError::Raft { dir, source }
+        }
+    })
 }

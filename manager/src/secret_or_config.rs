@@ -6,13 +6,11 @@
 //! not ended names it.
 
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::Service;
+use weft_proto::object::{SecretOrConfig, Service};
 use weft_proto::spec::TaskSpec;
 
 /// Checks whether tasks with this spec get it as a file.
@@ -31,10 +29,7 @@ pub fn needed(state: &State) -> BTreeMap<SecretOrConfigId, BTreeSet<u64>> {
     let mut needed: BTreeMap<SecretOrConfigId, BTreeSet<u64>> = BTreeMap::new();
     let mut add = |spec: &TaskSpec| {
         for file in &spec.files {
-            needed
-                .entry(file.secret_or_config)
-                .or_default()
-                .insert(file.version);
+            needed.entry(file.secret_or_config).or_default().insert(file.version);
         }
     };
     for service in state.services() {
@@ -59,10 +54,7 @@ pub fn forgotten(state: &State) -> Vec<Change> {
     }
     let needed = needed(state);
     let kept = state.secrets_and_configs().map(|secret_or_config| {
-        (
-            secret_or_config,
-            kept(secret_or_config, needed.get(&secret_or_config.id)),
-        )
+        (secret_or_config, kept(secret_or_config, needed.get(&secret_or_config.id)))
     });
     kept.filter(|(secret_or_config, kept)| secret_or_config.versions.len() != kept.versions.len())
         .map(|(_, kept)| Change::update(kept))
@@ -91,13 +83,7 @@ mod tests {
     use weft_proto::time::Timestamp;
 
     fn numbers(state: &State, id: SecretOrConfigId) -> Vec<u64> {
-        state
-            .secret_or_config(id)
-            .unwrap()
-            .versions
-            .keys()
-            .copied()
-            .collect()
+        state.secret_or_config(id).unwrap().versions.keys().copied().collect()
     }
 
     fn tidied(state: &State) -> State {
@@ -127,27 +113,16 @@ mod tests {
         gone.spec.files = vec![file(&secret_or_config, 1)];
         gone.status.state = TaskState::Failed;
         let id = secret_or_config.id;
-        let now = state(vec![
-            secret_or_config.into(),
-            web.into(),
-            old.clone().into(),
-            gone.into(),
-        ]);
+        let now = state(vec![secret_or_config.into(), web.into(), old.clone().into(), gone.into()]);
         let tidy = tidied(&now);
         assert_eq!(numbers(&tidy, id), [2, 4, 5]);
-        let data = |state: &State, n| {
-            state.secret_or_config(id).unwrap().versions[&n]
-                .data
-                .clone()
-        };
+        let data = |state: &State, n| state.secret_or_config(id).unwrap().versions[&n].data.clone();
         assert_eq!(data(&tidy, 4), data(&now, 4), "what stays keeps its data");
         assert!(forgotten(&tidy).is_empty());
 
         old.status.state = TaskState::Shutdown;
         let mut ended = tidy.to_snapshot();
-        ended
-            .objects
-            .retain(|object| object.key() != weft_proto::object::ObjectKey::Task(old.id));
+        ended.objects.retain(|object| object.key() != weft_proto::object::ObjectKey::Task(old.id));
         ended.objects.push(old.into());
         assert_eq!(numbers(&tidied(&State::from_snapshot(ended)), id), [4, 5]);
     }

@@ -6,14 +6,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
-use tokio_util::sync::DropGuard;
-use weft_proto::NodeId;
-use weft_proto::wire;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_proto::wire::manager_message::Kind as ToAgent;
+use weft_proto::{NodeId, wire};
 
 /// Most messages queued for a slow agent, beside its assignments.
 const QUEUED: usize = 64;
@@ -170,10 +167,7 @@ impl SessionRegistry {
         let entry = sessions.active.get(&node);
         let entry = entry.ok_or(SendError::NotConnected)?;
         match entry.messages.try_send(message) {
-            Ok(()) => Ok(Carrier {
-                session: entry.session,
-                ended: entry.ended.clone(),
-            }),
+            Ok(()) => Ok(Carrier { session: entry.session, ended: entry.ended.clone() }),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(SendError::NotConnected),
             Err(mpsc::error::TrySendError::Full(_)) => Err(SendError::Busy),
         }
@@ -182,10 +176,7 @@ impl SessionRegistry {
     /// Returns true if this session of the node is still connected.
     pub(crate) fn is_live(&self, node: NodeId, session: u64) -> bool {
         let sessions = self.sessions.lock();
-        sessions
-            .active
-            .get(&node)
-            .is_some_and(|entry| entry.session == session)
+        sessions.active.get(&node).is_some_and(|entry| entry.session == session)
     }
 
     /// Returns when the connected agent of a node was last heard, if it is another instance. 0 is
@@ -274,10 +265,7 @@ impl Entry {
     fn request_move(&mut self, manager_addrs: Vec<String>, within: Duration) {
         let within_ms = u64::try_from(within.as_millis()).unwrap_or(u64::MAX);
         // An agent that reads so slowly is asked again later.
-        let _ = self.messages.try_send(ToAgent::Move(wire::Move {
-            manager_addrs,
-            within_ms,
-        }));
+        let _ = self.messages.try_send(ToAgent::Move(wire::Move { manager_addrs, within_ms }));
         self.asked = Some(Instant::now());
     }
 }
@@ -314,11 +302,7 @@ impl SessionHandle {
 impl Drop for SessionHandle {
     fn drop(&mut self) {
         let mut sessions = self.registry.sessions.lock();
-        if sessions
-            .active
-            .get(&self.node)
-            .is_some_and(|entry| entry.session == self.session)
-        {
+        if sessions.active.get(&self.node).is_some_and(|entry| entry.session == self.session) {
             sessions.active.remove(&self.node);
         }
     }

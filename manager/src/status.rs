@@ -3,8 +3,7 @@
 use crate::allocator::AllocateError;
 use crate::propose::ProposeError;
 use tonic::Status;
-use weft_proto::command::Conflict;
-use weft_proto::command::ConflictKind;
+use weft_proto::command::{Conflict, ConflictKind};
 
 impl From<ProposeError> for Status {
     fn from(error: ProposeError) -> Status {

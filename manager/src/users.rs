@@ -12,32 +12,22 @@ mod error;
 #[cfg(test)]
 mod tests;
 
-pub use certificate::DEFAULT_TTL;
-pub use certificate::TTLS;
+pub use certificate::{DEFAULT_TTL, TTLS};
 
 use crate::entropy::Entropy;
 use crate::propose::Proposer;
-use crate::propose::retry::Consistency;
-use crate::propose::retry::Decision;
-use crate::propose::retry::Idempotent;
-use crate::propose::retry::transact;
-use crate::propose::retry::transact_idempotent;
+use crate::propose::retry::{Consistency, Decision, Idempotent, transact, transact_idempotent};
 use crate::request_context;
-use crate::store::State;
-use crate::store::View;
+use crate::store::{State, View};
 use crate::users::change::UserUpdate;
 use crate::users::error::UserError;
 use std::fmt;
 use std::sync::Arc;
 use tonic::Status;
-use weft_pki::CertificateChain;
-use weft_pki::UserProof;
-use weft_proto::CommandId;
-use weft_proto::UserId;
-use weft_proto::object::User;
-use weft_proto::object::UserRole;
+use weft_pki::{CertificateChain, UserProof};
+use weft_proto::object::{User, UserRole};
 use weft_proto::time::Clock;
-use weft_proto::wire;
+use weft_proto::{CommandId, UserId, wire};
 
 /// Most users of a cluster: more than any team has, and few enough to scan at every list.
 pub const MAX_USERS: usize = 1000;
@@ -62,11 +52,7 @@ impl UserService {
     /// Creates the service. Changes go through `proposer`, `clock` gives the certificates'
     /// validity, and user identifiers come from `ids`.
     pub fn new(proposer: Arc<dyn Proposer>, clock: Arc<dyn Clock>, ids: Arc<dyn Entropy>) -> Self {
-        UserService {
-            proposer,
-            clock,
-            ids,
-        }
+        UserService { proposer, clock, ids }
     }
 
     /// Creates a user. `named` are the identifiers of the transaction and of the user, when the
@@ -168,10 +154,7 @@ impl UserService {
             }
             None => None,
         };
-        Ok(wire::UpdateUserResponse {
-            user: Some((&user).into()),
-            certificate,
-        })
+        Ok(wire::UpdateUserResponse { user: Some((&user).into()), certificate })
     }
 
     /// Removes a user: their next call is denied, and open streams are cut.
@@ -182,9 +165,7 @@ impl UserService {
         let decide = |state: &State| change::remove(state, target);
         let done = transact(&*self.proposer, decide).await?;
         tracing::info!(user = %done.outcome.name, "user removed");
-        Ok(wire::RemoveUserResponse {
-            user_id: done.outcome.id.to_string(),
-        })
+        Ok(wire::RemoveUserResponse { user_id: done.outcome.id.to_string() })
     }
 
     /// Issues a new certificate for the caller's existing key.

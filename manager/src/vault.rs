@@ -11,21 +11,14 @@ mod tests;
 
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::fmt;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use weft_pki::KeySeal;
-use weft_pki::UnlockKey;
-use weft_raft::EncryptionContext;
-use weft_raft::KeyFileError;
-use weft_raft::KeySet;
-use weft_raft::KeyWrap;
-use weft_raft::PlainKeyWrap;
-use weft_raft::SealError;
-use weft_raft::Sealer;
-use weft_raft::UnlockKeyWrap;
+use std::{fmt, io};
+use weft_pki::{KeySeal, UnlockKey};
+use weft_raft::{
+    EncryptionContext, KeyFileError, KeySet, KeyWrap, PlainKeyWrap, SealError, Sealer,
+    UnlockKeyWrap,
+};
 use zeroize::Zeroizing;
 
 /// Associated data that the node's encrypted private key is bound to.
@@ -54,10 +47,7 @@ struct Inner {
 impl Vault {
     /// Creates the vault of the log in `dir`, without loading the keys.
     pub fn beside(dir: &Path) -> Self {
-        Vault {
-            path: key_file(dir),
-            inner: Mutex::default(),
-        }
+        Vault { path: key_file(dir), inner: Mutex::default() }
     }
 
     /// Loads the key file, if there is one. Blocks on disk I/O.
@@ -162,9 +152,7 @@ impl Vault {
                 keys
             }
             None if needed => {
-                return Err(KeyFileError::Missing {
-                    path: self.path.clone(),
-                });
+                return Err(KeyFileError::Missing { path: self.path.clone() });
             }
             None => {
                 let keys = KeySet::generate().map_err(|error| self.unwritable(error))?;
@@ -207,10 +195,7 @@ impl Vault {
     }
 
     fn unwritable(&self, error: SealError) -> KeyFileError {
-        KeyFileError::Write {
-            path: self.path.clone(),
-            source: io::Error::other(error),
-        }
+        KeyFileError::Write { path: self.path.clone(), source: io::Error::other(error) }
     }
 
     fn opened(&self) -> Result<Arc<KeySet>, SealError> {
@@ -251,8 +236,6 @@ impl KeySeal for Vault {
 
 impl fmt::Debug for Vault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Vault")
-            .field("path", &self.path)
-            .finish_non_exhaustive()
+        f.debug_struct("Vault").field("path", &self.path).finish_non_exhaustive()
     }
 }

@@ -2,30 +2,18 @@
 //! rotation.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::CertificateDer;
-use weft_proto::object::Cluster;
-use weft_proto::object::RotationStage;
+use weft_proto::object::{Cluster, RotationStage};
 use weft_proto::wire;
 
-use crate::CertificateChain;
-use crate::IssueError;
-use crate::NodeIdentity;
-use crate::PrivateKey;
-use crate::Root;
-use crate::RootCert;
-use crate::RootError;
-use crate::TrustBundle;
-use crate::TrustBundleError;
-use crate::UserIdentity;
-use crate::certificate_request;
-use crate::host_certificate::HostCertificate;
-use crate::host_certificate::HostCertificateError;
-use crate::issue;
+use crate::host_certificate::{HostCertificate, HostCertificateError};
 use crate::issue::issue_host;
-use crate::issue_user;
+use crate::{
+    CertificateChain, IssueError, NodeIdentity, PrivateKey, Root, RootCert, RootError, TrustBundle,
+    TrustBundleError, UserIdentity, certificate_request, issue, issue_user,
+};
 
 /// The certificate authority of a cluster, as in its state.
 #[derive(Clone, Debug)]

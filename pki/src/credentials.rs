@@ -8,24 +8,17 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rustls::ServerConfig;
 use rustls::sign::CertifiedKey;
-use rustls::time_provider::DefaultTimeProvider;
-use rustls::time_provider::TimeProvider;
+use rustls::time_provider::{DefaultTimeProvider, TimeProvider};
 use tokio::sync::watch;
-use weft_proto::object::Fingerprint;
-use weft_proto::object::NodeCertificate;
+use weft_proto::object::{Fingerprint, NodeCertificate};
 
-use crate::CertificateChain;
-use crate::IdentityError;
-use crate::NodeIdentity;
-use crate::PrivateKey;
-use crate::RootCert;
-use crate::RootDigest;
-use crate::TrustBundle;
 use crate::issue::validity_of;
 use crate::revoked::Revoked;
-use crate::timestamp;
-use crate::tls;
 use crate::verify::check_chain;
+use crate::{
+    CertificateChain, IdentityError, NodeIdentity, PrivateKey, RootCert, RootDigest, TrustBundle,
+    timestamp, tls,
+};
 
 /// A node's key, certificate chain and trusted roots, checked to match.
 #[derive(Clone)]
@@ -277,11 +270,7 @@ impl InUse {
     ) -> Result<Self, CredentialsError> {
         let server = tls::server_config(&credentials, previous.as_ref(), clock.clone());
         let server = server.map_err(CredentialsError::Tls)?;
-        Ok(Self {
-            credentials,
-            previous,
-            server,
-        })
+        Ok(Self { credentials, previous, server })
     }
 }
 
@@ -297,8 +286,6 @@ impl fmt::Debug for Credentials {
 
 impl fmt::Debug for LiveCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("LiveCredentials")
-            .field(&self.current())
-            .finish()
+        f.debug_tuple("LiveCredentials").field(&self.current()).finish()
     }
 }

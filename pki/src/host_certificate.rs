@@ -8,13 +8,8 @@ use std::time::SystemTime;
 
 use rustls::sign::CertifiedKey;
 
-use crate::CertificateChain;
-use crate::IssueError;
-use crate::KeyError;
-use crate::PrivateKey;
-use crate::RequestError;
 use crate::issue::validity_of;
-use crate::tls;
+use crate::{CertificateChain, IssueError, KeyError, PrivateKey, RequestError, tls};
 
 /// A certificate that names hosts, with its key.
 #[derive(Clone)]
@@ -48,10 +43,7 @@ impl HostCertificate {
         now: SystemTime,
     ) -> Result<Self, HostCertificateError> {
         let certificates = chain.certificates().to_vec();
-        let ends = certificates
-            .first()
-            .and_then(validity_of_leaf)
-            .unwrap_or(now);
+        let ends = certificates.first().and_then(validity_of_leaf).unwrap_or(now);
         let left = ends.duration_since(now).unwrap_or_default();
         Ok(Self {
             certified: CertifiedKey::from_der(certificates, key.der(), &tls::provider())?.into(),
@@ -76,26 +68,21 @@ fn validity_of_leaf(leaf: &rustls::pki_types::CertificateDer<'_>) -> Option<Syst
 /// Without the key.
 impl fmt::Debug for HostCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HostCertificate")
-            .field("renew_at", &self.renew_at)
-            .finish_non_exhaustive()
+        f.debug_struct("HostCertificate").field("renew_at", &self.renew_at).finish_non_exhaustive()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Root;
-    use crate::certificate_request;
     use crate::issue::issue_host;
-    use crate::timestamp;
     use crate::user::Holder;
+    use crate::{Root, certificate_request, timestamp};
     use rustls::client::WebPkiServerVerifier;
     use rustls::client::danger::ServerCertVerifier;
     use rustls::pki_types::ServerName;
     use std::collections::BTreeSet;
-    use std::time::Duration;
-    use std::time::UNIX_EPOCH;
+    use std::time::{Duration, UNIX_EPOCH};
     use weft_proto::ClusterId;
 
     #[test]
@@ -116,9 +103,7 @@ mod tests {
         let verifies = |name: &'static str| {
             let name = ServerName::try_from(name).unwrap();
             let now = timestamp::unix_time(now);
-            verifier
-                .verify_server_cert(leaf, &[], &name, &[], now)
-                .is_ok()
+            verifier.verify_server_cert(leaf, &[], &name, &[], now).is_ok()
         };
         assert_eq!(["n1", "192.0.2.1", "n2"].map(verifies), [true, true, false]);
 

@@ -4,9 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use rustls::pki_types::CertificateDer;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use weft_proto::{ClusterId, NodeId, Role};
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
@@ -64,9 +62,7 @@ pub(crate) fn cluster_uri(cluster: ClusterId) -> String {
 /// Reads a root certificate's cluster.
 pub(crate) fn cluster_of(certificate: &CertificateDer<'_>) -> Result<ClusterId, IdentityError> {
     let uri = only_uri(certificate)?;
-    uri.strip_prefix(SCHEME)
-        .and_then(|cluster| cluster.parse().ok())
-        .ok_or_else(|| bad(&uri))
+    uri.strip_prefix(SCHEME).and_then(|cluster| cluster.parse().ok()).ok_or_else(|| bad(&uri))
 }
 
 pub(crate) fn only_uri(certificate: &CertificateDer<'_>) -> Result<String, IdentityError> {
@@ -105,9 +101,7 @@ impl FromStr for NodeIdentity {
 
 /// Returns an error with the URI truncated, whatever a peer sent.
 pub(crate) fn bad(uri: &str) -> IdentityError {
-    IdentityError::BadUri {
-        uri: uri.chars().take(120).collect(),
-    }
+    IdentityError::BadUri { uri: uri.chars().take(120).collect() }
 }
 
 impl fmt::Display for NodeIdentity {

@@ -1,34 +1,21 @@
 //! Issues node and user certificates for certificate requests.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use aws_lc_rs::digest;
-use aws_lc_rs::rand;
-use rcgen::CertificateParams;
-use rcgen::CertificateSigningRequestParams;
-use rcgen::DistinguishedName;
-use rcgen::DnType;
-use rcgen::ExtendedKeyUsagePurpose;
-use rcgen::IsCa;
-use rcgen::KeyUsagePurpose;
-use rcgen::PKCS_ECDSA_P256_SHA256;
-use rcgen::PublicKeyData;
-use rcgen::SanType;
-use rcgen::SerialNumber;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::CertificateSigningRequestDer;
+use aws_lc_rs::{digest, rand};
+use rcgen::{
+    CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
+    ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType,
+    SerialNumber,
+};
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, CertificateSigningRequestDer};
 use weft_proto::ClusterId;
 use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::prelude::FromDer;
 
-use crate::EntropyError;
-use crate::NodeIdentity;
-use crate::Root;
-use crate::UserIdentity;
-use crate::timestamp;
+use crate::{EntropyError, NodeIdentity, Root, UserIdentity, timestamp};
 
 /// Default lifetime of a node certificate: 24 h. Short enough that a stolen one is soon useless,
 /// long enough that a cluster whose managers are down for a night still has valid nodes in the
@@ -117,10 +104,7 @@ pub fn issue(
         unit: identity.role.to_string(),
         name: identity.node.to_string(),
         alternative_names: vec![uri_name(&identity.uri())?],
-        usages: vec![
-            ExtendedKeyUsagePurpose::ServerAuth,
-            ExtendedKeyUsagePurpose::ClientAuth,
-        ],
+        usages: vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
     };
     certify(root, request, &subject, now, ttl)
 }
@@ -200,10 +184,7 @@ fn certify(
     let params = leaf_params(root, subject, now, ttl)?;
     let issuer = root.issuer().map_err(IssueError::Sign)?;
     let leaf = params.signed_by(&key, &issuer).map_err(IssueError::Sign)?;
-    Ok(CertificateChain(vec![
-        leaf.der().clone(),
-        root.cert().der().clone(),
-    ]))
+    Ok(CertificateChain(vec![leaf.der().clone(), root.cert().der().clone()]))
 }
 
 /// Validates `request`: well-formed, signed by its own key, and for a key of the supported kind.
@@ -230,9 +211,7 @@ pub fn requested_key_bits(request: &[u8]) -> Option<u128> {
 
 fn requested_key(request: &[u8]) -> Result<rcgen::PublicKey, IssueError> {
     if request.len() > MAX_REQUEST_BYTES {
-        return Err(IssueError::RequestTooLong {
-            bytes: request.len(),
-        });
+        return Err(IssueError::RequestTooLong { bytes: request.len() });
     }
     let request = CertificateSigningRequestDer::from(request);
     // This checks the request's signature by its own key (proof of possession).
@@ -257,11 +236,7 @@ fn leaf_params(
     let not_before = now.checked_sub(backdate).ok_or(IssueError::Dates)?;
     let (root_begins, root_ends) = validity_of(root.cert().der()).ok_or(IssueError::Dates)?;
     // Backdated to before its root, a certificate would not verify by that root's cross-signature.
-    let not_before = if now < root_begins {
-        not_before
-    } else {
-        not_before.max(root_begins)
-    };
+    let not_before = if now < root_begins { not_before } else { not_before.max(root_begins) };
     let not_after = now.checked_add(ttl).map_or(root_ends, |t| t.min(root_ends));
     set_validity(&mut params, not_before, not_after)?;
     params.serial_number = Some(random_serial()?);
@@ -271,9 +246,7 @@ fn leaf_params(
     subject.push(DnType::OrganizationName, holder.cluster.as_str());
     subject.push(DnType::OrganizationalUnitName, holder.unit.as_str());
     subject.push(DnType::CommonName, holder.name.as_str());
-    params
-        .subject_alt_names
-        .clone_from(&holder.alternative_names);
+    params.subject_alt_names.clone_from(&holder.alternative_names);
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages.clone_from(&holder.usages);
@@ -311,18 +284,13 @@ pub(crate) fn random_serial() -> Result<SerialNumber, IssueError> {
 pub(crate) fn validity_of(certificate: &CertificateDer<'_>) -> Option<(SystemTime, SystemTime)> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let validity = parsed.validity();
-    Some((
-        timestamp::from_asn1(validity.not_before),
-        timestamp::from_asn1(validity.not_after),
-    ))
+    Some((timestamp::from_asn1(validity.not_before), timestamp::from_asn1(validity.not_after)))
 }
 
 /// Encodes certificates as PEM, one after the other.
 pub(crate) fn pem_of(certificates: &[CertificateDer<'_>]) -> String {
-    let blocks: Vec<_> = certificates
-        .iter()
-        .map(|der| pem::Pem::new("CERTIFICATE", der.to_vec()))
-        .collect();
+    let blocks: Vec<_> =
+        certificates.iter().map(|der| pem::Pem::new("CERTIFICATE", der.to_vec())).collect();
     let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
     pem::encode_many_config(&blocks, config)
 }
@@ -334,9 +302,7 @@ impl CertificateChain {
         if certificates.is_empty() {
             return Err(ChainError::Empty);
         }
-        Ok(Self(
-            certificates.into_iter().map(CertificateDer::from).collect(),
-        ))
+        Ok(Self(certificates.into_iter().map(CertificateDer::from).collect()))
     }
 
     /// Appends more certificates to the chain.

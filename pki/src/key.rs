@@ -2,12 +2,9 @@
 
 use std::sync::Arc;
 
-use rcgen::KeyPair;
-use rcgen::PKCS_ECDSA_P256_SHA256;
-use rcgen::SigningKey;
-use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::PrivatePkcs8KeyDer;
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, SigningKey};
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use zeroize::Zeroizing;
 
 use crate::RequestError;
@@ -90,9 +87,6 @@ mod tests {
 
     #[test]
     fn text_that_is_no_key_is_refused() {
-        assert!(matches!(
-            PrivateKey::from_pem("hello"),
-            Err(KeyError::Pem(_))
-        ));
+        assert!(matches!(PrivateKey::from_pem("hello"), Err(KeyError::Pem(_))));
     }
 }

@@ -12,33 +12,20 @@
 //! and synced, then `current` is switched to it. A crash leaves the old identity or the new one,
 //! never a mixture. The cluster's root key is never stored here.
 
-use std::fs;
-use std::fs::DirBuilder;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::Write;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::OpenOptionsExt;
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::fs::symlink;
-use std::path::Path;
-use std::path::PathBuf;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
-use crate::CertificateChain;
-use crate::ChainError;
-use crate::Credentials;
-use crate::CredentialsError;
-use crate::IdentityError;
-use crate::KeyError;
-use crate::NodeIdentity;
-use crate::PrivateKey;
-use crate::TrustBundle;
-use crate::TrustBundleError;
+use crate::{
+    CertificateChain, ChainError, Credentials, CredentialsError, IdentityError, KeyError,
+    NodeIdentity, PrivateKey, TrustBundle, TrustBundleError,
+};
 
 const CURRENT: &str = "current";
 const CURRENT_NEW: &str = "current.new";
@@ -147,20 +134,13 @@ pub enum KeystoreError {
 impl Keystore {
     /// Makes a store in `dir`, which [`Keystore::store`] creates, accessible to its owner only.
     pub fn new(dir: impl Into<PathBuf>) -> Self {
-        Self {
-            dir: dir.into(),
-            seal: None,
-            turn: Arc::default(),
-        }
+        Self { dir: dir.into(), seal: None, turn: Arc::default() }
     }
 
     /// Encrypts the private key with `seal` from now on.
     #[must_use]
     pub fn sealed_by(self, seal: Arc<dyn KeySeal>) -> Self {
-        Self {
-            seal: Some(seal),
-            ..self
-        }
+        Self { seal: Some(seal), ..self }
     }
 
     /// Reports whether the stored private key is encrypted.
@@ -181,9 +161,8 @@ impl Keystore {
         let dir = self.dir.join(CURRENT);
         let chain = self.chain()?;
         let leaf = chain.certificates().first();
-        let named = leaf
-            .ok_or(IdentityError::NotACertificate)
-            .and_then(NodeIdentity::from_certificate);
+        let named =
+            leaf.ok_or(IdentityError::NotACertificate).and_then(NodeIdentity::from_certificate);
         named.map_err(|source| KeystoreError::Mismatch {
             dir,
             source: CredentialsError::Identity(source),
@@ -213,9 +192,7 @@ impl Keystore {
     /// Loads the identity, expired or not.
     pub fn load(&self) -> Result<Credentials, KeystoreError> {
         if !self.exists() {
-            return Err(KeystoreError::Absent {
-                path: self.dir.join(CURRENT),
-            });
+            return Err(KeystoreError::Absent { path: self.dir.join(CURRENT) });
         }
         let dir = self.dir.join(CURRENT);
         let sealed = dir.join(SEALED);
@@ -253,10 +230,8 @@ impl Keystore {
     ) -> Result<(&'static str, Zeroizing<Vec<u8>>), KeystoreError> {
         let pem = credentials.key().to_pem();
         let sealed = self.seal.as_ref().map(|seal| seal.seal(&pem)).transpose();
-        let sealed = sealed.map_err(|source| KeystoreError::Write {
-            path: self.dir.join(SEALED),
-            source,
-        })?;
+        let sealed = sealed
+            .map_err(|source| KeystoreError::Write { path: self.dir.join(SEALED), source })?;
         Ok(match sealed.flatten() {
             Some(sealed) => (SEALED, Zeroizing::new(sealed)),
             None => (KEY, Zeroizing::new(pem.as_bytes().to_vec())),
@@ -268,10 +243,7 @@ impl Keystore {
             Some(seal) => seal.open(&sealed),
             None => Err(io::Error::other("it is sealed")),
         });
-        opened.map_err(|source| KeystoreError::Read {
-            path: path.to_owned(),
-            source,
-        })
+        opened.map_err(|source| KeystoreError::Read { path: path.to_owned(), source })
     }
 
     fn write(&self, credentials: &Credentials) -> Result<(), KeystoreError> {
@@ -287,23 +259,14 @@ impl Keystore {
         make_dir(&dir).map_err(write(&dir))?;
         for (name, mode, bytes) in [
             (key_name, 0o600, key),
-            (
-                CHAIN,
-                0o644,
-                credentials.chain().to_pem().into_bytes().into(),
-            ),
-            (
-                ROOT,
-                0o644,
-                credentials.trust().to_pem().into_bytes().into(),
-            ),
+            (CHAIN, 0o644, credentials.chain().to_pem().into_bytes().into()),
+            (ROOT, 0o644, credentials.trust().to_pem().into_bytes().into()),
         ] {
             let path = dir.join(name);
             write_synced(&path, mode, &bytes).map_err(write(&path))?;
         }
         sync_dir(&dir).map_err(write(&dir))?;
-        self.switch_to(&next.to_string())
-            .map_err(write(&self.dir.join(CURRENT)))?;
+        self.switch_to(&next.to_string()).map_err(write(&self.dir.join(CURRENT)))?;
         for old in generations {
             // The switch has happened; a leftover is removed the next time.
             let _ = fs::remove_dir_all(self.dir.join(old.to_string()));
@@ -323,10 +286,8 @@ impl Keystore {
             }
             sync_dir(&self.dir)
         };
-        absent_is_fine(removed()).map_err(|source| KeystoreError::Write {
-            path: self.dir.clone(),
-            source,
-        })
+        absent_is_fine(removed())
+            .map_err(|source| KeystoreError::Write { path: self.dir.clone(), source })
     }
 
     fn generations(&self) -> io::Result<Vec<u64>> {
@@ -366,43 +327,27 @@ fn absent_is_fine(removed: io::Result<()>) -> io::Result<()> {
 
 fn write_synced(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     // The directory is new, so a file that exists is not ours.
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(path)?;
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
     file.write_all(bytes)?;
     file.sync_all()
 }
 
 fn sync_dir(dir: &Path) -> io::Result<()> {
     // The parent of a relative name is the empty path.
-    let dir = if dir.as_os_str().is_empty() {
-        Path::new(".")
-    } else {
-        dir
-    };
+    let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
     File::open(dir)?.sync_all()
 }
 
 fn read(path: &Path) -> Result<String, KeystoreError> {
-    fs::read_to_string(path).map_err(|source| KeystoreError::Read {
-        path: path.to_owned(),
-        source,
-    })
+    fs::read_to_string(path).map_err(|source| KeystoreError::Read { path: path.to_owned(), source })
 }
 
 fn read_key(path: &Path) -> Result<Zeroizing<String>, KeystoreError> {
-    let metadata = fs::metadata(path).map_err(|source| KeystoreError::Read {
-        path: path.to_owned(),
-        source,
-    })?;
+    let metadata = fs::metadata(path)
+        .map_err(|source| KeystoreError::Read { path: path.to_owned(), source })?;
     let mode = metadata.permissions().mode() & 0o7777;
     if mode & 0o077 != 0 {
-        return Err(KeystoreError::KeyExposed {
-            path: path.to_owned(),
-            mode,
-        });
+        return Err(KeystoreError::KeyExposed { path: path.to_owned(), mode });
     }
     read(path).map(Zeroizing::new)
 }

@@ -34,66 +34,28 @@ mod unlock_key;
 mod user;
 mod verify;
 
-pub use authority::Authority;
-pub use authority::AuthorityError;
-pub use authority::policy;
-pub use credentials::Credentials;
-pub use credentials::CredentialsError;
-pub use credentials::LiveCredentials;
+pub use authority::{Authority, AuthorityError, policy};
+pub use credentials::{Credentials, CredentialsError, LiveCredentials};
 pub use entropy::EntropyError;
-pub use identity::IdentityError;
-pub use identity::NodeIdentity;
-pub use issue::CLOCK_SKEW_ALLOWANCE;
-pub use issue::CertificateChain;
-pub use issue::ChainError;
-pub use issue::DEFAULT_CERTIFICATE_TTL;
-pub use issue::IssueError;
-pub use issue::check_request;
-pub use issue::issue;
-pub use issue::issue_user;
-pub use issue::requested_key_bits;
-pub use key::KeyError;
-pub use key::PrivateKey;
-pub use keystore::KeySeal;
-pub use keystore::Keystore;
-pub use keystore::KeystoreError;
+pub use identity::{IdentityError, NodeIdentity};
+pub use issue::{
+    CLOCK_SKEW_ALLOWANCE, CertificateChain, ChainError, DEFAULT_CERTIFICATE_TTL, IssueError,
+    check_request, issue, issue_user, requested_key_bits,
+};
+pub use key::{KeyError, PrivateKey};
+pub use keystore::{KeySeal, Keystore, KeystoreError};
 pub use local_key::LocalKey;
 pub use peer_cert_error::PeerCertError;
-pub use request::RequestError;
-pub use request::certificate_request;
-pub use root::Root;
-pub use root::RootCert;
-pub use root::RootDigest;
-pub use root::RootError;
-pub use token::JoinToken;
-pub use token::ParseTokenError;
-pub use token_secret::TokenSecret;
-pub use token_secret::TokenVerifier;
-pub use transport::ConnectError;
-pub use transport::Expect;
-pub use transport::InProcessStream;
-pub use transport::PeerIdentity;
-pub use transport::ServerStream;
-pub use transport::channel;
-pub use transport::channel_as;
-pub use transport::connect_error;
-pub use transport::enrol_channel;
-pub use transport::explain;
-pub use transport::is_removed_status;
-pub use transport::peer_of;
-pub use transport::removed_status;
-pub use transport::serve_hosts;
-pub use transport::serve_incoming;
-pub use transport::server;
-pub use transport::server_with_max_connection_age;
-pub use transport::source_network;
-pub use transport::user_channel;
-pub use transport::user_channel_to_any;
-pub use trust_bundle::TrustBundle;
-pub use trust_bundle::TrustBundleError;
-pub use unlock_key::ParseUnlockKeyError;
-pub use unlock_key::UnlockKey;
-pub use user::UserCredentials;
-pub use user::UserIdentity;
-pub use user::UserProof;
-pub use user::key_digest;
+pub use request::{RequestError, certificate_request};
+pub use root::{Root, RootCert, RootDigest, RootError};
+pub use token::{JoinToken, ParseTokenError};
+pub use token_secret::{TokenSecret, TokenVerifier};
+pub use transport::{
+    ConnectError, Expect, InProcessStream, PeerIdentity, ServerStream, channel, channel_as,
+    connect_error, enrol_channel, explain, is_removed_status, peer_of, removed_status, serve_hosts,
+    serve_incoming, server, server_with_max_connection_age, source_network, user_channel,
+    user_channel_to_any,
+};
+pub use trust_bundle::{TrustBundle, TrustBundleError};
+pub use unlock_key::{ParseUnlockKeyError, UnlockKey};
+pub use user::{UserCredentials, UserIdentity, UserProof, key_digest};

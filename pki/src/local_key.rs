@@ -2,12 +2,7 @@
 
 use std::fmt;
 
-use aws_lc_rs::aead::AES_256_GCM;
-use aws_lc_rs::aead::Aad;
-use aws_lc_rs::aead::LessSafeKey;
-use aws_lc_rs::aead::NONCE_LEN;
-use aws_lc_rs::aead::Nonce;
-use aws_lc_rs::aead::UnboundKey;
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::rand;
 use zeroize::Zeroizing;
 
@@ -76,11 +71,7 @@ impl LocalKey {
         let (nonce, body) = sealed.split_first_chunk::<NONCE_LEN>()?;
         let mut body = body.to_vec();
         let nonce = Nonce::assume_unique_for_key(*nonce);
-        let plain = self
-            .key()?
-            .open_in_place(nonce, Aad::from(what), &mut body)
-            .ok()?
-            .len();
+        let plain = self.key()?.open_in_place(nonce, Aad::from(what), &mut body).ok()?.len();
         body.truncate(plain);
         Some(body)
     }

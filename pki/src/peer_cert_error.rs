@@ -2,18 +2,11 @@
 
 use std::time::SystemTime;
 
-use rustls::CertificateError;
-use rustls::OtherError;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use rustls::{CertificateError, OtherError};
+use weft_proto::{ClusterId, NodeId, Role};
 
-use crate::IdentityError;
-use crate::NodeIdentity;
-use crate::RootDigest;
-use crate::timestamp;
-use crate::timestamp::apart;
-use crate::timestamp::show;
+use crate::timestamp::{apart, show};
+use crate::{IdentityError, NodeIdentity, RootDigest, timestamp};
 
 /// Reasons for rejecting a peer's certificate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,20 +1,15 @@
 //! Proves the identity of a node whose certificate has expired, by possession of its key
 //! (re-attestation).
 
-use aws_lc_rs::signature::ECDSA_P256_SHA256_ASN1;
-use aws_lc_rs::signature::UnparsedPublicKey;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use x509_parser::parse_x509_certificate;
 
-use crate::CertificateChain;
-use crate::Credentials;
-use crate::IdentityError;
-use crate::NodeIdentity;
-use crate::RequestError;
-use crate::TrustBundle;
 use crate::issue::validity_of;
-use crate::timestamp;
-use crate::tls;
 use crate::verify::check_chain;
+use crate::{
+    CertificateChain, Credentials, IdentityError, NodeIdentity, RequestError, TrustBundle,
+    timestamp, tls,
+};
 
 /// Domain separation: prepended to what is signed, so that no other signature of the key can be
 /// taken for this one.
@@ -65,14 +60,8 @@ pub fn verify_proof(
     let store = trust.store().map_err(ProofError::OtherRoot)?;
     let algorithms = tls::provider().signature_verification_algorithms;
     // The certificate may have expired, so it is verified as of the day it was issued.
-    check_chain(
-        leaf,
-        rest,
-        &store,
-        timestamp::unix_time(not_before),
-        algorithms,
-    )
-    .map_err(ProofError::OtherRoot)?;
+    check_chain(leaf, rest, &store, timestamp::unix_time(not_before), algorithms)
+        .map_err(ProofError::OtherRoot)?;
     let (_, parsed) = parse_x509_certificate(leaf).map_err(|_| IdentityError::NotACertificate)?;
     let key = &parsed.public_key().subject_public_key.data;
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key)

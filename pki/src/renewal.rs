@@ -1,14 +1,10 @@
 //! Decides when a certificate must be renewed, with jitter, and when the trusted roots change.
 
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use weft_proto::wire;
 
-use crate::CLOCK_SKEW_ALLOWANCE;
-use crate::Credentials;
-use crate::TrustBundle;
-use crate::TrustBundleError;
+use crate::{CLOCK_SKEW_ALLOWANCE, Credentials, TrustBundle, TrustBundleError};
 
 /// The cluster's certificate policy, as sent by a manager.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,9 +53,7 @@ impl Policy {
     /// backdating.
     fn longest(&self) -> Duration {
         let rounding = Duration::from_secs(1);
-        self.ttl
-            .saturating_add(CLOCK_SKEW_ALLOWANCE.min(self.ttl / 4))
-            .saturating_add(rounding)
+        self.ttl.saturating_add(CLOCK_SKEW_ALLOWANCE.min(self.ttl / 4)).saturating_add(rounding)
     }
 }
 
@@ -74,9 +68,9 @@ pub fn renewal_action(
     match renew_at(from, until, now, jitter) {
         RenewAt::Expired { since } => RenewalAction::Expired { since },
         RenewAt::Now => RenewalAction::Now,
-        RenewAt::Later(at) => policy
-            .and_then(|policy| wanted(held, policy))
-            .unwrap_or(RenewalAction::Later(at)),
+        RenewAt::Later(at) => {
+            policy.and_then(|policy| wanted(held, policy)).unwrap_or(RenewalAction::Later(at))
+        }
     }
 }
 
@@ -132,11 +126,7 @@ pub fn renew_at(
     // A NaN would make the multiplication below panic.
     let jitter = if jitter.is_finite() { jitter } else { 0.0 };
     let moment = not_before + lifetime.mul_f64(0.5 + 0.25 * jitter.clamp(0.0, 1.0));
-    if moment <= now {
-        RenewAt::Now
-    } else {
-        RenewAt::Later(moment)
-    }
+    if moment <= now { RenewAt::Now } else { RenewAt::Later(moment) }
 }
 
 #[cfg(test)]
@@ -151,18 +141,12 @@ mod tests {
 
     #[test]
     fn without_jitter_a_certificate_is_renewed_at_half_life() {
-        assert_eq!(
-            renew_at(at(1000), at(2000), at(1000), 0.0),
-            RenewAt::Later(at(1500))
-        );
+        assert_eq!(renew_at(at(1000), at(2000), at(1000), 0.0), RenewAt::Later(at(1500)));
     }
 
     #[test]
     fn with_full_jitter_a_quarter_of_the_lifetime_is_left() {
-        assert_eq!(
-            renew_at(at(1000), at(2000), at(1000), 1.0),
-            RenewAt::Later(at(1750))
-        );
+        assert_eq!(renew_at(at(1000), at(2000), at(1000), 1.0), RenewAt::Later(at(1750)));
     }
 
     #[test]
@@ -174,18 +158,13 @@ mod tests {
     fn an_expired_certificate_says_for_how_long() {
         assert_eq!(
             renew_at(at(1000), at(2000), at(2060), 0.3),
-            RenewAt::Expired {
-                since: Duration::from_secs(60)
-            }
+            RenewAt::Expired { since: Duration::from_secs(60) }
         );
     }
 
     #[test]
     fn a_clock_behind_the_certificate_waits() {
-        assert_eq!(
-            renew_at(at(1000), at(2000), at(10), 0.0),
-            RenewAt::Later(at(1500))
-        );
+        assert_eq!(renew_at(at(1000), at(2000), at(10), 0.0), RenewAt::Later(at(1500)));
     }
 
     proptest! {

@@ -1,7 +1,6 @@
 //! Creates certificate signing requests (CSR).
 
-use rcgen::CertificateParams;
-use rcgen::DistinguishedName;
+use rcgen::{CertificateParams, DistinguishedName};
 
 use crate::PrivateKey;
 

@@ -1,8 +1,7 @@
 //! Tracks revoked identities, whose certificates are still valid (a revocation list).
 
 use std::collections::HashSet;
-use std::future::Future;
-use std::future::pending;
+use std::future::{Future, pending};
 
 use tokio::sync::watch;
 

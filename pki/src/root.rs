@@ -2,33 +2,22 @@
 //! key.
 
 use std::fmt;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use aws_lc_rs::digest;
-use rcgen::BasicConstraints;
-use rcgen::CertificateParams;
-use rcgen::DistinguishedName;
-use rcgen::DnType;
-use rcgen::IsCa;
-use rcgen::Issuer;
-use rcgen::KeyUsagePurpose;
-use rcgen::SanType;
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyUsagePurpose,
+    SanType,
+};
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use weft_proto::ClusterId;
 use zeroize::Zeroizing;
 
-use crate::CertificateChain;
-use crate::IdentityError;
-use crate::KeyError;
-use crate::PrivateKey;
-use crate::identity::cluster_of;
-use crate::identity::cluster_uri;
-use crate::issue::CLOCK_SKEW_ALLOWANCE;
-use crate::issue::IssueError;
-use crate::issue::set_validity;
+use crate::identity::{cluster_of, cluster_uri};
+use crate::issue::{CLOCK_SKEW_ALLOWANCE, IssueError, set_validity};
+use crate::{CertificateChain, IdentityError, KeyError, PrivateKey};
 
 /// Lifetime of a root certificate: 20 years of 365.25 days, as in Swarm. A root is replaced by
 /// rotation, on purpose; its expiry must never end a forgotten cluster.
@@ -91,12 +80,8 @@ impl Root {
         set_validity(&mut params, not_before, now + ROOT_TTL).map_err(RootError::Dates)?;
         params.serial_number = Some(crate::issue::random_serial().map_err(RootError::Dates)?);
         params.distinguished_name = DistinguishedName::new();
-        params
-            .distinguished_name
-            .push(DnType::OrganizationName, cluster.as_str());
-        params
-            .distinguished_name
-            .push(DnType::CommonName, "Weft root");
+        params.distinguished_name.push(DnType::OrganizationName, cluster.as_str());
+        params.distinguished_name.push(DnType::CommonName, "Weft root");
         let name = cluster_uri(cluster).try_into().map_err(RootError::Sign)?;
         params.subject_alt_names = vec![SanType::URI(name)];
         // One intermediate level is allowed, so that an old root can cross-sign a new one.

@@ -20,46 +20,23 @@
 use std::fmt;
 use std::time::SystemTime;
 
-use rcgen::BasicConstraints;
-use rcgen::CertificateParams;
-use rcgen::DistinguishedName;
-use rcgen::DnType;
-use rcgen::DnValue;
-use rcgen::IsCa;
-use rcgen::KeyUsagePurpose;
-use rcgen::SanType;
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, DnValue, IsCa, KeyUsagePurpose,
+    SanType,
+};
 use rustls::pki_types::CertificateDer;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_proto::SecretText;
-use weft_proto::object::Cluster;
-use weft_proto::object::Fingerprint;
-use weft_proto::object::Node;
-use weft_proto::object::PreviousRoot;
-use weft_proto::object::RootRotation;
-use weft_proto::object::RotationStage;
+use weft_proto::object::{Cluster, Fingerprint, Node, PreviousRoot, RootRotation, RotationStage};
+use weft_proto::{ClusterId, NodeId, Role, SecretText};
 use x509_parser::der_parser::asn1_rs::Tag;
 use x509_parser::parse_x509_certificate;
 
-use crate::CLOCK_SKEW_ALLOWANCE;
-use crate::Credentials;
-use crate::CredentialsError;
-use crate::IssueError;
-use crate::JoinToken;
-use crate::KeyError;
-use crate::NodeIdentity;
-use crate::PrivateKey;
-use crate::RequestError;
-use crate::Root;
-use crate::RootDigest;
-use crate::RootError;
-use crate::certificate_request;
 use crate::identity::cluster_uri;
-use crate::issue;
-use crate::issue::random_serial;
-use crate::issue::set_validity;
-use crate::issue::validity_of;
+use crate::issue::{random_serial, set_validity, validity_of};
+use crate::{
+    CLOCK_SKEW_ALLOWANCE, Credentials, CredentialsError, IssueError, JoinToken, KeyError,
+    NodeIdentity, PrivateKey, RequestError, Root, RootDigest, RootError, certificate_request,
+    issue,
+};
 
 /// Errors of beginning or aborting a rotation.
 #[derive(Debug, thiserror::Error)]
@@ -219,9 +196,7 @@ pub fn pending_nodes<'a>(
         }
     };
     let nodes = nodes.into_iter();
-    nodes
-        .filter_map(|node| missing(node).map(|reason| PendingNode { node, reason }))
-        .collect()
+    nodes.filter_map(|node| missing(node).map(|reason| PendingNode { node, reason })).collect()
 }
 
 /// Advances the rotation to its next stage, if every node is ready for it.
@@ -233,10 +208,8 @@ pub fn step<'a>(cluster: &Cluster, nodes: impl IntoIterator<Item = &'a Node>) ->
     let mut next = cluster.clone();
     match rotation.stage {
         RotationStage::Spreading => {
-            next.rotation = Some(RootRotation {
-                stage: RotationStage::Issuing,
-                ..rotation.clone()
-            });
+            next.rotation =
+                Some(RootRotation { stage: RotationStage::Issuing, ..rotation.clone() });
         }
         RotationStage::Issuing => {
             next.previous_root = Some(PreviousRoot {
@@ -320,10 +293,7 @@ fn subject_of(certificate: &CertificateDer<'_>) -> Option<DistinguishedName> {
 fn check(cluster: &Cluster, new: &Root, now: SystemTime) -> Result<(), RotationError> {
     let found = new.cert().cluster();
     if found != cluster.id {
-        return Err(RotationError::OtherCluster {
-            expected: cluster.id,
-            found,
-        });
+        return Err(RotationError::OtherCluster { expected: cluster.id, found });
     }
     let unreadable = || RotationError::NotAnAuthority;
     let (_, parsed) = parse_x509_certificate(new.cert().der()).map_err(|_| unreadable())?;
@@ -333,9 +303,7 @@ fn check(cluster: &Cluster, new: &Root, now: SystemTime) -> Result<(), RotationE
         return Err(RotationError::NotAnAuthority);
     }
     let (from, until) = validity_of(new.cert().der()).ok_or(RotationError::Dates)?;
-    let lasts = until
-        .duration_since(now)
-        .is_ok_and(|rest| rest >= MIN_VALIDITY);
+    let lasts = until.duration_since(now).is_ok_and(|rest| rest >= MIN_VALIDITY);
     if from > now || !lasts {
         return Err(RotationError::Dates);
     }
@@ -353,11 +321,7 @@ fn verify_new_root(
     now: SystemTime,
 ) -> Result<(), RotationError> {
     let key = PrivateKey::generate()?;
-    let nobody = NodeIdentity {
-        cluster,
-        role: Role::Worker,
-        node: NodeId::from_entropy(0),
-    };
+    let nobody = NodeIdentity { cluster, role: Role::Worker, node: NodeId::from_entropy(0) };
     let request = certificate_request(&key)?;
     let chain = issue(new, &request, &nobody, now, CLOCK_SKEW_ALLOWANCE)?;
     let chain = chain.followed_by(&[cross.clone(), old.cert().der().clone()]);

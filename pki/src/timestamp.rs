@@ -1,8 +1,6 @@
 //! Converts and formats timestamps of the standard library, TLS and certificates.
 
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustls::pki_types::UnixTime;
 use x509_parser::time::ASN1Time;
@@ -64,12 +62,9 @@ mod tests {
     #[test]
     fn a_distance_is_shown_in_its_two_largest_units() {
         let at = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
-        for (seconds, expected) in [
-            (7, "7 s"),
-            (252, "4 min 12 s"),
-            (3600, "1 h 0 min"),
-            (183_600, "2 d 3 h"),
-        ] {
+        for (seconds, expected) in
+            [(7, "7 s"), (252, "4 min 12 s"), (3600, "1 h 0 min"), (183_600, "2 d 3 h")]
+        {
             assert_eq!(apart(&at(10), &at(10 + seconds)), expected);
         }
         assert_eq!(apart(&at(10), &at(0)), "0 s");
@@ -77,9 +72,6 @@ mod tests {
 
     #[test]
     fn a_date_after_the_year_9999_is_no_certificate_date() {
-        assert_eq!(
-            unix_seconds(UNIX_EPOCH + Duration::from_secs(LAST_SECOND + 1)),
-            None
-        );
+        assert_eq!(unix_seconds(UNIX_EPOCH + Duration::from_secs(LAST_SECOND + 1)), None);
     }
 }

@@ -5,30 +5,20 @@
 
 use std::sync::Arc;
 
-use rustls::ClientConfig;
-use rustls::RootCertStore;
-use rustls::ServerConfig;
 use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::CryptoProvider;
-use rustls::crypto::aws_lc_rs;
-use rustls::server::NoServerSessionStorage;
-use rustls::server::WebPkiClientVerifier;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::sign::CertifiedKey;
-use rustls::sign::SingleCertAndKey;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::version::TLS13;
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
-use crate::Credentials;
-use crate::RootCert;
-use crate::RootDigest;
-use crate::UserCredentials;
 use crate::host_certificate::HostCertificate;
 use crate::transport::Expect;
-use crate::verify::ClientVerifier;
-use crate::verify::NodeVerifier;
-use crate::verify::PinnedRootVerifier;
+use crate::verify::{ClientVerifier, NodeVerifier, PinnedRootVerifier};
+use crate::{Credentials, RootCert, RootDigest, UserCredentials};
 
 const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
@@ -132,10 +122,8 @@ pub(crate) fn enrol_config(
     clock: Arc<dyn TimeProvider>,
 ) -> Result<Arc<ClientConfig>, rustls::Error> {
     let provider = provider();
-    let verifier = PinnedRootVerifier {
-        digest,
-        algorithms: provider.signature_verification_algorithms,
-    };
+    let verifier =
+        PinnedRootVerifier { digest, algorithms: provider.signature_verification_algorithms };
     let config = client_builder(provider, Arc::new(verifier), clock)?.with_no_client_auth();
     Ok(finished(config))
 }

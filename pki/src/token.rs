@@ -10,16 +10,11 @@
 //! before them, so that a mistyped or truncated token is reported as such, and not as "denied".
 
 use aws_lc_rs::digest;
-use weft_proto::ClusterId;
-use weft_proto::ID_LEN;
-use weft_proto::Role;
+use weft_proto::{ClusterId, ID_LEN, Role};
 use zeroize::Zeroizing;
 
-use crate::RootDigest;
-use crate::TokenSecret;
-use crate::TokenVerifier;
-use crate::base32;
 use crate::token_secret::SECRET_BYTES;
+use crate::{RootDigest, TokenSecret, TokenVerifier, base32};
 
 const PREFIX: &str = "WFTKN_";
 const VERSION: &str = "1";
@@ -84,12 +79,7 @@ pub enum ParseTokenError {
 impl JoinToken {
     /// Creates a token for joining as `role` the cluster whose root has the digest `root`.
     pub fn new(role: Role, cluster: ClusterId, root: RootDigest, secret: TokenSecret) -> Self {
-        Self {
-            role,
-            cluster,
-            root,
-            secret,
-        }
+        Self { role, cluster, root, secret }
     }
 
     /// Returns the role that the token grants.
@@ -140,18 +130,15 @@ impl JoinToken {
     /// Parses a token as pasted by a user; white space around it is ignored.
     pub fn parse(text: &str) -> Result<Self, ParseTokenError> {
         let text = text.trim();
-        let rest = text
-            .strip_prefix(PREFIX)
-            .ok_or(ParseTokenError::NotAToken)?;
+        let rest = text.strip_prefix(PREFIX).ok_or(ParseTokenError::NotAToken)?;
         if let Some((version, _)) = rest.split_once('_')
             && version != VERSION
         {
             return Err(ParseTokenError::Version);
         }
         check_shape(text)?;
-        let (head, sum) = text
-            .split_at_checked(TOKEN_CHARS - CHECKSUM_CHARS)
-            .ok_or(ParseTokenError::Checksum)?;
+        let (head, sum) =
+            text.split_at_checked(TOKEN_CHARS - CHECKSUM_CHARS).ok_or(ParseTokenError::Checksum)?;
         if base32::decode(sum).as_deref() != Some(checksum(head).as_slice()) {
             return Err(ParseTokenError::Checksum);
         }
@@ -273,26 +260,12 @@ mod tests {
         assert_eq!(error(""), ParseTokenError::NotAToken);
         assert_eq!(error(&text.replace("_1_", "_2_")), ParseTokenError::Version);
         let longer = format!("{}x", *text);
-        assert_eq!(
-            error(&longer),
-            ParseTokenError::TooLong {
-                have: TOKEN_CHARS + 1
-            }
-        );
+        assert_eq!(error(&longer), ParseTokenError::TooLong { have: TOKEN_CHARS + 1 });
         let mut mistyped = text[..60].to_owned();
         mistyped.push('!');
         mistyped.push_str(&text[61..]);
-        assert_eq!(
-            error(&mistyped),
-            ParseTokenError::BadCharacter {
-                position: 61,
-                found: '!'
-            }
-        );
-        assert_eq!(
-            error(&text.replace("_w_", "_m_")),
-            ParseTokenError::Checksum
-        );
+        assert_eq!(error(&mistyped), ParseTokenError::BadCharacter { position: 61, found: '!' });
+        assert_eq!(error(&text.replace("_w_", "_m_")), ParseTokenError::Checksum);
     }
 
     #[test]

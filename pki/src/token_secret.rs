@@ -2,13 +2,9 @@
 
 use std::fmt;
 
-use aws_lc_rs::constant_time;
-use aws_lc_rs::digest;
-use aws_lc_rs::rand;
-use weft_proto::JoinTokenId;
-use weft_proto::Role;
-use zeroize::Zeroize;
-use zeroize::ZeroizeOnDrop;
+use aws_lc_rs::{constant_time, digest, rand};
+use weft_proto::{JoinTokenId, Role};
+use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use crate::EntropyError;
 
@@ -99,9 +95,7 @@ impl fmt::Debug for TokenSecret {
 
 impl fmt::Debug for TokenVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TokenVerifier")
-            .field("role", &self.role)
-            .finish_non_exhaustive()
+        f.debug_struct("TokenVerifier").field("role", &self.role).finish_non_exhaustive()
     }
 }
 

@@ -6,9 +6,7 @@ use rustls::pki_types::pem::PemObject;
 use weft_proto::ClusterId;
 use weft_proto::object::Fingerprint;
 
-use crate::RootCert;
-use crate::RootDigest;
-use crate::RootError;
+use crate::{RootCert, RootDigest, RootError};
 
 /// The trusted roots, the issuing one first. Never empty, and all of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,11 +76,8 @@ impl TrustBundle {
     /// As [`TrustBundle::from_der`], or the text is not PEM.
     pub fn from_pem(text: &str) -> Result<Self, TrustBundleError> {
         let ders: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
-        let roots: Result<Vec<_>, _> = ders
-            .map_err(TrustBundleError::Pem)?
-            .into_iter()
-            .map(RootCert::from_der)
-            .collect();
+        let roots: Result<Vec<_>, _> =
+            ders.map_err(TrustBundleError::Pem)?.into_iter().map(RootCert::from_der).collect();
         Self::new(roots?)
     }
 
@@ -127,10 +122,7 @@ impl TrustBundle {
 
 impl From<RootCert> for TrustBundle {
     fn from(root: RootCert) -> Self {
-        TrustBundle {
-            first: root,
-            others: Vec::new(),
-        }
+        TrustBundle { first: root, others: Vec::new() }
     }
 }
 

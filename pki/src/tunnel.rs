@@ -4,15 +4,10 @@
 use crate::EntropyError;
 use aws_lc_rs::agreement;
 use aws_lc_rs::agreement::X25519;
-use aws_lc_rs::encoding::AsBigEndian;
-use aws_lc_rs::encoding::Curve25519SeedBin;
-use aws_lc_rs::hkdf::HKDF_SHA256;
-use aws_lc_rs::hkdf::Salt;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
-use weft_proto::key::KEY_LEN;
-use weft_proto::key::SecretKey;
-use weft_proto::key::TunnelKey;
+use aws_lc_rs::encoding::{AsBigEndian, Curve25519SeedBin};
+use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
+use weft_proto::key::{KEY_LEN, SecretKey, TunnelKey};
+use weft_proto::{ClusterId, NodeId};
 use zeroize::Zeroizing;
 
 /// Domain separation from all other keys that are derived from an epoch's key.
@@ -56,9 +51,7 @@ impl TunnelSecret {
         let secret = SecretKey::from_slice(bytes).ok_or(TunnelKeyError::Bytes)?;
         let private = agreement::PrivateKey::from_private_key(&X25519, bytes)
             .map_err(|_| TunnelKeyError::Bytes)?;
-        let public = private
-            .compute_public_key()
-            .map_err(|_| TunnelKeyError::Bytes)?;
+        let public = private.compute_public_key().map_err(|_| TunnelKeyError::Bytes)?;
         let public = TunnelKey::try_from(public.as_ref()).map_err(|_| TunnelKeyError::Bytes)?;
         Ok(TunnelSecret { secret, public })
     }
@@ -85,11 +78,7 @@ pub fn pair_key(
     one: (NodeId, TunnelKey),
     other: (NodeId, TunnelKey),
 ) -> Option<SecretKey> {
-    let (first, second) = if one <= other {
-        (one, other)
-    } else {
-        (other, one)
-    };
+    let (first, second) = if one <= other { (one, other) } else { (other, one) };
     let number = epoch.to_be_bytes();
     // Each part has a fixed length, so different lists of parts never give the same bytes.
     let info = [
@@ -119,10 +108,7 @@ mod tests {
             0x1d, 0xb9, 0x2c, 0x2a,
         ];
         let alice = TunnelSecret::from_bytes(&private).unwrap();
-        assert_eq!(
-            alice.public().to_string(),
-            "hSDwCYkwp1R0i33ctD73Wg2/Og0mOBr066SpjqqbTmo="
-        );
+        assert_eq!(alice.public().to_string(), "hSDwCYkwp1R0i33ctD73Wg2/Og0mOBr066SpjqqbTmo=");
     }
 
     #[test]

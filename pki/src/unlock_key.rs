@@ -12,13 +12,10 @@
 
 use std::fmt;
 
-use aws_lc_rs::constant_time;
-use aws_lc_rs::digest;
-use aws_lc_rs::rand;
+use aws_lc_rs::{constant_time, digest, rand};
 use zeroize::Zeroizing;
 
-use crate::EntropyError;
-use crate::base32;
+use crate::{EntropyError, base32};
 
 const PREFIX: &str = "WFLK_";
 const HEAD: &str = "WFLK_1_";
@@ -95,15 +92,11 @@ impl UnlockKey {
     /// Parses a key as pasted by a user; white space around it is ignored.
     pub fn parse(text: &str) -> Result<Self, ParseUnlockKeyError> {
         let text = text.trim();
-        let rest = text
-            .strip_prefix(PREFIX)
-            .ok_or(ParseUnlockKeyError::NotAKey)?;
+        let rest = text.strip_prefix(PREFIX).ok_or(ParseUnlockKeyError::NotAKey)?;
         let Some(body) = text.strip_prefix(HEAD) else {
             return Err(match rest.split_once('_') {
                 Some(_) => ParseUnlockKeyError::Version,
-                None => ParseUnlockKeyError::Length {
-                    have: text.chars().count(),
-                },
+                None => ParseUnlockKeyError::Length { have: text.chars().count() },
             });
         };
         for (index, found) in text.chars().enumerate().take(CHARS).skip(HEAD.len()) {
@@ -118,9 +111,7 @@ impl UnlockKey {
         }
         let body = base32::decode(body).map(Zeroizing::new);
         let body = body.ok_or(ParseUnlockKeyError::Checksum)?;
-        let (key, sum) = body
-            .split_at_checked(KEY_BYTES)
-            .ok_or(ParseUnlockKeyError::Checksum)?;
+        let (key, sum) = body.split_at_checked(KEY_BYTES).ok_or(ParseUnlockKeyError::Checksum)?;
         if sum != checksum(key) {
             return Err(ParseUnlockKeyError::Checksum);
         }
@@ -179,10 +170,7 @@ mod tests {
         let long = refused(&format!("{}0", text.as_str()));
         assert_eq!(long, ParseUnlockKeyError::Length { have: 72 });
         let odd = refused(&text.replacen("WFLK_1_", "WFLK_1_u", 1));
-        assert!(matches!(
-            odd,
-            ParseUnlockKeyError::BadCharacter { position: 8, .. }
-        ));
+        assert!(matches!(odd, ParseUnlockKeyError::BadCharacter { position: 8, .. }));
     }
 
     proptest! {

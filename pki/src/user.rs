@@ -9,24 +9,17 @@ use aws_lc_rs::digest;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
-use weft_proto::ClusterId;
-use weft_proto::Name;
 use weft_proto::name::PlainName;
 use weft_proto::object::KeyDigest;
+use weft_proto::{ClusterId, Name};
 use x509_parser::parse_x509_certificate;
 
-use crate::CertificateChain;
-use crate::CredentialsError;
-use crate::IdentityError;
-use crate::NodeIdentity;
-use crate::PrivateKey;
-use crate::RootCert;
-use crate::identity::SCHEME;
-use crate::identity::bad;
-use crate::identity::only_uri;
+use crate::identity::{SCHEME, bad, only_uri};
 use crate::issue::validity_of;
-use crate::timestamp;
-use crate::tls;
+use crate::{
+    CertificateChain, CredentialsError, IdentityError, NodeIdentity, PrivateKey, RootCert,
+    timestamp, tls,
+};
 
 /// A user's identity: `spiffe://<cluster>/user/<name>` in their certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -55,10 +48,7 @@ impl FromStr for UserIdentity {
                 return None;
             }
             let name = parts.next()?.parse::<PlainName>().ok()?.into();
-            parts
-                .next()
-                .is_none()
-                .then_some(UserIdentity { cluster, name })
+            parts.next().is_none().then_some(UserIdentity { cluster, name })
         };
         parse().ok_or_else(|| bad(uri))
     }
@@ -98,10 +88,7 @@ impl Holder {
         if let Ok(node) = uri.parse() {
             return Ok(Holder::Node(node));
         }
-        Ok(Holder::User(UserProof {
-            identity: uri.parse()?,
-            key: key_digest(certificate)?,
-        }))
+        Ok(Holder::User(UserProof { identity: uri.parse()?, key: key_digest(certificate)? }))
     }
 
     pub(crate) fn cluster(&self) -> ClusterId {
@@ -121,9 +108,7 @@ pub fn key_digest(certificate: &CertificateDer<'_>) -> Result<KeyDigest, Identit
         parse_x509_certificate(certificate).map_err(|_| IdentityError::NotACertificate)?;
     let digest = digest::digest(&digest::SHA256, certificate.public_key().raw);
     let bytes = digest.as_ref().try_into();
-    Ok(KeyDigest::from_bytes(
-        bytes.map_err(|_| IdentityError::NotACertificate)?,
-    ))
+    Ok(KeyDigest::from_bytes(bytes.map_err(|_| IdentityError::NotACertificate)?))
 }
 
 /// A user's key, certificate and trusted roots, checked to match. `Debug` does not show the key.
@@ -152,9 +137,8 @@ impl UserCredentials {
         let [leaf, rest @ ..] = chain.certificates() else {
             return Err(CredentialsError::NotAUser(IdentityError::NotACertificate));
         };
-        let identity: UserIdentity = only_uri(leaf)
-            .and_then(|uri| uri.parse())
-            .map_err(CredentialsError::NotAUser)?;
+        let identity: UserIdentity =
+            only_uri(leaf).and_then(|uri| uri.parse()).map_err(CredentialsError::NotAUser)?;
         if roots.iter().any(|root| root.cluster() != identity.cluster) {
             return Err(CredentialsError::OtherCluster);
         }
@@ -240,10 +224,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn identity(cluster: u128, name: &str) -> UserIdentity {
-        UserIdentity {
-            cluster: ClusterId::from_entropy(cluster),
-            name: name.parse().unwrap(),
-        }
+        UserIdentity { cluster: ClusterId::from_entropy(cluster), name: name.parse().unwrap() }
     }
 
     #[test]

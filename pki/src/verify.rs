@@ -2,32 +2,18 @@
 
 use std::sync::Arc;
 
-use rustls::DigitallySignedStruct;
-use rustls::DistinguishedName;
-use rustls::RootCertStore;
-use rustls::SignatureScheme;
-use rustls::client::danger::HandshakeSignatureValid;
-use rustls::client::danger::ServerCertVerified;
-use rustls::client::danger::ServerCertVerifier;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::WebPkiSupportedAlgorithms;
-use rustls::crypto::verify_tls12_signature;
-use rustls::crypto::verify_tls13_signature;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::ServerName;
-use rustls::pki_types::UnixTime;
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::server::danger::ClientCertVerified;
-use rustls::server::danger::ClientCertVerifier;
-use weft_proto::ClusterId;
-use weft_proto::Role;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{DigitallySignedStruct, DistinguishedName, RootCertStore, SignatureScheme};
+use weft_proto::{ClusterId, Role};
 
-use crate::NodeIdentity;
-use crate::PeerCertError;
-use crate::RootCert;
-use crate::RootDigest;
 use crate::transport::Expect;
 use crate::user::Holder;
+use crate::{NodeIdentity, PeerCertError, RootCert, RootDigest};
 
 /// Verifies the signatures, dates and key usage of a server's chain, but not its names.
 pub(crate) fn check_chain(
@@ -48,10 +34,7 @@ fn check_cluster(leaf: &CertificateDer<'_>, cluster: ClusterId) -> Result<(), Pe
     if found == cluster {
         return Ok(());
     }
-    Err(PeerCertError::OtherCluster {
-        expected: cluster,
-        found,
-    })
+    Err(PeerCertError::OtherCluster { expected: cluster, found })
 }
 
 /// Checks that the certificate names the expected peer in this cluster.
@@ -62,18 +45,12 @@ fn check_identity(
 ) -> Result<(), PeerCertError> {
     let found = NodeIdentity::from_certificate(leaf).map_err(PeerCertError::Identity)?;
     if found.cluster != cluster {
-        return Err(PeerCertError::OtherCluster {
-            expected: cluster,
-            found: found.cluster,
-        });
+        return Err(PeerCertError::OtherCluster { expected: cluster, found: found.cluster });
     }
     let Expect { role, node } = expect;
     // The role must match exactly: a client that expects a worker must not get a manager's answers.
     if found.role != role {
-        return Err(PeerCertError::OtherRole {
-            expected: role,
-            found,
-        });
+        return Err(PeerCertError::OtherRole { expected: role, found });
     }
     match node {
         Some(expected) if expected != found.node => {
@@ -157,10 +134,7 @@ impl PinnedRootVerifier {
         let root = RootCert::from_der(pinned.clone().into_owned())
             .map_err(|_| rustls::Error::from(rustls::CertificateError::BadEncoding))?;
         check_chain(leaf, rest, &root.store()?, now, self.algorithms)?;
-        let manager = Expect {
-            role: Role::Manager,
-            node: None,
-        };
+        let manager = Expect { role: Role::Manager, node: None };
         check_identity(leaf, root.cluster(), manager).map_err(PeerCertError::into_tls)
     }
 }

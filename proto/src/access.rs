@@ -71,11 +71,7 @@ impl ExecOrder {
     /// Returns the names of the variables, without their values.
     pub fn variables(&self) -> impl Iterator<Item = &str> {
         let all = self.environment.iter();
-        all.map(|variable| {
-            variable
-                .split_once('=')
-                .map_or(&**variable, |(name, _)| name)
-        })
+        all.map(|variable| variable.split_once('=').map_or(&**variable, |(name, _)| name))
     }
 }
 
@@ -212,11 +208,8 @@ mod tests {
 
     #[test]
     fn a_sender_that_waits_for_credit_never_exceeds_the_window_and_never_stalls() {
-        let (mut credit, mut taken, mut meter) = (
-            SendCredit::default(),
-            Taken::default(),
-            FlowMeter::default(),
-        );
+        let (mut credit, mut taken, mut meter) =
+            (SendCredit::default(), Taken::default(), FlowMeter::default());
         let mut waiting = 0;
         for _ in 0..10 * WINDOW {
             while credit.is_open() {
@@ -264,9 +257,6 @@ mod tests {
             ..ExecOrder::default()
         };
         let shown = format!("{order:?}");
-        assert!(
-            shown.contains("PGPASSWORD") && !shown.contains("hunter2"),
-            "{shown}"
-        );
+        assert!(shown.contains("PGPASSWORD") && !shown.contains("hunter2"), "{shown}");
     }
 }

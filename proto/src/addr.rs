@@ -2,8 +2,7 @@
 //! node's slice of the ingress pool.
 
 use ipnet::Ipv4Net;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::Ipv4Addr;
 
@@ -39,11 +38,7 @@ impl Vni {
 impl TryFrom<u32> for Vni {
     type Error = VniError;
     fn try_from(value: u32) -> Result<Self, VniError> {
-        if (1..=Vni::MAX.0).contains(&value) {
-            Ok(Vni(value))
-        } else {
-            Err(VniError(value))
-        }
+        if (1..=Vni::MAX.0).contains(&value) { Ok(Vni(value)) } else { Err(VniError(value)) }
     }
 }
 
@@ -80,11 +75,7 @@ impl NodeNumber {
 impl TryFrom<u16> for NodeNumber {
     type Error = NodeNumberError;
     fn try_from(value: u16) -> Result<Self, NodeNumberError> {
-        if value == 0 {
-            Err(NodeNumberError)
-        } else {
-            Ok(NodeNumber(value))
-        }
+        if value == 0 { Err(NodeNumberError) } else { Ok(NodeNumber(value)) }
     }
 }
 

@@ -1,36 +1,17 @@
 //! Defines assignments: the part of the cluster's state that managers send to a node's agent,
 //! limited to what its tasks need (need to know).
 
-use crate::addr::NodeNumber;
-use crate::addr::Vni;
+use crate::addr::{NodeNumber, Vni};
 use crate::defaults;
-use crate::id::NetworkId;
-use crate::id::NodeId;
-use crate::id::SecretOrConfigId;
-use crate::id::ServiceId;
-use crate::id::TaskId;
+use crate::id::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
 use crate::ipv6::derived_ipv6;
-use crate::key::SecretKey;
-use crate::key::TunnelKey;
-use crate::name::DnsName;
-use crate::name::Name;
-use crate::object::AcmeChallenge;
-use crate::object::Data;
-use crate::object::DataPorts;
-use crate::object::Task;
-use crate::spec::Labels;
-use crate::spec::Protocol;
-use crate::spec::SecretOrConfigKind;
-use crate::spec::SecretOrConfigName;
-use crate::spec::VipScheduler;
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use ipnet::Ipv6Net;
+use crate::key::{SecretKey, TunnelKey};
+use crate::name::{DnsName, Name};
+use crate::object::{AcmeChallenge, Data, DataPorts, Task};
+use crate::spec::{Labels, Protocol, SecretOrConfigKind, SecretOrConfigName, VipScheduler};
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// One object of a node's assignments.
 #[derive(Clone, Debug, PartialEq, Eq)]

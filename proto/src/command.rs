@@ -1,12 +1,9 @@
 //! Defines commands: the transactions in the Raft log, which are the only way to change the
 //! cluster's state.
 
-use crate::audit::Actor;
-use crate::audit::AuditRecord;
+use crate::audit::{Actor, AuditRecord};
 use crate::id::CommandId;
-use crate::object::Object;
-use crate::object::ObjectKey;
-use crate::object::RemovedNode;
+use crate::object::{Object, ObjectKey, RemovedNode};
 use crate::time::Timestamp;
 
 /// Precondition on an object's current version, for optimistic concurrency control.
@@ -53,10 +50,7 @@ pub enum Change {
 impl Change {
     /// Creates an object; a conflict if it exists.
     pub fn create(object: impl Into<Object>) -> Change {
-        Change::Put {
-            object: object.into(),
-            expect: Precondition::Absent,
-        }
+        Change::Put { object: object.into(), expect: Precondition::Absent }
     }
 
     /// Replaces an object that was read; a conflict if it has changed since.
@@ -69,10 +63,7 @@ impl Change {
     /// Deletes an object that was read; a conflict if it has changed since.
     pub fn remove(object: impl Into<Object>) -> Change {
         let object = object.into();
-        Change::Delete {
-            key: object.key(),
-            expect: Precondition::Version(object.meta().version),
-        }
+        Change::Delete { key: object.key(), expect: Precondition::Version(object.meta().version) }
     }
 }
 

@@ -1,17 +1,10 @@
 //! Defines every default that a user can see, each with its reason.
 
-use crate::object::ClusterSettings;
-use crate::object::DataPorts;
-use crate::object::HttpSettings;
-use crate::spec::FailureAction;
-use crate::spec::Ratio;
-use crate::spec::Resources;
-use crate::spec::RestartCondition;
-use crate::spec::RestartPolicy;
-use crate::spec::UpdateConfig;
-use crate::spec::UpdateOrder;
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
+use crate::object::{ClusterSettings, DataPorts, HttpSettings};
+use crate::spec::{
+    FailureAction, Ratio, Resources, RestartCondition, RestartPolicy, UpdateConfig, UpdateOrder,
+};
+use ipnet::{IpNet, Ipv4Net};
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -81,10 +74,8 @@ pub const RESTART: RestartPolicy = RestartPolicy {
     window: Duration::ZERO,
 };
 /// Restart policy of jobs: only after a failure.
-pub const JOB_RESTART: RestartPolicy = RestartPolicy {
-    condition: RestartCondition::OnFailure,
-    ..RESTART
-};
+pub const JOB_RESTART: RestartPolicy =
+    RestartPolicy { condition: RestartCondition::OnFailure, ..RESTART };
 /// Rolling update: one slot at a time, stop-first, paused at the first failure while the other
 /// slots keep running the old spec; as in Swarm mode.
 pub const UPDATE: UpdateConfig = UpdateConfig {
@@ -107,17 +98,11 @@ pub const HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
 /// See [`HEALTH_INTERVAL`].
 pub const HEALTH_RETRIES: u32 = 3;
 /// No limits and no reservations.
-pub const RESOURCES: Resources = Resources {
-    nano_cpus: 0,
-    memory_bytes: 0,
-};
+pub const RESOURCES: Resources = Resources { nano_cpus: 0, memory_bytes: 0 };
 
 /// Address pools that subnets are allocated from; the same as Swarm mode's.
 pub fn address_pools() -> Vec<IpNet> {
-    vec![IpNet::V4(Ipv4Net::new_assert(
-        Ipv4Addr::new(10, 0, 0, 0),
-        9,
-    ))]
+    vec![IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(10, 0, 0, 0), 9))]
 }
 
 /// Ingress pool, of which each node owns one /24: up to 255 nodes.

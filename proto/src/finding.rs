@@ -54,12 +54,7 @@ impl Finding {
     }
 
     fn new(about: &str, grade: Grade, says: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Finding {
-            about: about.to_owned(),
-            grade,
-            says: says.into(),
-            remedy: remedy.into(),
-        }
+        Finding { about: about.to_owned(), grade, says: says.into(), remedy: remedy.into() }
     }
 }
 

@@ -1,7 +1,6 @@
 //! Defines the identifiers of objects: one newtype for each kind, so that they cannot be mixed up.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
@@ -60,10 +59,7 @@ impl Id {
     fn numbers(&self) -> (u128, u128) {
         let number =
             |bytes: Option<&[u8; 16]>| bytes.map_or(0, |bytes| u128::from_be_bytes(*bytes));
-        (
-            number(self.0.first_chunk::<16>()),
-            number(self.0.last_chunk::<16>()),
-        )
+        (number(self.0.first_chunk::<16>()), number(self.0.last_chunk::<16>()))
     }
 
     fn as_str(&self) -> &str {
@@ -76,16 +72,13 @@ impl FromStr for Id {
     type Err = ParseIdError;
 
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
-        let bytes: [u8; ID_LEN] = text.as_bytes().try_into().map_err(|_| ParseIdError {
-            text: shortened(text),
-        })?;
+        let bytes: [u8; ID_LEN] =
+            text.as_bytes().try_into().map_err(|_| ParseIdError { text: shortened(text) })?;
         let digit = |byte: &u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
         if bytes.iter().all(digit) {
             Ok(Id(bytes))
         } else {
-            Err(ParseIdError {
-                text: shortened(text),
-            })
+            Err(ParseIdError { text: shortened(text) })
         }
     }
 }
@@ -239,9 +232,6 @@ mod tests {
 
     #[test]
     fn different_entropy_makes_different_identifiers() {
-        assert_ne!(
-            NodeId::from_entropy(u128::MAX),
-            NodeId::from_entropy(u128::MAX - 1)
-        );
+        assert_ne!(NodeId::from_entropy(u128::MAX), NodeId::from_entropy(u128::MAX - 1));
     }
 }

@@ -2,11 +2,8 @@
 //! allocator of their own.
 
 use crate::id::ClusterId;
-use ipnet::IpNet;
-use ipnet::Ipv6Net;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use ipnet::{IpNet, Ipv6Net};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Derives the IPv6 address that belongs to `addr` on a network: the same host part in `subnet6` as
 /// in `subnet`. `10.0.1.7` of `10.0.1.0/24` is `fd00:1::7` in `fd00:1::/64`. So both are allocated

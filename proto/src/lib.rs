@@ -29,21 +29,11 @@ pub mod trace;
 pub mod wire;
 mod zeroized;
 
-pub use id::ClusterId;
-pub use id::CommandId;
-pub use id::ID_LEN;
-pub use id::JoinTokenId;
-pub use id::NetworkId;
-pub use id::NodeId;
-pub use id::ParseIdError;
-pub use id::SecretOrConfigId;
-pub use id::ServiceId;
-pub use id::TaskId;
-pub use id::UserId;
-pub use id::VolumeId;
-pub use name::DnsName;
-pub use name::Name;
-pub use role::ParseRoleError;
-pub use role::Role;
+pub use id::{
+    ClusterId, CommandId, ID_LEN, JoinTokenId, NetworkId, NodeId, ParseIdError, SecretOrConfigId,
+    ServiceId, TaskId, UserId, VolumeId,
+};
+pub use name::{DnsName, Name};
+pub use role::{ParseRoleError, Role};
 pub use secret_text::SecretText;
 pub use shared::Shared;

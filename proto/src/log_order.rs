@@ -2,17 +2,13 @@
 //! of their nodes.
 
 use crate::wire::LogLine;
-use futures::Stream;
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{Stream, StreamExt};
 use std::future::Future;
 use std::pin::Pin;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::Sleep;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, Sleep, sleep_until};
 
 /// Merges logs that are each in the order of time. A line waits until the next line of every other
 /// log is known, but no longer than `patience`. After that nothing waits for the silent ones, until
@@ -21,16 +17,8 @@ pub fn in_order(
     logs: impl IntoIterator<Item = BoxStream<'static, LogLine>>,
     patience: Duration,
 ) -> BoxStream<'static, LogLine> {
-    let logs = logs.into_iter().map(|lines| Log {
-        lines,
-        next: None,
-        silent: false,
-    });
-    let merged = InOrder {
-        logs: logs.collect(),
-        patience,
-        timer: None,
-    };
+    let logs = logs.into_iter().map(|lines| Log { lines, next: None, silent: false });
+    let merged = InOrder { logs: logs.collect(), patience, timer: None };
     merged.boxed()
 }
 
@@ -70,11 +58,7 @@ impl Stream for InOrder {
     type Item = LogLine;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<LogLine>> {
-        let Self {
-            logs,
-            patience,
-            timer,
-        } = &mut *self;
+        let Self { logs, patience, timer } = &mut *self;
         logs.retain_mut(|log| log.read(context));
         if logs.is_empty() {
             return Poll::Ready(None);
@@ -109,10 +93,7 @@ mod tests {
     use futures::stream;
 
     fn line(at_ms: i64) -> LogLine {
-        LogLine {
-            at_ms,
-            ..LogLine::default()
-        }
+        LogLine { at_ms, ..LogLine::default() }
     }
 
     fn log(times: &[i64]) -> BoxStream<'static, LogLine> {

@@ -1,8 +1,7 @@
 //! Validates names of services and networks, their aliases and host names. All of them are found in
 //! DNS, which ignores case.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -34,9 +33,7 @@ macro_rules! checked_text {
                 let fits: fn(&str) -> bool = $fits;
                 match fits(text) {
                     true => Ok($name(text.to_owned())),
-                    false => Err($error {
-                        text: text.chars().take(80).collect(),
-                    }),
+                    false => Err($error { text: text.chars().take(80).collect() }),
                 }
             }
         }
@@ -168,31 +165,10 @@ mod tests {
 
     #[test]
     fn services_and_networks_are_named_as_in_swarm_mode() {
-        for good in [
-            "a",
-            "web",
-            "web-1",
-            "0x",
-            "shop_db",
-            "Shop",
-            "a__b",
-            &"a".repeat(63),
-        ] {
+        for good in ["a", "web", "web-1", "0x", "shop_db", "Shop", "a__b", &"a".repeat(63)] {
             assert!(good.parse::<Name>().is_ok(), "{good}");
         }
-        for bad in [
-            "",
-            "-a",
-            "a-",
-            "_a",
-            "a_",
-            "a.b",
-            "ä",
-            "a b",
-            "a\n",
-            "a/b",
-            &"a".repeat(64),
-        ] {
+        for bad in ["", "-a", "a-", "_a", "a_", "a.b", "ä", "a b", "a\n", "a/b", &"a".repeat(64)] {
             assert!(bad.parse::<Name>().is_err(), "{bad:?}");
         }
     }
@@ -208,12 +184,7 @@ mod tests {
 
     #[test]
     fn users_are_named_in_lower_case() {
-        for (text, fits) in [
-            ("ada-1", true),
-            ("Ada", false),
-            ("a_b", false),
-            ("a-", false),
-        ] {
+        for (text, fits) in [("ada-1", true), ("Ada", false), ("a_b", false), ("a-", false)] {
             assert_eq!(text.parse::<PlainName>().is_ok(), fits, "{text}");
         }
     }
@@ -221,20 +192,12 @@ mod tests {
     #[test]
     fn an_alias_may_have_several_labels() {
         let long = ["a"; 127].join(".");
-        for good in [
-            "db",
-            "db.example.com",
-            "DB_1.x",
-            "_http._tcp.web",
-            "1.web",
-            &long,
-        ] {
+        for good in ["db", "db.example.com", "DB_1.x", "_http._tcp.web", "1.web", &long] {
             assert!(good.parse::<DnsName>().is_ok(), "{good}");
         }
         let longer = ["a"; 128].join(".");
-        for bad in [
-            "", ".", "a.", ".a", "a..b", "-a.b", "a.b-", "a b", "10.0.0.1", "ä.b", &longer,
-        ] {
+        for bad in ["", ".", "a.", ".a", "a..b", "-a.b", "a.b-", "a b", "10.0.0.1", "ä.b", &longer]
+        {
             assert!(bad.parse::<DnsName>().is_err(), "{bad:?}");
         }
     }

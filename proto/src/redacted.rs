@@ -25,9 +25,7 @@ redacted! {
 impl fmt::Debug for wire::ExecStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Values of variables may be passwords.
-        f.debug_struct("ExecStart")
-            .field("command", &self.command)
-            .finish_non_exhaustive()
+        f.debug_struct("ExecStart").field("command", &self.command).finish_non_exhaustive()
     }
 }
 
@@ -39,34 +37,10 @@ mod tests {
     fn no_message_shows_data() {
         let data = || b"hunter2".to_vec();
         let shown = [
-            format!(
-                "{:?}",
-                wire::MaterialVersion {
-                    data: data(),
-                    ..Default::default()
-                }
-            ),
-            format!(
-                "{:?}",
-                wire::MaterialRecord {
-                    data: data(),
-                    ..Default::default()
-                }
-            ),
-            format!(
-                "{:?}",
-                wire::CreateMaterialRequest {
-                    data: data(),
-                    ..Default::default()
-                }
-            ),
-            format!(
-                "{:?}",
-                wire::UpdateMaterialRequest {
-                    data: data(),
-                    ..Default::default()
-                }
-            ),
+            format!("{:?}", wire::MaterialVersion { data: data(), ..Default::default() }),
+            format!("{:?}", wire::MaterialRecord { data: data(), ..Default::default() }),
+            format!("{:?}", wire::CreateMaterialRequest { data: data(), ..Default::default() }),
+            format!("{:?}", wire::UpdateMaterialRequest { data: data(), ..Default::default() }),
         ];
         for text in shown {
             assert!(text.contains("(7 bytes)"), "{text}");

@@ -1,7 +1,6 @@
 //! Defines the role in a node's certificate: worker or manager.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 

@@ -1,12 +1,8 @@
 //! Shares one value between many objects (copy on write).
 
-use serde::Deserialize;
-use serde::Deserializer;
-use serde::Serialize;
-use serde::Serializer;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
-use std::ops::Deref;
-use std::ops::DerefMut;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 /// A copy-on-write reference: clones share the value until one of them changes it, so that 100,000
@@ -82,10 +78,7 @@ mod tests {
         let mut second = first.clone();
         assert!(first.is_same(&second));
         second.push(2);
-        assert_eq!(
-            (first.as_slice(), second.as_slice()),
-            (&[1][..], &[1, 2][..])
-        );
+        assert_eq!((first.as_slice(), second.as_slice()), (&[1][..], &[1, 2][..]));
         assert_ne!(first, second);
         second.pop();
         assert_eq!(first, second, "equal values are equal, shared or not");

@@ -1,8 +1,7 @@
 //! Defines the state machine of a task: its states, their order, and the component that may take
 //! each transition.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Observed progress of a task. Ordered: of two observations the greater is the newer.
@@ -68,9 +67,7 @@ pub enum Owner {
 /// Every legal transition and the one component that may take it. Creating and reaping a task are
 /// not transitions; an agent may skip states between two of its own.
 pub const TRANSITIONS: &[(TaskState, TaskState, Owner)] = {
-    use Owner::Agent;
-    use Owner::Allocator;
-    use Owner::Scheduler;
+    use Owner::{Agent, Allocator, Scheduler};
     use TaskState::*;
     &[
         (New, Pending, Allocator),
@@ -114,9 +111,7 @@ impl TaskState {
 
     /// Reads the number on the wire; `None` if it is unknown.
     pub fn from_number(number: u32) -> Option<Self> {
-        TASK_STATES
-            .into_iter()
-            .find(|state| state.number() == number)
+        TASK_STATES.into_iter().find(|state| state.number() == number)
     }
 
     /// Checks that an agent may report `next` for a task in this state.
@@ -165,13 +160,9 @@ impl DesiredState {
 
     /// Reads the number on the wire; `None` if it is unknown.
     pub fn from_number(number: u32) -> Option<Self> {
-        [
-            DesiredState::Running,
-            DesiredState::Shutdown,
-            DesiredState::Remove,
-        ]
-        .into_iter()
-        .find(|state| state.number() == number)
+        [DesiredState::Running, DesiredState::Shutdown, DesiredState::Remove]
+            .into_iter()
+            .find(|state| state.number() == number)
     }
 }
 

@@ -154,10 +154,7 @@ fn split_end(text: &str) -> Option<(&str, &str)> {
 /// Reads a string constant as Go writes it: `"{{ \"a\" }}"`, or raw between backquotes.
 fn constant(text: &str) -> Option<String> {
     if let Some(raw) = text.strip_prefix('`') {
-        return raw
-            .strip_suffix('`')
-            .filter(|raw| !raw.contains('`'))
-            .map(str::to_owned);
+        return raw.strip_suffix('`').filter(|raw| !raw.contains('`')).map(str::to_owned);
     }
     let mut letters = text.strip_prefix('"')?.chars();
     let mut out = String::new();
@@ -269,33 +266,14 @@ mod tests {
             ("", ""),
             ("plain } text { here", "plain } text { here"),
             ("a{{.Task.Slot}}b", "a<.Task.Slot>b"),
-            (
-                "{{ .Node.Hostname }}{{.Node.ID}}",
-                "<.Node.Hostname><.Node.ID>",
-            ),
-            (
-                "{{.Service.Name}}.{{.Task.Name}}",
-                "<.Service.Name>.<.Task.Name>",
-            ),
-            (
-                "{{index .Service.Labels \"a.b}}\"}}",
-                "<index .Service.Labels \"a.b}}\">",
-            ),
-            (
-                "{{.Service.Labels.zone}}",
-                "<index .Service.Labels \"zone\">",
-            ),
+            ("{{ .Node.Hostname }}{{.Node.ID}}", "<.Node.Hostname><.Node.ID>"),
+            ("{{.Service.Name}}.{{.Task.Name}}", "<.Service.Name>.<.Task.Name>"),
+            ("{{index .Service.Labels \"a.b}}\"}}", "<index .Service.Labels \"a.b}}\">"),
+            ("{{.Service.Labels.zone}}", "<index .Service.Labels \"zone\">"),
             ("p={{secret \"pw\"}}\n", "p=<secret \"pw\">\n"),
-            (
-                "{{config \"c\"}}{{ env  \"X\" }}",
-                "<config \"c\"><env \"X\">",
-            ),
+            ("{{config \"c\"}}{{ env  \"X\" }}", "<config \"c\"><env \"X\">"),
         ] {
-            assert_eq!(
-                shown(text, TemplateContext::Data).as_deref(),
-                Ok(expected),
-                "{text}"
-            );
+            assert_eq!(shown(text, TemplateContext::Data).as_deref(), Ok(expected), "{text}");
         }
     }
 
@@ -304,10 +282,7 @@ mod tests {
         for (text, expected) in [
             ("{{\"{{\"}} $labels.instance }}", "{{ $labels.instance }}"),
             ("{{`{{ $labels.instance }}`}}", "{{ $labels.instance }}"),
-            (
-                "{{ \"{{.Task.Slot}}\" }}={{.Task.Slot}}",
-                "{{.Task.Slot}}=<.Task.Slot>",
-            ),
+            ("{{ \"{{.Task.Slot}}\" }}={{.Task.Slot}}", "{{.Task.Slot}}=<.Task.Slot>"),
             ("{{\"a \\\"}}\\\" \\\\ \\n\"}}", "a \"}}\" \\ \n"),
             ("{{`two\nlines \\`}}", "two\nlines \\"),
             ("{{\"\"}}", ""),
@@ -316,12 +291,7 @@ mod tests {
                 assert_eq!(shown(text, context).as_deref(), Ok(expected), "{text}");
             }
         }
-        for text in [
-            "{{\"a\" \"b\"}}",
-            "{{\"\\x\"}}",
-            "{{`a` `b`}}",
-            "{{\"a\nb\"}}",
-        ] {
+        for text in ["{{\"a\" \"b\"}}", "{{\"\\x\"}}", "{{`a` `b`}}", "{{\"a\nb\"}}"] {
             shown(text, TemplateContext::Data).unwrap_err();
         }
     }
@@ -329,15 +299,9 @@ mod tests {
     #[test]
     fn what_is_not_known_is_refused_by_name() {
         for (text, part) in [
-            (
-                "{{.Node.Platform}}",
-                "unknown placeholder {{.Node.Platform}}: expected",
-            ),
+            ("{{.Node.Platform}}", "unknown placeholder {{.Node.Platform}}: expected"),
             ("{{}}", "unknown placeholder {{}}"),
-            (
-                "{{range .Services}}",
-                "unknown placeholder {{range .Services}}",
-            ),
+            ("{{range .Services}}", "unknown placeholder {{range .Services}}"),
             ("{{secret pw}}", "unknown placeholder {{secret pw}}"),
             ("{{env \"a\" \"b\"}}", "unknown placeholder"),
             ("{{.Service.Labels.}}", "unknown placeholder"),
@@ -353,14 +317,8 @@ mod tests {
     #[test]
     fn a_spec_that_everybody_reads_has_no_secrets() {
         let error = shown("P={{secret \"pw\"}}", TemplateContext::Spec).unwrap_err();
-        assert!(
-            error.contains("{{secret \"pw\"}} is for secrets and configs only"),
-            "{error}"
-        );
-        assert_eq!(
-            shown("{{.Task.ID}}", TemplateContext::Spec).as_deref(),
-            Ok("<.Task.ID>")
-        );
+        assert!(error.contains("{{secret \"pw\"}} is for secrets and configs only"), "{error}");
+        assert_eq!(shown("{{.Task.ID}}", TemplateContext::Spec).as_deref(), Ok("<.Task.ID>"));
     }
 
     proptest! {

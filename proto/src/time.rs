@@ -1,10 +1,7 @@
 //! Defines timestamps of the cluster's state, and the clock they come from.
 
-use serde::Deserialize;
-use serde::Serialize;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use serde::{Deserialize, Serialize};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Milliseconds since the Unix epoch, by the clock of whoever proposed the change. For display and
 /// delays; safety never depends on it, since clocks may be skewed.
@@ -28,10 +25,7 @@ impl Timestamp {
     /// Adds a duration.
     #[must_use]
     pub fn after(self, delay: Duration) -> Self {
-        Timestamp(
-            self.0
-                .saturating_add(i64::try_from(delay.as_millis()).unwrap_or(i64::MAX)),
-        )
+        Timestamp(self.0.saturating_add(i64::try_from(delay.as_millis()).unwrap_or(i64::MAX)))
     }
 
     /// Subtracts a duration.
@@ -70,10 +64,7 @@ pub trait Clock: Send + Sync + std::fmt::Debug {
 pub struct SystemClock;
 
 impl Clock for SystemClock {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the one place where wall-clock time enters"
-    )]
+    #[expect(clippy::disallowed_methods, reason = "the one place where wall-clock time enters")]
     fn now(&self) -> SystemTime {
         SystemTime::now()
     }

@@ -3,8 +3,7 @@
 
 mod port;
 
-pub use port::PortQuery;
-pub use port::PortTrace;
+pub use port::{PortQuery, PortTrace};
 
 use crate::id::TaskId;
 use crate::object::VipBackend;

@@ -63,9 +63,6 @@ mod tests {
         cluster.rotation = Some(rotation);
         let shown = format!("{cluster:?}");
         assert!(shown.contains("RootRotation"), "{shown}");
-        assert!(
-            !shown.contains("hunter2") && !shown.contains("104"),
-            "{shown}"
-        );
+        assert!(!shown.contains("hunter2") && !shown.contains("104"), "{shown}");
     }
 }

@@ -2,9 +2,7 @@
 //! number or type.
 
 use prost::Message;
-use prost_types::DescriptorProto;
-use prost_types::EnumDescriptorProto;
-use prost_types::FileDescriptorSet;
+use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorSet};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;

@@ -2,14 +2,11 @@
 //! setups.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
-use crate::mounts;
-use crate::poll;
+use crate::{mounts, poll};
 
 /// Search depth below a hierarchy's root: deep enough for a daemon that runs in the cgroup of a
 /// container or a systemd unit.
@@ -23,9 +20,7 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// When /proc cannot be read.
 pub fn hierarchies() -> io::Result<Vec<PathBuf>> {
-    let cgroups = mounts::all()?
-        .into_iter()
-        .filter(|m| m.kind == "cgroup" || m.kind == "cgroup2");
+    let cgroups = mounts::all()?.into_iter().filter(|m| m.kind == "cgroup" || m.kind == "cgroup2");
     Ok(cgroups.map(|mount| mount.point).collect())
 }
 
@@ -43,9 +38,7 @@ pub fn trees(tag: &str) -> io::Result<Vec<PathBuf>> {
 
 /// Checks whether a cgroup of this name belongs to rig `tag`.
 pub fn is_of(name: &str, tag: &str) -> bool {
-    let rest = name
-        .strip_prefix("weft-")
-        .and_then(|name| name.strip_prefix(tag));
+    let rest = name.strip_prefix("weft-").and_then(|name| name.strip_prefix(tag));
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-') || rest.starts_with('.'))
 }
 
@@ -87,10 +80,7 @@ fn product_top(path: &str) -> Option<&Path> {
         let name = dir.file_name().unwrap_or_default().to_string_lossy();
         name.starts_with("weft-")
     };
-    Path::new(path.trim_start_matches('/'))
-        .ancestors()
-        .filter(named)
-        .last()
+    Path::new(path.trim_start_matches('/')).ancestors().filter(named).last()
 }
 
 fn remove_once(tree: &Path) -> io::Result<()> {
@@ -119,9 +109,7 @@ fn children(dir: &Path) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(dir) else {
         return Vec::new();
     };
-    let dirs = entries
-        .flatten()
-        .filter(|e| e.file_type().is_ok_and(|kind| kind.is_dir()));
+    let dirs = entries.flatten().filter(|e| e.file_type().is_ok_and(|kind| kind.is_dir()));
     dirs.map(|entry| entry.path()).collect()
 }
 

@@ -2,12 +2,8 @@
 
 use std::fs::File;
 use std::io;
-use std::io::Read;
-use std::io::Seek;
-use std::process::Child;
-use std::process::Command;
-use std::process::ExitStatus;
-use std::process::Stdio;
+use std::io::{Read, Seek};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use crate::error::RigError;
@@ -33,21 +29,14 @@ impl Output {
     /// All of its output, for error messages.
     pub fn said(&self) -> String {
         let said = [self.stderr.trim(), self.stdout.trim()];
-        said.iter()
-            .filter(|part| !part.is_empty())
-            .copied()
-            .collect::<Vec<_>>()
-            .join("\n")
+        said.iter().filter(|part| !part.is_empty()).copied().collect::<Vec<_>>().join("\n")
     }
 }
 
 /// A command line for messages.
 pub fn line(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
-    words
-        .map(|word| word.to_string_lossy().into_owned())
-        .collect::<Vec<_>>()
-        .join(" ")
+    words.map(|word| word.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")
 }
 
 /// Starts `command` with `spawn`, waits at most `limit`, kills it otherwise.
@@ -64,17 +53,11 @@ pub(crate) fn run(
     spawn: impl FnOnce(&mut Command) -> Result<io::Result<Child>, RigError>,
 ) -> Result<Output, RigError> {
     let line = line(&command);
-    let fail = |source| RigError::Spawn {
-        program: line.clone(),
-        host: host.to_owned(),
-        source,
-    };
+    let fail = |source| RigError::Spawn { program: line.clone(), host: host.to_owned(), source };
     let mut stdout = Sink::new().map_err(fail)?;
     let mut stderr = Sink::new().map_err(fail)?;
     command.stdin(Stdio::null());
-    command
-        .stdout(stdout.writer().map_err(fail)?)
-        .stderr(stderr.writer().map_err(fail)?);
+    command.stdout(stdout.writer().map_err(fail)?).stderr(stderr.writer().map_err(fail)?);
     let mut child = spawn(&mut command)?.map_err(fail)?;
     let ended = poll::until(limit, || child.try_wait().transpose());
     let status = match ended {
@@ -82,19 +65,10 @@ pub(crate) fn run(
         None => {
             child.kill().and_then(|()| child.wait()).map_err(fail)?;
             let said = format!("{} {}", stderr.text(), stdout.text());
-            return Err(RigError::TooSlow {
-                command: line,
-                host: host.to_owned(),
-                limit,
-                said,
-            });
+            return Err(RigError::TooSlow { command: line, host: host.to_owned(), limit, said });
         }
     };
-    Ok(Output {
-        status,
-        stdout: stdout.text(),
-        stderr: stderr.text(),
-    })
+    Ok(Output { status, stdout: stdout.text(), stderr: stderr.text() })
 }
 
 /// A file without a name that collects output.
@@ -112,11 +86,7 @@ impl Sink {
     fn text(&mut self) -> String {
         let mut bytes = Vec::new();
         // If reading fails, the text is the reason, since it is only for display.
-        match self
-            .0
-            .rewind()
-            .and_then(|()| self.0.read_to_end(&mut bytes))
-        {
+        match self.0.rewind().and_then(|()| self.0.read_to_end(&mut bytes)) {
             Ok(_) => String::from_utf8_lossy(&bytes).into_owned(),
             Err(error) => format!("(output unreadable: {error})"),
         }

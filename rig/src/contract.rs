@@ -27,13 +27,7 @@ pub const ENGINE_ENV: (&str, &str) = ("WEFT_CONTAINER_ENGINE", "none");
 
 /// Arguments of the daemon.
 pub fn daemon(state: &Path, run: &Path) -> Vec<String> {
-    words(&[
-        "daemon",
-        "--state-dir",
-        &text(state),
-        "--run-dir",
-        &text(run),
-    ])
+    words(&["daemon", "--state-dir", &text(state), "--run-dir", &text(run)])
 }
 
 /// Global option that selects the daemon.
@@ -49,15 +43,7 @@ pub fn init(advertise: &str) -> Vec<String> {
 /// Joins through `manager`; the token decides the role.
 pub fn join(token: &str, manager: &str, advertise: &str) -> Vec<String> {
     let remote = format!("{manager}:{CONTROL_PORT}");
-    words(&[
-        "cluster",
-        "join",
-        "--token",
-        token,
-        "--advertise-addr",
-        advertise,
-        &remote,
-    ])
+    words(&["cluster", "join", "--token", token, "--advertise-addr", advertise, &remote])
 }
 
 /// Prints the join token of `role` (`worker` or `manager`) and nothing else.
@@ -108,14 +94,7 @@ pub struct ServiceOrder {
 /// Creates a service of the process runtime.
 pub fn service_create(order: &ServiceOrder) -> Vec<String> {
     let replicas = order.replicas.to_string();
-    let mut args = words(&[
-        "service",
-        "create",
-        "--name",
-        order.name,
-        "--replicas",
-        &replicas,
-    ]);
+    let mut args = words(&["service", "create", "--name", order.name, "--replicas", &replicas]);
     args.extend(words(&["--network", order.network, "--runtime", "process"]));
     if let Some(publish) = order.publish {
         args.extend(words(&["--publish", publish]));
@@ -136,15 +115,9 @@ pub fn running_tasks(answer: &Value) -> usize {
 pub fn task_id(answer: &Value, name: &str) -> Option<String> {
     let called = |task: &&Value| {
         let full = word(task, &["name"]);
-        full == name
-            || full
-                .strip_prefix(name)
-                .is_some_and(|rest| rest.starts_with('.'))
+        full == name || full.strip_prefix(name).is_some_and(|rest| rest.starts_with('.'))
     };
-    let task = rows(answer)
-        .iter()
-        .filter(|task| is_running(task))
-        .find(called)?;
+    let task = rows(answer).iter().filter(|task| is_running(task)).find(called)?;
     Some(word(task, &["id", "task_id"]).to_owned()).filter(|id| !id.is_empty())
 }
 
@@ -154,9 +127,7 @@ pub const TASK_RECORD: &str = "running.json";
 
 /// PID in a [`TASK_RECORD`], as seen on the machine.
 pub fn task_pid(record: &Value) -> Option<i32> {
-    let pid = record
-        .pointer("/process/pid")
-        .or_else(|| record.get("pid"))?;
+    let pid = record.pointer("/process/pid").or_else(|| record.get("pid"))?;
     i32::try_from(pid.as_i64()?).ok()
 }
 
@@ -187,17 +158,13 @@ pub fn rows(answer: &Value) -> &[Value] {
     if let Some(rows) = answer.as_array() {
         return rows;
     }
-    let inner = answer
-        .as_object()
-        .and_then(|o| o.values().find_map(Value::as_array));
+    let inner = answer.as_object().and_then(|o| o.values().find_map(Value::as_array));
     inner.map_or(&[], Vec::as_slice)
 }
 
 /// The first of `keys` that is a string in `row`; empty when none is.
 pub fn word<'a>(row: &'a Value, keys: &[&str]) -> &'a str {
-    keys.iter()
-        .find_map(|key| row.get(key)?.as_str())
-        .unwrap_or("")
+    keys.iter().find_map(|key| row.get(key)?.as_str()).unwrap_or("")
 }
 
 fn is_running(task: &Value) -> bool {

@@ -5,23 +5,18 @@ use std::fs::OpenOptions;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use crate::contract;
 use crate::error::RigError;
 use crate::guest::client;
 use crate::guest::client::Job;
 use crate::host::Host;
-use crate::poll;
 use crate::process::ProcessId;
+use crate::{contract, poll};
 
 /// Timeout for a daemon to exit after SIGTERM: it transfers leadership and syncs its log.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -77,10 +72,7 @@ impl Host {
     /// As [`Host::start_daemon`].
     pub fn start_daemon_with(&self, options: &[&str]) -> Result<ProcessId, RigError> {
         if let DaemonState::Running(id) = self.daemon() {
-            return Err(RigError::DaemonRuns {
-                host: self.name().to_owned(),
-                pid: id.pid,
-            });
+            return Err(RigError::DaemonRuns { host: self.name().to_owned(), pid: id.pid });
         }
         if self.guest_config().is_some() {
             return self.start_guest_daemon(options);
@@ -99,31 +91,24 @@ impl Host {
         if let Some(tasks) = self.containers() {
             command.arg("--container-engine").arg(&tasks.engine);
         }
-        command.env(
-            contract::CGROUP_PARENT_ENV,
-            self.layout().cgroup(self.name()),
-        );
+        command.env(contract::CGROUP_PARENT_ENV, self.layout().cgroup(self.name()));
         command.env(contract::ENGINE_ENV.0, contract::ENGINE_ENV.1);
         command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
         // Own process group: Ctrl-C at the terminal must not stop a demo that is meant to stay.
         command.process_group(0);
-        let child = self
-            .spawn(&mut command)?
-            .map_err(|source| RigError::Spawn {
-                program: crate::command::line(&command),
-                host: self.name().to_owned(),
-                source,
-            })?;
+        let child = self.spawn(&mut command)?.map_err(|source| RigError::Spawn {
+            program: crate::command::line(&command),
+            host: self.name().to_owned(),
+            source,
+        })?;
         let pid = i32::try_from(child.id()).unwrap_or(i32::MAX);
         *self.slot().lock() = Some(child);
         let Some(id) = ProcessId::of(pid) else {
             return Err(self.ended());
         };
         let pid_file = self.layout().pid_file(self.name());
-        let text = serde_json::to_vec(&id).map_err(|source| RigError::State {
-            path: pid_file.clone(),
-            source,
-        })?;
+        let text = serde_json::to_vec(&id)
+            .map_err(|source| RigError::State { path: pid_file.clone(), source })?;
         fs::write(&pid_file, text).map_err(file("write", &pid_file))?;
         Ok(id)
     }
@@ -146,11 +131,7 @@ impl Host {
         });
         ready.unwrap_or_else(|| {
             Err(RigError::TimedOut {
-                what: format!(
-                    "the daemon of {} answers on {}",
-                    self.name(),
-                    socket.display()
-                ),
+                what: format!("the daemon of {} answers on {}", self.name(), socket.display()),
                 ceiling,
                 logs: self.log_tail(),
             })
@@ -175,9 +156,7 @@ impl Host {
             return DaemonState::Ended(how);
         }
         let pid_file = self.layout().pid_file(self.name());
-        let recorded = fs::read(pid_file)
-            .ok()
-            .and_then(|text| serde_json::from_slice(&text).ok());
+        let recorded = fs::read(pid_file).ok().and_then(|text| serde_json::from_slice(&text).ok());
         match recorded {
             None => DaemonState::Absent,
             Some(id) if ProcessId::is_alive(&id) => DaemonState::Running(id),
@@ -249,25 +228,14 @@ impl Host {
     pub fn log_tail(&self) -> String {
         let log = self.log();
         let lines: Vec<&str> = log.lines().collect();
-        let tail = lines
-            .get(lines.len().saturating_sub(TAIL)..)
-            .unwrap_or_default()
-            .join("\n");
+        let tail = lines.get(lines.len().saturating_sub(TAIL)..).unwrap_or_default().join("\n");
         let path = self.layout().log(self.name());
-        format!(
-            "--- {} ({}) ---\n{tail}",
-            path.display(),
-            state_word(&self.daemon())
-        )
+        format!("--- {} ({}) ---\n{tail}", path.display(), state_word(&self.daemon()))
     }
 
     pub(crate) fn ended(&self) -> RigError {
         let how = state_word(&self.daemon());
-        RigError::DaemonEnded {
-            host: self.name().to_owned(),
-            how,
-            log: self.log_tail(),
-        }
+        RigError::DaemonEnded { host: self.name().to_owned(), how, log: self.log_tail() }
     }
 }
 

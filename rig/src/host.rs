@@ -2,44 +2,26 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::OnceLock;
-use std::sync::PoisonError;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use nix::sched::CloneFlags;
 use serde_json::Value;
 
-use crate::cgroup;
-use crate::command;
 use crate::command::Output;
-use crate::contract;
 use crate::daemon::ChildSlot;
 use crate::error::RigError;
-use crate::guest::GuestConfig;
-use crate::guest::client;
 use crate::guest::client::Job;
-use crate::layout::Layout;
-use crate::layout::MARKER;
-use crate::link;
-use crate::mounts;
+use crate::guest::{GuestConfig, client};
+use crate::layout::{Layout, MARKER};
 use crate::netns::Netns;
-use crate::nsenter;
-use crate::process;
 use crate::process::Owner;
-use crate::rig::HOST_LINK;
-use crate::rig::WIRE;
-use crate::state::HostState;
-use crate::state::RigState;
-use crate::subnet;
-use crate::task;
+use crate::rig::{HOST_LINK, WIRE};
+use crate::state::{HostState, RigState};
+use crate::{cgroup, command, contract, link, mounts, nsenter, process, subnet, task};
 
 /// Timeout of a command: joins wait for an election, `service create` for convergence.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -250,11 +232,7 @@ impl Host {
 
     /// Timeout of a command.
     fn command_timeout(&self) -> Duration {
-        if self.guest_config().is_some() {
-            GUEST_COMMAND_TIMEOUT
-        } else {
-            COMMAND_TIMEOUT
-        }
+        if self.guest_config().is_some() { GUEST_COMMAND_TIMEOUT } else { COMMAND_TIMEOUT }
     }
 
     /// Runs a program given as words.
@@ -299,12 +277,7 @@ impl Host {
             return Ok(output.stdout);
         }
         let (host, said) = (self.name().to_owned(), output.said());
-        Err(RigError::Failed {
-            command: line,
-            host,
-            status: output.status,
-            said,
-        })
+        Err(RigError::Failed { command: line, host, status: output.status, said })
     }
 
     /// Runs `weft` and parses the JSON it prints.

@@ -1,11 +1,9 @@
 //! Defines the paths and names of a rig. All files are below two directories, so that removing both
 //! removes the rig.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// Parent of all rigs made by tests.
 pub const RIGS: &str = "/run/weft-rig";
@@ -26,11 +24,7 @@ impl Layout {
     /// A rig of a test: all its files below [`RIGS`].
     pub fn test(tag: &str) -> Self {
         let run = Path::new(RIGS).join(tag);
-        Self {
-            tag: tag.to_owned(),
-            state: run.clone(),
-            run,
-        }
+        Self { tag: tag.to_owned(), state: run.clone(), run }
     }
 
     /// Process of the test that the rig belongs to, which is part of the tag; `None` for the demo.
@@ -122,10 +116,7 @@ mod tests {
     #[test]
     fn every_uplink_name_fits_a_link() {
         assert_eq!(Layout::demo().uplink(), "weft-demo0");
-        assert_eq!(
-            Layout::test("rig-demo-4194304-12").uplink(),
-            "emo-4194304-120"
-        );
+        assert_eq!(Layout::test("rig-demo-4194304-12").uplink(), "emo-4194304-120");
     }
 
     #[test]

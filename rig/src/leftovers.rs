@@ -1,18 +1,12 @@
 //! Finds leaks of a rig: leftover processes, mounts, links, cgroups and files. Tests end by
 //! asserting that there are none.
 
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use crate::cgroup;
 use crate::error::RigError;
-use crate::layout::Layout;
-use crate::layout::RIGS;
-use crate::mounts;
-use crate::process;
-use crate::teardown;
+use crate::layout::{Layout, RIGS};
+use crate::{cgroup, mounts, process, teardown};
 
 /// Everything of rig `layout` that is still on this machine, one line each: processes, mounts
 /// (namespaces included), links, cgroups, files.
@@ -23,28 +17,16 @@ pub fn leftovers(layout: &Layout) -> Result<Vec<String>, RigError> {
     let mut left = Vec::new();
     let owner = teardown::owner(layout, std::slice::from_ref(&layout.state))?;
     for process in process::owned(&owner)? {
-        left.push(format!(
-            "process {}: {}",
-            process.id.pid,
-            process.args.join(" ")
-        ));
+        left.push(format!("process {}: {}", process.id.pid, process.args.join(" ")));
     }
     let trees = cgroup::trees(&layout.tag).map_err(list("/sys/fs/cgroup"))?;
-    left.extend(
-        trees
-            .iter()
-            .map(|tree| format!("cgroup {}", tree.display())),
-    );
+    left.extend(trees.iter().map(|tree| format!("cgroup {}", tree.display())));
     for dir in [&layout.run, &layout.state] {
         for mount in mounts::below(dir).map_err(list("/proc/self/mountinfo"))? {
             left.push(format!("mount {}", mount.point.display()));
         }
     }
-    left.extend(
-        teardown::aliases(layout)
-            .iter()
-            .map(|a| format!("namespace {}", a.display())),
-    );
+    left.extend(teardown::aliases(layout).iter().map(|a| format!("namespace {}", a.display())));
     let uplink = Path::new("/sys/class/net").join(layout.uplink());
     let mut files = vec![layout.run.clone(), uplink];
     if layout.state != layout.run {
@@ -73,9 +55,5 @@ pub fn of_dead_tests() -> Result<Vec<String>, RigError> {
 
 fn list(path: &str) -> impl FnOnce(io::Error) -> RigError {
     let path = PathBuf::from(path);
-    move |source| RigError::File {
-        op: "list",
-        path,
-        source,
-    }
+    move |source| RigError::File { op: "list", path, source }
 }

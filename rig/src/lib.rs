@@ -34,11 +34,7 @@ pub mod teardown;
 
 pub use command::Output;
 pub use daemon::DaemonState;
-pub use error::RigError;
-pub use error::chain;
-pub use host::ContainerTasks;
-pub use host::Host;
+pub use error::{RigError, chain};
+pub use host::{ContainerTasks, Host};
 pub use netns::Netns;
-pub use rig::CLIENT;
-pub use rig::HOST_LINK;
-pub use rig::Rig;
+pub use rig::{CLIENT, HOST_LINK, Rig};

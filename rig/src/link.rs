@@ -4,21 +4,13 @@
 //! own. A host's interface must look like a normal network card.
 
 use std::fs;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::os::fd::AsRawFd;
-use std::os::fd::BorrowedFd;
+use std::net::{IpAddr, Ipv4Addr};
+use std::os::fd::{AsRawFd, BorrowedFd};
 
 use futures::TryStreamExt;
-use rtnetlink::Handle;
-use rtnetlink::LinkBridge;
-use rtnetlink::LinkMessageBuilder;
-use rtnetlink::LinkUnspec;
-use rtnetlink::LinkVeth;
-use rtnetlink::packet_route::address::AddressAttribute;
-use rtnetlink::packet_route::address::AddressFlags;
-use rtnetlink::packet_route::link::InfoData;
-use rtnetlink::packet_route::link::InfoVeth;
+use rtnetlink::packet_route::address::{AddressAttribute, AddressFlags};
+use rtnetlink::packet_route::link::{InfoData, InfoVeth};
+use rtnetlink::{Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth};
 
 use crate::error::RigError;
 use crate::subnet;
@@ -28,15 +20,9 @@ use crate::subnet;
 pub(crate) fn with_links<T>(
     work: impl AsyncFnOnce(Links) -> Result<T, RigError>,
 ) -> Result<T, RigError> {
-    let fail = |source| RigError::File {
-        op: "open",
-        path: "netlink socket".into(),
-        source,
-    };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_io()
-        .build()
-        .map_err(fail)?;
+    let fail = |source| RigError::File { op: "open", path: "netlink socket".into(), source };
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_io().build().map_err(fail)?;
     runtime.block_on(async {
         let (connection, handle, _) = rtnetlink::new_connection().map_err(fail)?;
         let connection = tokio::task::spawn(connection);
@@ -55,23 +41,14 @@ impl Links {
     /// Index of a link.
     pub(crate) async fn index(&self, link: &str) -> Result<u32, RigError> {
         let mut found = Box::pin(self.handle.link().get().match_name(link).execute());
-        let message = found
-            .try_next()
-            .await
-            .map_err(|source| fail("find", link, source))?;
-        message
-            .map(|m| m.header.index)
-            .ok_or_else(|| RigError::NoLink {
-                link: link.to_owned(),
-            })
+        let message = found.try_next().await.map_err(|source| fail("find", link, source))?;
+        message.map(|m| m.header.index).ok_or_else(|| RigError::NoLink { link: link.to_owned() })
     }
 
     /// Adds a bridge that forwards at once.
     pub(crate) async fn add_bridge(&self, link: &str) -> Result<(), RigError> {
         let add = self.handle.link().add(LinkBridge::new(link).build());
-        add.execute()
-            .await
-            .map_err(|source| fail("add bridge", link, source))
+        add.execute().await.map_err(|source| fail("add bridge", link, source))
     }
 
     /// Adds a veth pair: `link` here, `peer` born in the other namespace, so that no half of it
@@ -88,22 +65,15 @@ impl Links {
             .build();
         let pair = LinkVeth::new(link, peer).set_info_data(InfoData::Veth(InfoVeth::Peer(other)));
         let add = self.handle.link().add(pair.build());
-        add.execute()
-            .await
-            .map_err(|source| fail("add veth", link, source))
+        add.execute().await.map_err(|source| fail("add veth", link, source))
     }
 
     /// Makes `link` a port of `bridge`.
     pub(crate) async fn plug(&self, link: &str, bridge: &str) -> Result<(), RigError> {
         let bridge = self.index(bridge).await?;
-        let message = LinkUnspec::new_with_name(link)
-            .controller(bridge)
-            .up()
-            .build();
+        let message = LinkUnspec::new_with_name(link).controller(bridge).up().build();
         let set = self.handle.link().change(message);
-        set.execute()
-            .await
-            .map_err(|source| fail("plug in", link, source))
+        set.execute().await.map_err(|source| fail("plug in", link, source))
     }
 
     /// Sets a link up or down.
@@ -119,9 +89,7 @@ impl Links {
     pub(crate) async fn set_mtu(&self, link: &str, bytes: u32) -> Result<(), RigError> {
         let message = LinkUnspec::new_with_name(link).mtu(bytes);
         let set = self.handle.link().change(message.build());
-        set.execute()
-            .await
-            .map_err(|source| fail("set the MTU of", link, source))
+        set.execute().await.map_err(|source| fail("set the MTU of", link, source))
     }
 
     /// Gives a link that is down another name.
@@ -129,9 +97,7 @@ impl Links {
         let index = self.index(link).await?;
         let message = LinkUnspec::new_with_index(index).name(name.to_owned());
         let set = self.handle.link().change(message.build());
-        set.execute()
-            .await
-            .map_err(|source| fail("rename", link, source))
+        set.execute().await.map_err(|source| fail("rename", link, source))
     }
 
     /// Gives a link an address, and the IPv6 one that goes with it where there is IPv6.
@@ -164,16 +130,10 @@ impl Links {
             return Ok(());
         };
         let gone = self.handle.link().del(index);
-        gone.execute()
-            .await
-            .map_err(|source| fail("remove", link, source))
+        gone.execute().await.map_err(|source| fail("remove", link, source))
     }
 }
 
 fn fail(op: &'static str, link: &str, source: rtnetlink::Error) -> RigError {
-    RigError::Link {
-        op,
-        link: link.to_owned(),
-        source,
-    }
+    RigError::Link { op, link: link.to_owned(), source }
 }

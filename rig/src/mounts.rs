@@ -1,9 +1,7 @@
 //! Reads the mount table, and removes the mounts of a rig.
 
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use nix::mount::MntFlags;
 
@@ -59,30 +57,17 @@ pub fn parse(text: &str) -> Vec<Mount> {
         let root = left.next()?;
         let point = unescape(left.next()?);
         let kind = right.split(' ').next()?.to_owned();
-        let netns = root
-            .strip_prefix("net:[")
-            .and_then(|n| n.strip_suffix(']')?.parse().ok());
-        Some(Mount {
-            point: PathBuf::from(point),
-            kind,
-            netns,
-        })
+        let netns = root.strip_prefix("net:[").and_then(|n| n.strip_suffix(']')?.parse().ok());
+        Some(Mount { point: PathBuf::from(point), kind, netns })
     };
     text.lines().filter_map(mount).collect()
 }
 
 /// The kernel writes space, tab, newline and backslash as three octal digits.
 fn unescape(text: &str) -> String {
-    [
-        ("\\040", " "),
-        ("\\011", "\t"),
-        ("\\012", "\n"),
-        ("\\134", "\\"),
-    ]
-    .iter()
-    .fold(text.to_owned(), |text, (code, plain)| {
-        text.replace(code, plain)
-    })
+    [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")]
+        .iter()
+        .fold(text.to_owned(), |text, (code, plain)| text.replace(code, plain))
 }
 
 #[cfg(test)]

@@ -3,12 +3,10 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use nix::mount::MsFlags;
-use weft_kernel::netns::Netns as Handle;
-use weft_kernel::netns::NetnsError;
+use weft_kernel::netns::{Netns as Handle, NetnsError};
 
 use crate::error::RigError;
 
@@ -32,9 +30,7 @@ impl Netns {
 
     /// An existing namespace.
     pub fn at(path: &Path) -> Self {
-        Self {
-            path: path.to_owned(),
-        }
+        Self { path: path.to_owned() }
     }
 
     /// The namespace of this process.
@@ -52,22 +48,14 @@ impl Netns {
     /// # Errors
     /// [`RigError::File`] when the name is taken or cannot be made.
     pub fn alias(&self, name: &Path) -> Result<(), RigError> {
-        let fail = |source| RigError::File {
-            op: "name a namespace",
-            path: name.to_owned(),
-            source,
-        };
+        let fail =
+            |source| RigError::File { op: "name a namespace", path: name.to_owned(), source };
         if let Some(parent) = name.parent() {
             std::fs::create_dir_all(parent).map_err(fail)?;
         }
         File::create_new(name).map_err(fail)?;
-        let bound = nix::mount::mount(
-            Some(&self.path),
-            name,
-            None::<&str>,
-            MsFlags::MS_BIND,
-            None::<&str>,
-        );
+        let bound =
+            nix::mount::mount(Some(&self.path), name, None::<&str>, MsFlags::MS_BIND, None::<&str>);
         bound.map_err(|errno| fail(io::Error::from(errno)))
     }
 
@@ -79,12 +67,7 @@ impl Netns {
     pub fn inode(&self) -> Result<u64, RigError> {
         let meta = std::fs::metadata(&self.path);
         let path = self.path.clone();
-        meta.map(|meta| meta.ino())
-            .map_err(|source| RigError::File {
-                op: "look at",
-                path,
-                source,
-            })
+        meta.map(|meta| meta.ino()).map_err(|source| RigError::File { op: "look at", path, source })
     }
 
     /// The open namespace, to hand a link over to it.
@@ -101,16 +84,10 @@ impl Netns {
     /// # Errors
     /// [`RigError::Netns`] when the namespace cannot be entered.
     pub fn run<T: Send>(&self, work: impl FnOnce() -> T + Send) -> Result<T, RigError> {
-        self.open()?
-            .run_in(work)
-            .map_err(|source| self.fail("enter", source))
+        self.open()?.run_in(work).map_err(|source| self.fail("enter", source))
     }
 
     fn fail(&self, op: &'static str, source: NetnsError) -> RigError {
-        RigError::Netns {
-            op,
-            path: self.path.clone(),
-            source,
-        }
+        RigError::Netns { op, path: self.path.clone(), source }
     }
 }

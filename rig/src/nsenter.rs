@@ -1,13 +1,10 @@
 //! Runs programs inside a task, in the namespaces of one of its processes (like `nsenter`).
 
-use std::fs;
 use std::fs::File;
-use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
-use std::process::Child;
-use std::process::Command;
-use std::thread;
+use std::process::{Child, Command};
+use std::{fs, io, thread};
 
 use nix::sched::CloneFlags;
 
@@ -35,9 +32,7 @@ pub fn spawn(pid: i32, command: &mut Command) -> Result<Child, RigError> {
         let path = format!("/proc/{pid}/ns/{kind}");
         let fail = |source| RigError::Enter { kind, pid, source };
         let theirs = fs::metadata(&path).map_err(fail)?.ino();
-        let ours = fs::metadata(format!("/proc/self/ns/{kind}"))
-            .map_err(fail)?
-            .ino();
+        let ours = fs::metadata(format!("/proc/self/ns/{kind}")).map_err(fail)?.ino();
         if theirs != ours {
             spaces.push((kind, flag, File::open(&path).map_err(fail)?));
         }
@@ -46,19 +41,11 @@ pub fn spawn(pid: i32, command: &mut Command) -> Result<Child, RigError> {
         // `setns` for a mount namespace fails in a thread that shares its root directory with
         // others.
         if let Err(errno) = nix::sched::unshare(CloneFlags::CLONE_FS) {
-            return Ok(Err(RigError::Enter {
-                kind: "mnt",
-                pid,
-                source: errno.into(),
-            }));
+            return Ok(Err(RigError::Enter { kind: "mnt", pid, source: errno.into() }));
         }
         for (kind, flag, space) in &spaces {
             if let Err(errno) = nix::sched::setns(space.as_fd(), *flag) {
-                return Ok(Err(RigError::Enter {
-                    kind,
-                    pid,
-                    source: errno.into(),
-                }));
+                return Ok(Err(RigError::Enter { kind, pid, source: errno.into() }));
             }
         }
         Ok(command.spawn().map_err(|source| RigError::Spawn {
@@ -67,13 +54,7 @@ pub fn spawn(pid: i32, command: &mut Command) -> Result<Child, RigError> {
             source,
         }))
     });
-    spawned.unwrap_or_else(|source| {
-        Err(RigError::Enter {
-            kind: "own",
-            pid,
-            source,
-        })
-    })
+    spawned.unwrap_or_else(|source| Err(RigError::Enter { kind: "own", pid, source }))
 }
 
 /// Runs `work` on a new thread and waits for it; panics propagate to the caller.

@@ -1,8 +1,7 @@
 //! Polls for a condition, with a timeout.
 
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Polling interval: short compared to what is awaited (process starts, elections), long compared
 /// to the cost of a check (a read of /proc).

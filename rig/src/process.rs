@@ -1,23 +1,19 @@
 //! Finds the processes that belong to a host, and kills them by PID.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
 use nix::errno::Errno;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use crate::cgroup;
 use crate::error::RigError;
 use crate::layout::MARKER;
-use crate::poll;
+use crate::{cgroup, poll};
 
 /// Timeout for killed processes to exit: the kernel tears down their namespaces first.
 const KILL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -36,10 +32,7 @@ impl ProcessId {
     pub fn of(pid: i32) -> Option<Self> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         let stat = Stat::parse(&stat)?;
-        (!stat.dead).then_some(Self {
-            pid,
-            started: stat.started,
-        })
+        (!stat.dead).then_some(Self { pid, started: stat.started })
     }
 
     /// This very process.
@@ -103,15 +96,12 @@ pub struct Owner {
 
 impl Owner {
     fn owns(&self, process: &ProcessInfo) -> bool {
-        let marked = process
-            .marker
-            .as_ref()
-            .is_some_and(|m| is_marked(m, &self.marker));
+        let marked = process.marker.as_ref().is_some_and(|m| is_marked(m, &self.marker));
         let inside = process.netns.is_some_and(|ns| self.netns.contains(&ns));
-        let grouped = process.cgroups.iter().any(|path| {
-            path.split('/')
-                .any(|name| cgroup::is_of(name, &self.cgroup_tag))
-        });
+        let grouped = process
+            .cgroups
+            .iter()
+            .any(|path| path.split('/').any(|name| cgroup::is_of(name, &self.cgroup_tag)));
         marked || inside || grouped || self.works_in_state_dir(process)
     }
 
@@ -121,15 +111,8 @@ impl Owner {
         let Some((program, args)) = process.args.split_first() else {
             return false;
         };
-        let program = Path::new(program)
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy();
-        let ours = |arg: &String| {
-            self.state_dirs
-                .iter()
-                .any(|dir| Path::new(arg).starts_with(dir))
-        };
+        let program = Path::new(program).file_name().unwrap_or_default().to_string_lossy();
+        let ours = |arg: &String| self.state_dirs.iter().any(|dir| Path::new(arg).starts_with(dir));
         program.starts_with("weft") && args.iter().any(ours)
     }
 }
@@ -141,30 +124,19 @@ fn is_marked(value: &str, prefix: &str) -> bool {
 
 /// The processes of `owner` and all their descendants, without `myself`. Pure.
 pub fn select(all: &[ProcessInfo], owner: &Owner, myself: i32) -> Vec<ProcessInfo> {
-    let mut chosen: BTreeSet<i32> = all
-        .iter()
-        .filter(|process| owner.owns(process))
-        .map(|process| process.id.pid)
-        .collect();
+    let mut chosen: BTreeSet<i32> =
+        all.iter().filter(|process| owner.owns(process)).map(|process| process.id.pid).collect();
     chosen.remove(&myself);
     loop {
-        let children = all
-            .iter()
-            .filter(|p| chosen.contains(&p.parent) && p.id.pid != myself);
-        let grown: BTreeSet<i32> = chosen
-            .iter()
-            .copied()
-            .chain(children.map(|p| p.id.pid))
-            .collect();
+        let children = all.iter().filter(|p| chosen.contains(&p.parent) && p.id.pid != myself);
+        let grown: BTreeSet<i32> =
+            chosen.iter().copied().chain(children.map(|p| p.id.pid)).collect();
         if grown.len() == chosen.len() {
             break;
         }
         chosen = grown;
     }
-    all.iter()
-        .filter(|process| chosen.contains(&process.id.pid))
-        .cloned()
-        .collect()
+    all.iter().filter(|process| chosen.contains(&process.id.pid)).cloned().collect()
 }
 
 /// All living processes of this machine.
@@ -240,37 +212,20 @@ fn look(pid: i32) -> Option<ProcessInfo> {
     if stat.dead {
         return None;
     }
-    let id = ProcessId {
-        pid,
-        started: stat.started,
-    };
+    let id = ProcessId { pid, started: stat.started };
     let netns = fs::metadata(dir.join("ns/net")).ok().map(|meta| meta.ino());
     let strings = |file: &str| -> Vec<String> {
         let bytes = fs::read(dir.join(file)).unwrap_or_default();
-        let parts = bytes
-            .split(|&byte| byte == 0)
-            .filter(|part| !part.is_empty());
-        parts
-            .map(|part| String::from_utf8_lossy(part).into_owned())
-            .collect()
+        let parts = bytes.split(|&byte| byte == 0).filter(|part| !part.is_empty());
+        parts.map(|part| String::from_utf8_lossy(part).into_owned()).collect()
     };
     let marker = strings("environ")
         .iter()
         .find_map(|entry| Some(entry.strip_prefix(MARKER)?.strip_prefix('=')?.to_owned()));
     let cgroups = fs::read_to_string(dir.join("cgroup")).unwrap_or_default();
-    let cgroups = cgroups
-        .lines()
-        .filter_map(|line| line.splitn(3, ':').nth(2))
-        .map(str::to_owned);
+    let cgroups = cgroups.lines().filter_map(|line| line.splitn(3, ':').nth(2)).map(str::to_owned);
     let (args, cgroups) = (strings("cmdline"), cgroups.collect());
-    Some(ProcessInfo {
-        id,
-        parent: stat.parent,
-        netns,
-        marker,
-        args,
-        cgroups,
-    })
+    Some(ProcessInfo { id, parent: stat.parent, netns, marker, args, cgroups })
 }
 
 /// The fields of /proc/PID/stat that matter here.
@@ -284,10 +239,7 @@ impl Stat {
     /// The program's name stands in parentheses and may hold anything, also `) `; so fields are
     /// counted from the last one.
     fn parse(text: &str) -> Option<Self> {
-        let fields: Vec<&str> = text
-            .get(text.rfind(')')? + 1..)?
-            .split_whitespace()
-            .collect();
+        let fields: Vec<&str> = text.get(text.rfind(')')? + 1..)?.split_whitespace().collect();
         // A zombie with remaining threads still counts as running: until its threads have left the
         // kernel, they hold its files and locks.
         let threads: u32 = fields.get(17)?.parse().ok()?;

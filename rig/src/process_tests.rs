@@ -21,34 +21,20 @@ fn owner() -> Owner {
 }
 
 fn pids(all: &[ProcessInfo]) -> Vec<i32> {
-    select(all, &owner(), 999)
-        .iter()
-        .map(|process| process.id.pid)
-        .collect()
+    select(all, &owner(), 999).iter().map(|process| process.id.pid).collect()
 }
 
 #[test]
 fn a_task_in_its_own_namespaces_is_found_through_its_parent() {
-    let daemon = ProcessInfo {
-        netns: Some(77),
-        ..process(10, 1)
-    };
-    let all = [
-        process(1, 0),
-        daemon,
-        process(11, 10),
-        process(12, 11),
-        process(20, 1),
-    ];
+    let daemon = ProcessInfo { netns: Some(77), ..process(10, 1) };
+    let all = [process(1, 0), daemon, process(11, 10), process(12, 11), process(20, 1)];
     assert_eq!(pids(&all), [10, 11, 12]);
 }
 
 #[test]
 fn a_task_whose_shim_died_is_found_through_its_cgroup() {
-    let orphan = ProcessInfo {
-        cgroups: vec!["/weft-demo-n1/redis.1".to_owned()],
-        ..process(12, 1)
-    };
+    let orphan =
+        ProcessInfo { cgroups: vec!["/weft-demo-n1/redis.1".to_owned()], ..process(12, 1) };
     assert_eq!(pids(&[orphan, process(13, 1)]), [12]);
 }
 
@@ -66,23 +52,14 @@ fn a_neighbour_host_with_a_longer_name_is_left_alone() {
 fn somebody_reading_a_log_is_left_alone_but_a_shim_is_not() {
     let args = |words: &[&str]| words.iter().map(|&w| w.to_owned()).collect::<Vec<_>>();
     let file = "/var/lib/weft-demo/n1/state/log";
-    let reader = ProcessInfo {
-        args: args(&["tail", "-f", file]),
-        ..process(12, 1)
-    };
-    let shim = ProcessInfo {
-        args: args(&["/usr/bin/weft", "shim", file]),
-        ..process(13, 1)
-    };
+    let reader = ProcessInfo { args: args(&["tail", "-f", file]), ..process(12, 1) };
+    let shim = ProcessInfo { args: args(&["/usr/bin/weft", "shim", file]), ..process(13, 1) };
     assert_eq!(pids(&[reader, shim]), [13]);
 }
 
 #[test]
 fn the_rig_itself_is_never_chosen() {
-    let me = ProcessInfo {
-        netns: Some(77),
-        ..process(999, 1)
-    };
+    let me = ProcessInfo { netns: Some(77), ..process(999, 1) };
     assert_eq!(pids(&[me]), [] as [i32; 0]);
 }
 
@@ -104,11 +81,5 @@ fn a_killed_program_lives_until_its_last_thread_has_let_go() {
 fn this_process_is_alive_and_an_older_one_with_its_number_is_not() {
     let me = ProcessId::current().unwrap();
     assert!(me.is_alive());
-    assert!(
-        !ProcessId {
-            started: me.started - 1,
-            ..me
-        }
-        .is_alive()
-    );
+    assert!(!ProcessId { started: me.started - 1, ..me }.is_alive());
 }

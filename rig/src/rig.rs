@@ -3,31 +3,21 @@
 use std::fs;
 use std::os::fd::AsFd;
 use std::path::Path;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ipnet::Ipv4Net;
 use nix::unistd::geteuid;
 
-use crate::error::RigError;
-use crate::error::chain;
-use crate::guest;
+use crate::error::{RigError, chain};
 use crate::guest::GuestConfig;
-use crate::host::Host;
-use crate::host::port;
+use crate::host::{Host, port};
 use crate::layout::Layout;
-use crate::link;
 use crate::netns::Netns;
-use crate::poll;
 use crate::process::ProcessId;
-use crate::state::HostState;
-use crate::state::RigState;
-use crate::subnet;
-use crate::teardown;
+use crate::state::{HostState, RigState};
+use crate::{guest, link, poll, subnet, teardown};
 
 /// Namespace with the bridge that connects all hosts.
 pub(crate) const WIRE: &str = "wire";
@@ -86,9 +76,7 @@ impl Rig {
     /// [`RigError::AlreadyThere`] and as [`Rig::new`].
     pub fn build(state: RigState) -> Result<Self, RigError> {
         if !geteuid().is_root() {
-            return Err(RigError::NotRoot {
-                uid: geteuid().as_raw(),
-            });
+            return Err(RigError::NotRoot { uid: geteuid().as_raw() });
         }
         let run = state.layout.run.clone();
         if state.layout.state_file().exists() {
@@ -102,13 +90,7 @@ impl Rig {
             })?;
         }
         state.save()?;
-        let rig = Self {
-            inner: Mutex::new(Inner {
-                state,
-                hosts: Vec::new(),
-                owned: true,
-            }),
-        };
+        let rig = Self { inner: Mutex::new(Inner { state, hosts: Vec::new(), owned: true }) };
         rig.lay_wire()?;
         Ok(rig)
     }
@@ -121,13 +103,7 @@ impl Rig {
         let state = RigState::load(run)?;
         let host = |h: &HostState| Host::new(h, &state);
         let hosts = state.hosts.iter().map(host).collect();
-        Ok(Self {
-            inner: Mutex::new(Inner {
-                state,
-                hosts,
-                owned: false,
-            }),
-        })
+        Ok(Self { inner: Mutex::new(Inner { state, hosts, owned: false }) })
     }
 
     /// Lets the rig outlive this process.
@@ -177,14 +153,8 @@ impl Rig {
 
     /// Last byte of the next host's address.
     fn next(&self) -> Option<u8> {
-        let nodes = self
-            .hosts()
-            .iter()
-            .filter(|host| host.name() != CLIENT)
-            .count();
-        let last = u8::try_from(nodes)
-            .ok()
-            .and_then(|n| subnet::FIRST_HOST.checked_add(n));
+        let nodes = self.hosts().iter().filter(|host| host.name() != CLIENT).count();
+        let last = u8::try_from(nodes).ok().and_then(|n| subnet::FIRST_HOST.checked_add(n));
         last.filter(|&last| last < subnet::CLIENT)
     }
 
@@ -209,10 +179,8 @@ impl Rig {
         let machine = Netns::machine();
         let wire = Netns::at(&inner.state.layout.netns(WIRE));
         plug_in(&wire, &machine, "p-machine", &uplink)?;
-        let (addr, bits) = (
-            subnet::address(inner.state.subnet, subnet::MACHINE),
-            inner.state.subnet.prefix_len(),
-        );
+        let (addr, bits) =
+            (subnet::address(inner.state.subnet, subnet::MACHINE), inner.state.subnet.prefix_len());
         machine.run(|| {
             link::with_links(async |links| {
                 links.address(&uplink, addr, bits).await?;
@@ -284,17 +252,10 @@ impl Rig {
             return Ok(host.clone());
         }
         let subnet = inner.state.subnet;
-        let no_address = || RigError::NoAddress {
-            subnet,
-            host: name.to_owned(),
-        };
+        let no_address = || RigError::NoAddress { subnet, host: name.to_owned() };
         let addr = subnet::address(subnet, last.ok_or_else(no_address)?);
         let layout = inner.state.layout.clone();
-        let state = HostState {
-            name: checked(name)?.to_owned(),
-            addr,
-            guest: guest.cloned(),
-        };
+        let state = HostState { name: checked(name)?.to_owned(), addr, guest: guest.cloned() };
         let host = Host::new(&state, &inner.state);
         inner.state.hosts.push(state);
         inner.state.save()?;
@@ -306,12 +267,7 @@ impl Rig {
             source,
         })?;
         let netns = Netns::create(&layout.netns(name))?;
-        plug_in(
-            &Netns::at(&layout.netns(WIRE)),
-            &netns,
-            &port(name),
-            HOST_LINK,
-        )?;
+        plug_in(&Netns::at(&layout.netns(WIRE)), &netns, &port(name), HOST_LINK)?;
         if guest.is_some() {
             guest::wire(&netns)?;
         } else {
@@ -356,7 +312,5 @@ fn plug_in(wire: &Netns, host: &Netns, port: &str, host_link: &str) -> Result<()
 fn checked(name: &str) -> Result<&str, RigError> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let fits = (1..=12).contains(&name.len()) && name.chars().all(plain) && name != WIRE;
-    fits.then_some(name).ok_or_else(|| RigError::BadName {
-        name: name.to_owned(),
-    })
+    fits.then_some(name).ok_or_else(|| RigError::BadName { name: name.to_owned() })
 }

@@ -3,12 +3,10 @@
 use std::fs;
 use std::io::Write;
 use std::net::Ipv4Addr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use ipnet::Ipv4Net;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::error::RigError;
 use crate::guest::GuestConfig;
@@ -51,10 +49,8 @@ impl RigState {
     /// [`RigError::NotThere`] without a record, [`RigError::State`] when it is damaged.
     pub fn load(run: &Path) -> Result<Self, RigError> {
         let path = run.join("rig.json");
-        let text = fs::read(&path).map_err(|source| RigError::NotThere {
-            dir: run.to_owned(),
-            source,
-        })?;
+        let text =
+            fs::read(&path).map_err(|source| RigError::NotThere { dir: run.to_owned(), source })?;
         serde_json::from_slice(&text).map_err(|source| RigError::State { path, source })
     }
 
@@ -65,28 +61,19 @@ impl RigState {
     pub fn save(&self) -> Result<(), RigError> {
         let path = self.layout.state_file();
         let fresh = path.with_extension("new");
-        let text = serde_json::to_vec_pretty(self).map_err(|source| RigError::State {
-            path: path.clone(),
-            source,
-        })?;
+        let text = serde_json::to_vec_pretty(self)
+            .map_err(|source| RigError::State { path: path.clone(), source })?;
         fs::File::create(&fresh)
             .and_then(|mut file| file.write_all(&text))
             .and_then(|()| fs::rename(&fresh, &path))
-            .map_err(|source| RigError::File {
-                op: "write",
-                path,
-                source,
-            })
+            .map_err(|source| RigError::File { op: "write", path, source })
     }
 
     /// Checks whether the owner has exited. A demo has none, but that of a test does not outlast the test.
     pub fn is_stale(&self) -> bool {
         match &self.creator {
             Some(creator) => !creator.is_alive(),
-            None => self
-                .layout
-                .test_process()
-                .is_some_and(|pid| ProcessId::of(pid).is_none()),
+            None => self.layout.test_process().is_some_and(|pid| ProcessId::of(pid).is_none()),
         }
     }
 }

@@ -1,8 +1,7 @@
 //! Chooses the subnet and the addresses of a rig's network.
 
 use std::fs;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ipnet::Ipv4Net;
 
@@ -40,9 +39,7 @@ pub fn address6(addr: Ipv4Addr) -> Ipv6Addr {
 pub fn pick(routes: &[Ipv4Net]) -> Option<Ipv4Net> {
     let collides = |net: &Ipv4Net| {
         let overlap = |r: &Ipv4Net| r.contains(&net.network()) || net.contains(&r.network());
-        routes
-            .iter()
-            .any(|route| route.prefix_len() > 0 && overlap(route))
+        routes.iter().any(|route| route.prefix_len() > 0 && overlap(route))
     };
     (0..=255)
         .map(|third| Ipv4Net::new_assert(Ipv4Addr::new(10, 77, third, 0), 24))

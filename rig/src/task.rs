@@ -1,8 +1,7 @@
 //! Finds the process of a task on a host.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::contract;
 
@@ -12,9 +11,7 @@ const DEPTH: usize = 4;
 /// The process that runs the command of task `id`, by its number on this machine, when its record
 /// lies somewhere below one of `dirs`.
 pub fn process<P: AsRef<Path>>(dirs: &[P], id: &str) -> Option<i32> {
-    let record = dirs
-        .iter()
-        .find_map(|dir| find_record(dir.as_ref(), id, DEPTH))?;
+    let record = dirs.iter().find_map(|dir| find_record(dir.as_ref(), id, DEPTH))?;
     let record = serde_json::from_slice(&fs::read(record).ok()?).ok()?;
     contract::task_pid(&record)
 }
@@ -30,8 +27,7 @@ fn find_record(dir: &Path, id: &str, depth: usize) -> Option<PathBuf> {
     }
     let entries = fs::read_dir(dir).ok()?.flatten();
     let dirs = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    dirs.into_iter()
-        .find_map(|entry| find_record(&entry.path(), id, depth - 1))
+    dirs.into_iter().find_map(|entry| find_record(&entry.path(), id, depth - 1))
 }
 
 #[cfg(test)]

@@ -1,26 +1,19 @@
 //! Removes a rig, whichever process created it, in whatever state it is.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::fs::File;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use nix::fcntl::Flock;
-use nix::fcntl::FlockArg;
+use nix::fcntl::{Flock, FlockArg};
 
-use crate::cgroup;
 use crate::error::RigError;
-use crate::layout::Layout;
-use crate::layout::RIGS;
+use crate::layout::{Layout, RIGS};
 use crate::leftovers::leftovers;
-use crate::link;
-use crate::mounts;
 use crate::netns::Netns;
-use crate::process;
 use crate::process::Owner;
 use crate::state::RigState;
+use crate::{cgroup, link, mounts, process};
 
 /// Lock file of the process that sweeps stale rigs.
 const LOCK: &str = ".lock";
@@ -50,11 +43,7 @@ pub fn remove(state: &RigState, reap: impl FnMut()) -> Result<(), RigError> {
         let mounted = mounts::below(dir).map_err(file("list mounts below", dir))?;
         if let Some(mount) = mounted.first() {
             let source = io::Error::from(io::ErrorKind::ResourceBusy);
-            return Err(RigError::File {
-                op: "unmount",
-                path: mount.point.clone(),
-                source,
-            });
+            return Err(RigError::File { op: "unmount", path: mount.point.clone(), source });
         }
         match fs::remove_dir_all(dir) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -67,10 +56,7 @@ pub fn remove(state: &RigState, reap: impl FnMut()) -> Result<(), RigError> {
     if left.is_empty() {
         return Ok(());
     }
-    Err(RigError::Leftovers {
-        tag: layout.tag.clone(),
-        left: left.join("\n"),
-    })
+    Err(RigError::Leftovers { tag: layout.tag.clone(), left: left.join("\n") })
 }
 
 /// Removes the rigs of tests whose process is gone. Returns their tags. One sweeper at a time:
@@ -137,11 +123,7 @@ pub(crate) fn owner(layout: &Layout, state_dirs: &[PathBuf]) -> Result<Owner, Ri
 }
 
 fn state_dirs(state: &RigState) -> Vec<PathBuf> {
-    state
-        .hosts
-        .iter()
-        .map(|host| state.layout.host_state(&host.name))
-        .collect()
+    state.hosts.iter().map(|host| state.layout.host_state(&host.name)).collect()
 }
 
 fn remove_cgroups(layout: &Layout) -> Result<(), RigError> {

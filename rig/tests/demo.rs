@@ -2,12 +2,10 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use weft_rig::demo;
-use weft_rig::demo::DemoError;
-use weft_rig::demo::Progress;
+use weft_rig::demo::{DemoError, Progress};
 use weft_rig::layout::Layout;
 use weft_rig::leftovers::leftovers;
 
@@ -43,41 +41,24 @@ fn the_demo_comes_up_shows_itself_and_leaves_nothing() {
 
     let mut told = Vec::new();
     let summary = demo::up(&layout, &fake(), &mut |step| told.push(step)).unwrap();
-    let begun = told
-        .iter()
-        .filter(|step| matches!(step, Progress::Begin(_)))
-        .count();
+    let begun = told.iter().filter(|step| matches!(step, Progress::Begin(_))).count();
     assert_eq!(begun * 2, told.len(), "a step was not ended: {told:?}");
-    assert!(told.contains(&Progress::Begin(
-        "weft cluster join on n5 as worker".to_owned()
-    )));
+    assert!(told.contains(&Progress::Begin("weft cluster join on n5 as worker".to_owned())));
     let text = summary.to_string();
-    assert!(
-        text.contains("TABLE of node ls") && text.contains(":8080"),
-        "{text}"
-    );
+    assert!(text.contains("TABLE of node ls") && text.contains(":8080"), "{text}");
 
     let again = demo::up(&layout, &fake(), &mut |_| {});
     assert!(matches!(again, Err(DemoError::AlreadyUp)));
 
     let status = demo::status(&layout).unwrap();
     assert_eq!(status.nodes.len(), 5);
-    assert!(
-        status.nodes.iter().all(|line| line.answers == [true, true]),
-        "{status}"
-    );
-    assert!(
-        status.to_string().contains("TABLE of service ls"),
-        "{status}"
-    );
+    assert!(status.nodes.iter().all(|line| line.answers == [true, true]), "{status}");
+    assert!(status.to_string().contains("TABLE of service ls"), "{status}");
 
     let on_node = demo::exec(&layout, "n3", &words(&["sh", "-c", "[ $(hostname) = n3 ]"]));
     assert!(on_node.unwrap().success());
-    let in_task = demo::exec(
-        &layout,
-        "redis.1",
-        &words(&["sh", "-c", "[ $(hostname) = redis-1 ]"]),
-    );
+    let in_task =
+        demo::exec(&layout, "redis.1", &words(&["sh", "-c", "[ $(hostname) = redis-1 ]"]));
     assert!(in_task.unwrap().success());
     let nobody = demo::exec(&layout, "redis.7", &words(&["true"]));
     assert!(matches!(nobody, Err(DemoError::NoTarget { .. })));
@@ -98,15 +79,8 @@ fn a_failing_step_names_itself_quotes_the_daemons_and_removes_everything() {
     fs::write(&broken, script).unwrap();
     fs::set_permissions(&broken, fs::Permissions::from_mode(0o755)).unwrap();
 
-    let error = demo::up(&layout, &broken, &mut |_| {})
-        .unwrap_err()
-        .to_string();
-    for part in [
-        "weft cluster init on n1 failed",
-        "disk is full",
-        "fake daemon of n1",
-        "removed",
-    ] {
+    let error = demo::up(&layout, &broken, &mut |_| {}).unwrap_err().to_string();
+    for part in ["weft cluster init on n1 failed", "disk is full", "fake daemon of n1", "removed"] {
         assert!(error.contains(part), "{part:?} is not in: {error}");
     }
     assert_eq!(leftovers(&layout).unwrap(), [] as [String; 0]);

@@ -6,12 +6,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use weft_rig::DaemonState;
-use weft_rig::Host;
-use weft_rig::Rig;
-use weft_rig::RigError;
 use weft_rig::guest::GuestConfig;
 use weft_rig::leftovers::leftovers;
+use weft_rig::{DaemonState, Host, Rig, RigError};
 
 const CEILING: Duration = Duration::from_secs(120);
 
@@ -50,11 +47,7 @@ fn a_guest_has_a_kernel_of_its_own_and_runs_commands_to_their_end() {
     let hung = guest.run_within(Duration::from_secs(2), hang);
     assert!(matches!(&hung, Err(RigError::TooSlow { said, .. }) if said.contains("begun")));
     let ways = said(&guest, &["cat", "/proc/filesystems"]);
-    assert!(
-        ["ext4", "overlay", "cgroup2"]
-            .iter()
-            .all(|kind| ways.contains(kind))
-    );
+    assert!(["ext4", "overlay", "cgroup2"].iter().all(|kind| ways.contains(kind)));
     rig.down().unwrap();
 }
 
@@ -66,10 +59,7 @@ fn a_guest_comes_back_from_a_power_failure_with_what_its_disk_held() {
     said(&guest, &["sh", "-c", write, &dir.display().to_string()]);
     guest.power_off().unwrap();
     assert!(!guest.is_on());
-    assert!(matches!(
-        guest.sh(&["true"]),
-        Err(RigError::GuestOff { .. })
-    ));
+    assert!(matches!(guest.sh(&["true"]), Err(RigError::GuestOff { .. })));
     guest.power_on().unwrap();
     let read = "cat $0/kept; ls /run/lost 2>/dev/null";
     let output = guest.sh(&["sh", "-c", read, &dir.display().to_string()]);
@@ -114,10 +104,7 @@ fn a_guests_daemon_is_started_stopped_and_gone_with_its_machine() {
     let (rig, guest) = guest("daemon");
     assert_eq!(guest.daemon(), DaemonState::Absent);
     guest.start_daemon().unwrap();
-    assert!(matches!(
-        guest.start_daemon(),
-        Err(RigError::DaemonRuns { .. })
-    ));
+    assert!(matches!(guest.start_daemon(), Err(RigError::DaemonRuns { .. })));
     let logs = || guest.log().contains("fake daemon up").then_some(());
     rig.wait_for("it logs", CEILING, logs).unwrap();
     let error = guest.wait_ready(Duration::from_millis(200)).unwrap_err();

@@ -2,24 +2,15 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::io;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use weft_rig::DaemonState;
-use weft_rig::Host;
-use weft_rig::Rig;
-use weft_rig::RigError;
-use weft_rig::contract;
 use weft_rig::leftovers::leftovers;
-use weft_rig::poll;
-use weft_rig::process;
 use weft_rig::process::ProcessId;
+use weft_rig::{DaemonState, Host, Rig, RigError, contract, poll, process};
 
 const CEILING: Duration = Duration::from_secs(20);
 
@@ -29,19 +20,13 @@ fn rig(name: &str) -> Rig {
 }
 
 fn listen(host: &Host) -> (TcpListener, SocketAddr) {
-    let listener = host
-        .netns()
-        .run(|| TcpListener::bind((host.addr(), 0)))
-        .unwrap()
-        .unwrap();
+    let listener = host.netns().run(|| TcpListener::bind((host.addr(), 0))).unwrap().unwrap();
     let addr = listener.local_addr().unwrap();
     (listener, addr)
 }
 
 fn connect(host: &Host, to: SocketAddr) -> io::Result<TcpStream> {
-    host.netns()
-        .run(|| TcpStream::connect_timeout(&to, Duration::from_millis(500)))
-        .unwrap()
+    host.netns().run(|| TcpStream::connect_timeout(&to, Duration::from_millis(500))).unwrap()
 }
 
 /// Living processes with this rig's cgroup, marker or namespaces.
@@ -54,11 +39,7 @@ fn living(host: &Host, rig: &Rig) -> Vec<ProcessId> {
         cgroup_tag: format!("{tag}-{}", host.name()),
         state_dirs: Vec::new(),
     };
-    process::owned(&owner)
-        .unwrap()
-        .iter()
-        .map(|process| process.id)
-        .collect()
+    process::owned(&owner).unwrap().iter().map(|process| process.id).collect()
 }
 
 #[test]
@@ -68,18 +49,13 @@ fn a_cut_cable_separates_two_hosts_until_it_is_healed() {
     assert_eq!(n1.addr(), Ipv4Addr::new(10, 77, 0, 11));
     assert_eq!(n2.addr(), Ipv4Addr::new(10, 77, 0, 12));
     let (_listener, addr) = listen(&n2);
-    rig.wait_for("n2 answers n1", CEILING, || connect(&n1, addr).ok())
-        .unwrap();
+    rig.wait_for("n2 answers n1", CEILING, || connect(&n1, addr).ok()).unwrap();
 
     n2.cut().unwrap();
-    assert!(
-        connect(&n1, addr).is_err(),
-        "a packet went through a cut cable"
-    );
+    assert!(connect(&n1, addr).is_err(), "a packet went through a cut cable");
 
     n2.heal().unwrap();
-    rig.wait_for("n2 answers n1 again", CEILING, || connect(&n1, addr).ok())
-        .unwrap();
+    rig.wait_for("n2 answers n1 again", CEILING, || connect(&n1, addr).ok()).unwrap();
     let layout = rig.layout();
     rig.down().unwrap();
     assert_eq!(leftovers(&layout).unwrap(), [] as [String; 0]);
@@ -90,10 +66,7 @@ fn the_client_reaches_hosts_and_has_an_address_of_its_own() {
     let rig = rig("client");
     let (n1, client) = (rig.host("n1").unwrap(), rig.client().unwrap());
     let (listener, addr) = listen(&n1);
-    rig.wait_for("n1 answers the client", CEILING, || {
-        connect(&client, addr).ok()
-    })
-    .unwrap();
+    rig.wait_for("n1 answers the client", CEILING, || connect(&client, addr).ok()).unwrap();
     let (_, from) = listener.accept().unwrap();
     assert_eq!(from.ip(), Ipv4Addr::new(10, 77, 0, 200));
     assert_eq!(rig.host("n2").unwrap().addr(), Ipv4Addr::new(10, 77, 0, 12));
@@ -106,14 +79,10 @@ fn rigs_side_by_side_with_equal_addresses_do_not_see_each_other() {
     let (c, d) = (two.host("n1").unwrap(), two.host("n2").unwrap());
     assert_eq!((a.addr(), b.addr()), (c.addr(), d.addr()));
     let (_listener, addr) = listen(&b);
-    one.wait_for("b answers a", CEILING, || connect(&a, addr).ok())
-        .unwrap();
+    one.wait_for("b answers a", CEILING, || connect(&a, addr).ok()).unwrap();
     assert!(connect(&c, addr).is_err(), "the other rig's host answered");
     drop(two);
-    assert!(
-        connect(&a, addr).is_ok(),
-        "removing one rig disturbed the other"
-    );
+    assert!(connect(&a, addr).is_ok(), "removing one rig disturbed the other");
 }
 
 #[test]
@@ -124,18 +93,13 @@ fn kill_all_ends_the_daemon_and_tasks_that_left_its_namespaces() {
     let neighbour = n2.start_daemon().unwrap();
     for host in [&n1, &n2] {
         // the shell, its own sleep, the plain child and the task in its cgroup
-        rig.wait_for("the task left", CEILING, || {
-            (living(host, &rig).len() >= 4).then_some(())
-        })
-        .unwrap();
+        rig.wait_for("the task left", CEILING, || (living(host, &rig).len() >= 4).then_some(()))
+            .unwrap();
     }
     n1.kill_all().unwrap();
     assert_eq!(living(&n1, &rig), []);
     assert_eq!(n1.daemon(), DaemonState::Absent);
-    assert!(
-        neighbour.is_alive(),
-        "the neighbour's daemon was killed too"
-    );
+    assert!(neighbour.is_alive(), "the neighbour's daemon was killed too");
     assert!(living(&n2, &rig).len() >= 3);
     let layout = rig.layout();
     drop(rig);
@@ -147,14 +111,8 @@ fn a_stopped_daemon_leaves_its_tasks_and_can_be_started_again() {
     let rig = rig("stop");
     let n1 = rig.host("n1").unwrap();
     let first = n1.start_daemon().unwrap();
-    assert!(matches!(
-        n1.start_daemon(),
-        Err(RigError::DaemonRuns { .. })
-    ));
-    rig.wait_for("it logs", CEILING, || {
-        n1.log().contains("fake daemon up").then_some(())
-    })
-    .unwrap();
+    assert!(matches!(n1.start_daemon(), Err(RigError::DaemonRuns { .. })));
+    rig.wait_for("it logs", CEILING, || n1.log().contains("fake daemon up").then_some(())).unwrap();
     n1.stop_daemon().unwrap();
     assert!(!first.is_alive());
     assert_eq!(n1.daemon(), DaemonState::Absent);
@@ -171,8 +129,7 @@ fn a_daemon_that_never_answers_is_reported_with_its_log() {
     let rig = rig("mute");
     let n1 = rig.host("n1").unwrap();
     n1.start_daemon().unwrap();
-    rig.wait_for("it logs", CEILING, || n1.log().contains("up").then_some(()))
-        .unwrap();
+    rig.wait_for("it logs", CEILING, || n1.log().contains("up").then_some(())).unwrap();
     let error = n1.wait_ready(Duration::from_millis(200)).unwrap_err();
     assert!(error.to_string().contains("fake daemon up"), "{error}");
     n1.kill_daemon().unwrap();
@@ -189,10 +146,7 @@ fn commands_run_under_the_hosts_name_and_report_failures_and_hangs() {
     assert_eq!(contract::running_tasks(&answer), 1);
     let error = n1.weft_ok(&["fail", "nonsense"]).unwrap_err().to_string();
     assert!(error.contains("refused: nonsense"), "{error}");
-    assert!(matches!(
-        n1.weft_json(&["hostname"]),
-        Err(RigError::Json { .. })
-    ));
+    assert!(matches!(n1.weft_json(&["hostname"]), Err(RigError::Json { .. })));
     let mut hang = Command::new("sleep");
     hang.arg("1000");
     let hung = n1.run_within(Duration::from_millis(200), hang);
@@ -203,19 +157,14 @@ fn commands_run_under_the_hosts_name_and_report_failures_and_hangs() {
 fn names_that_do_not_fit_a_link_are_refused() {
     let rig = rig("names");
     for bad in ["", "N1", "a b", "wire", "../x", "thirteen-long"] {
-        assert!(
-            matches!(rig.host(bad), Err(RigError::BadName { .. })),
-            "{bad:?} was accepted"
-        );
+        assert!(matches!(rig.host(bad), Err(RigError::BadName { .. })), "{bad:?} was accepted");
     }
 }
 
 #[test]
 fn a_waiter_that_gives_up_says_what_it_waited_for() {
     let rig = rig("wait");
-    let error = rig
-        .wait_for::<()>("pigs fly", Duration::ZERO, || None)
-        .unwrap_err();
+    let error = rig.wait_for::<()>("pigs fly", Duration::ZERO, || None).unwrap_err();
     assert!(error.to_string().contains("pigs fly"), "{error}");
 }
 
@@ -236,13 +185,7 @@ fn maker_that_waits_to_be_killed() {
 fn a_rig_whose_maker_was_killed_is_swept() {
     let out = tempfile::NamedTempFile::new().unwrap();
     let mut maker = Command::new(std::env::current_exe().unwrap())
-        .args([
-            "--ignored",
-            "--exact",
-            "maker_that_waits_to_be_killed",
-            "--nocapture",
-            "--skip",
-        ])
+        .args(["--ignored", "--exact", "maker_that_waits_to_be_killed", "--nocapture", "--skip"])
         .arg(out.path())
         .process_group(0)
         .spawn()
@@ -273,9 +216,7 @@ fn a_rig_opened_by_a_stranger_is_controlled_and_not_removed_by_dropping() {
     drop(stranger);
     assert!(daemon.is_alive());
     assert_eq!(
-        Rig::open(Path::new("/run/weft-rig/none"))
-            .unwrap_err()
-            .to_string(),
+        Rig::open(Path::new("/run/weft-rig/none")).unwrap_err().to_string(),
         "no rig in /run/weft-rig/none"
     );
 }
@@ -308,19 +249,10 @@ fn a_program_enters_all_namespaces_of_a_task() {
         })
         .unwrap();
     let mut look = Command::new("sh");
-    look.args([
-        "-c",
-        "hostname; readlink /proc/self/ns/net; cat /proc/1/comm",
-    ]);
+    look.args(["-c", "hostname; readlink /proc/self/ns/net; cat /proc/1/comm"]);
     let out = tempfile::NamedTempFile::new().unwrap();
     look.stdout(out.reopen().unwrap());
-    assert!(
-        weft_rig::nsenter::spawn(inner, &mut look)
-            .unwrap()
-            .wait()
-            .unwrap()
-            .success()
-    );
+    assert!(weft_rig::nsenter::spawn(inner, &mut look).unwrap().wait().unwrap().success());
     let said = std::fs::read_to_string(out.path()).unwrap();
     let ns = std::fs::read_link(format!("/proc/{inner}/ns/net")).unwrap();
     assert_eq!(said, format!("inside\n{}\nsleep\n", ns.display()));

@@ -5,16 +5,9 @@ use crate::metrics::ConnectionCounts;
 use crate::notes::Notes;
 use crate::opening::Opening;
 use crate::outbox::Outbox;
-use crate::proxy::Connection;
-use crate::proxy::Worker;
-use crate::proxy::serve;
+use crate::proxy::{Connection, Worker, serve};
 use crate::state::State;
-use crate::tls::ACME_TLS;
-use crate::tls::Certificates;
-use crate::tls::Hello;
-use crate::tls::UNRECOGNIZED_NAME;
-use crate::tls::alert;
-use crate::tls::server_config;
+use crate::tls::{ACME_TLS, Certificates, Hello, UNRECOGNIZED_NAME, alert, server_config};
 use crate::tunnel::Tunnels;
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;
@@ -24,20 +17,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::debug;
 use weft_proto::assignment::HttpRouterRecord;
-use weft_routes::Scheme;
-use weft_routes::Table;
+use weft_routes::{Scheme, Table};
 
 /// Time limit for the handshake of TLS, with what comes before it.
 const HANDSHAKE: Duration = Duration::from_secs(10);
@@ -186,9 +174,7 @@ impl Edge {
         };
         let tasks = {
             let state = self.shared.state.load();
-            let routes = state
-                .table
-                .find_passthrough(name.as_deref().unwrap_or_default());
+            let routes = state.table.find_passthrough(name.as_deref().unwrap_or_default());
             let whole = !routes.is_empty();
             whole.then(|| self.tunnels.candidates(routes, opening.client.ip()))
         };

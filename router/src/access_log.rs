@@ -7,29 +7,19 @@ mod line;
 
 use crate::exchange::Exchange;
 use crate::process::Clock;
-use chrono::DateTime;
-use chrono::SecondsFormat;
-use chrono::Utc;
+use chrono::{DateTime, SecondsFormat, Utc};
 use rustix::process::setpriority_process;
 use std::cell::RefCell;
 use std::fmt::Write as _;
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{File, OpenOptions};
 use std::io::Write;
-use std::os::unix::fs::MetadataExt;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc;
-use std::thread;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
+use std::{fs, io, thread};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -72,12 +62,7 @@ impl AccessLog {
         let writer = thread::Builder::new()
             .name("access-log".to_owned())
             .spawn(move || write(path, &waiting, &counted, clock))?;
-        Ok(Self {
-            batches,
-            lost,
-            clock,
-            writer,
-        })
+        Ok(Self { batches, lost, clock, writer })
     }
 
     /// Returns what collects the lines of one thread.
@@ -230,8 +215,7 @@ impl LogFile {
         let there = fs::metadata(&self.path).ok();
         let same = |file: &File| {
             let there = there.as_ref().map(|there| (there.dev(), there.ino()));
-            file.metadata()
-                .is_ok_and(|own| Some((own.dev(), own.ino())) == there)
+            file.metadata().is_ok_and(|own| Some((own.dev(), own.ino())) == there)
         };
         let full = there.as_ref().is_some_and(|there| there.len() >= SIZE_MAX);
         if full {
@@ -239,11 +223,7 @@ impl LogFile {
         }
         let mut file = match self.file.take().filter(|file| !full && same(file)) {
             Some(file) => file,
-            None => OpenOptions::new()
-                .create(true)
-                .append(true)
-                .mode(0o640)
-                .open(&self.path)?,
+            None => OpenOptions::new().create(true).append(true).mode(0o640).open(&self.path)?,
         };
         file.write_all(text)?;
         self.file = Some(file);

@@ -56,20 +56,14 @@ fn requests_come_before_the_lines_about_them() {
         write(path, &waiting, &AtomicU64::new(0), now);
         rustix::process::getpriority_process(None).unwrap()
     };
-    assert_eq!(
-        thread::scope(|scope| scope.spawn(write).join().unwrap()),
-        10
-    );
+    assert_eq!(thread::scope(|scope| scope.spawn(write).join().unwrap()), 10);
 }
 
 #[test]
 fn a_full_log_makes_room_for_a_new_one_and_the_oldest_goes() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("access.log");
-    let mut log = LogFile {
-        path: path.clone(),
-        file: None,
-    };
+    let mut log = LogFile { path: path.clone(), file: None };
     for number in 0..OLDER + 2 {
         log.append(format!("{number}\n").as_bytes()).unwrap();
         let file = OpenOptions::new().write(true).open(&path).unwrap();
@@ -87,10 +81,7 @@ fn a_full_log_makes_room_for_a_new_one_and_the_oldest_goes() {
 fn a_log_that_was_moved_away_begins_anew() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("access.log");
-    let mut log = LogFile {
-        path: path.clone(),
-        file: None,
-    };
+    let mut log = LogFile { path: path.clone(), file: None };
     log.append(b"1\n").unwrap();
     fs::rename(&path, dir.path().join("moved")).unwrap();
     log.append(b"2\n").unwrap();

@@ -5,16 +5,11 @@
 
 use prost::Message;
 use std::io;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWrite;
-use tokio::io::AsyncWriteExt;
-use tokio::io::BufReader;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 use weft_proto::assignment::Assignments;
 use weft_proto::wire;
 use zeroize::Zeroizing;
@@ -47,11 +42,7 @@ impl Daemon {
                 Err(error) => warn!(%error, "the connection to the daemon broke"),
             }
         };
-        Self {
-            updates,
-            reports,
-            connection: AbortOnDropHandle::new(tokio::spawn(connection)),
-        }
+        Self { updates, reports, connection: AbortOnDropHandle::new(tokio::spawn(connection)) }
     }
 
     /// Returns the next update; `None` when the daemon has disconnected.
@@ -94,8 +85,7 @@ async fn send(
     mut reports: mpsc::Receiver<wire::RouterReport>,
 ) -> io::Result<()> {
     while let Some(report) = reports.recv().await {
-        to.write_all(&report.encode_length_delimited_to_vec())
-            .await?;
+        to.write_all(&report.encode_length_delimited_to_vec()).await?;
     }
     to.shutdown().await
 }
@@ -175,10 +165,7 @@ mod tests {
     async fn the_last_report_arrives_before_the_end() {
         let (mut here, there) = UnixStream::pair().unwrap();
         let daemon = Daemon::new(there);
-        assert!(daemon.report(wire::RouterReport {
-            revision: 3,
-            ..Default::default()
-        }));
+        assert!(daemon.report(wire::RouterReport { revision: 3, ..Default::default() }));
         daemon.disconnect().await;
         let mut bytes = Vec::new();
         here.read_to_end(&mut bytes).await.unwrap();

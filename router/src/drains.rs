@@ -3,8 +3,7 @@
 use crate::state::Backend;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// How long requests may stay open to a task that is gone, before it counts as drained all the same.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -26,11 +25,7 @@ struct Gone {
 impl Drains {
     /// Takes note of tasks that are gone from a revision on.
     pub(crate) fn add(&mut self, tasks: Vec<Arc<Backend>>, revision: u64, now: Instant) {
-        let gone = |task| Gone {
-            task,
-            revision,
-            since: now,
-        };
+        let gone = |task| Gone { task, revision, since: now };
         self.0.extend(tasks.into_iter().map(gone));
     }
 

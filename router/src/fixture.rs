@@ -1,19 +1,13 @@
 //! Makes assignments for tests.
 
 use std::net::Ipv4Addr;
-use weft_proto::SecretOrConfigId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Assignments;
-use weft_proto::assignment::HttpBackend;
-use weft_proto::assignment::HttpRouterRecord;
-use weft_proto::assignment::HttpSecret;
-use weft_proto::assignment::HttpServiceRecord;
-use weft_proto::assignment::SecretOrConfigRecord;
+use weft_proto::assignment::{
+    Assignment, AssignmentKey, Assignments, HttpBackend, HttpRouterRecord, HttpSecret,
+    HttpServiceRecord, SecretOrConfigRecord,
+};
 use weft_proto::object::Data;
 use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::{SecretOrConfigId, ServiceId, TaskId};
 
 pub(crate) fn settings(service_cluster: Option<&str>) -> Assignment {
     Assignment::HttpRouter(HttpRouterRecord {
@@ -46,11 +40,7 @@ pub(crate) fn service(number: u128, labels: &[(&str, &str)], tasks: &[u128]) -> 
 
 /// What a service says of a secret that it uses.
 pub(crate) fn named(name: &str, version: u64) -> HttpSecret {
-    HttpSecret {
-        name: name.to_owned(),
-        id: id(name),
-        version,
-    }
+    HttpSecret { name: name.to_owned(), id: id(name), version }
 }
 
 pub(crate) fn secret(name: &str, version: u64, data: Vec<u8>) -> Assignment {
@@ -65,9 +55,7 @@ pub(crate) fn secret(name: &str, version: u64, data: Vec<u8>) -> Assignment {
 }
 
 fn id(name: &str) -> SecretOrConfigId {
-    let number = name
-        .bytes()
-        .fold(0, |sum, byte| sum << 8 | u128::from(byte));
+    let number = name.bytes().fold(0, |sum, byte| sum << 8 | u128::from(byte));
     SecretOrConfigId::from_entropy(number)
 }
 
@@ -76,11 +64,5 @@ pub(crate) fn update(
     upserts: Vec<Assignment>,
     removals: Vec<AssignmentKey>,
 ) -> Assignments {
-    Assignments {
-        revision: 7,
-        snapshot,
-        upserts,
-        removals,
-        managers: Vec::new(),
-    }
+    Assignments { revision: 7, snapshot, upserts, removals, managers: Vec::new() }
 }

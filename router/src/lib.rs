@@ -30,6 +30,5 @@ mod tls;
 mod tunnel;
 mod upstream;
 
-pub use process::Clock;
-pub use process::run;
+pub use process::{Clock, run};
 pub use router::RouterError;

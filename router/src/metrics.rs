@@ -3,19 +3,12 @@
 use crate::accept::Shared;
 use crate::exchange::Exchange;
 use crate::state::RoutedService;
-use std::collections::BTreeMap;
-use std::collections::HashSet;
-use std::fmt::Display;
-use std::fmt::Write;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::collections::{BTreeMap, HashSet};
+use std::fmt::{Display, Write};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use weft_routes::Action;
-use weft_routes::Scheme;
+use weft_routes::{Action, Scheme};
 
 /// Bounds of the duration's buckets, in milliseconds.
 const BOUNDS_MS: [u64; 12] = [1, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
@@ -185,10 +178,7 @@ impl Metrics {
             "Answered requests, by the first digit of their status. No service: no route took them.",
         );
         for (name, counts) in &services {
-            for (status, count) in ["1xx", "2xx", "3xx", "4xx", "5xx"]
-                .iter()
-                .zip(counts.statuses)
-            {
+            for (status, count) in ["1xx", "2xx", "3xx", "4xx", "5xx"].iter().zip(counts.statuses) {
                 if count > 0 {
                     page.sample("", &[("service", name), ("status", status)], count);
                 }
@@ -210,11 +200,7 @@ impl Metrics {
             page.sample("_sum", &[("service", name)], counts.time.as_secs_f64());
             page.sample("_count", &[("service", name)], sum);
         }
-        page.begin(
-            "weft_http_response_bytes_total",
-            "counter",
-            "Bytes in the bodies of answers.",
-        );
+        page.begin("weft_http_response_bytes_total", "counter", "Bytes in the bodies of answers.");
         for (name, counts) in &services {
             page.sample("", &[("service", name)], counts.sent);
         }
@@ -253,19 +239,12 @@ impl Metrics {
         let mut family = |name, kind, help, count: fn(&PortCounts) -> &AtomicU64| {
             page.begin(name, kind, help);
             for (scheme, port) in ports {
-                page.sample(
-                    "",
-                    &[("scheme", scheme)],
-                    count(port).load(Ordering::Relaxed),
-                );
+                page.sample("", &[("scheme", scheme)], count(port).load(Ordering::Relaxed));
             }
         };
-        family(
-            "weft_http_open_connections",
-            "gauge",
-            "Open connections of clients.",
-            |port| &port.open,
-        );
+        family("weft_http_open_connections", "gauge", "Open connections of clients.", |port| {
+            &port.open
+        });
         family(
             "weft_http_connections_total",
             "counter",
@@ -297,17 +276,7 @@ struct Page {
 impl Page {
     fn begin(&mut self, name: &'static str, kind: &str, help: &str) {
         self.name = name;
-        self.text.extend([
-            "# HELP ",
-            name,
-            " ",
-            help,
-            "\n# TYPE ",
-            name,
-            " ",
-            kind,
-            "\n",
-        ]);
+        self.text.extend(["# HELP ", name, " ", help, "\n# TYPE ", name, " ", kind, "\n"]);
     }
 
     fn sample(&mut self, suffix: &str, labels: &[(&str, &str)], value: impl Display) {
@@ -315,8 +284,7 @@ impl Page {
         let mut before = "{";
         for (label, value) in labels {
             let value = value.replace('\\', "\\\\").replace('"', "\\\"");
-            self.text
-                .extend([before, label, "=\"", &value.replace('\n', "\\n"), "\""]);
+            self.text.extend([before, label, "=\"", &value.replace('\n', "\\n"), "\""]);
             before = ",";
         }
         if !labels.is_empty() {

@@ -1,16 +1,12 @@
 //! Serves the metrics as `GET /metrics` over a Unix socket.
 
 use crate::metrics::Metrics;
-use http::Method;
-use http::Request;
-use http::Response;
-use http::StatusCode;
 use http::header::CONTENT_TYPE;
+use http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use hyper_util::rt::TokioTimer;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::net::UnixListener;
@@ -51,8 +47,6 @@ fn answer<B>(metrics: &Metrics, request: &Request<B>) -> Response<String> {
     };
     let mut response = Response::new(text);
     *response.status_mut() = status;
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, http::HeaderValue::from_static(TEXT));
+    response.headers_mut().insert(CONTENT_TYPE, http::HeaderValue::from_static(TEXT));
     response
 }

@@ -1,7 +1,5 @@
 use super::*;
-use crate::fixture::service;
-use crate::fixture::settings;
-use crate::fixture::update;
+use crate::fixture::{service, settings, update};
 use crate::services::Services;
 use std::net::Ipv4Addr;
 use std::time::SystemTime;
@@ -28,11 +26,7 @@ fn exchange(service: Option<&'static str>, status: u16, error: &'static str) -> 
 }
 
 fn metrics(requests: Vec<RequestCounts>) -> Metrics {
-    Metrics {
-        shared: Arc::new(Shared::new(1).unwrap()),
-        requests,
-        lost_lines: Arc::default(),
-    }
+    Metrics { shared: Arc::new(Shared::new(1).unwrap()), requests, lost_lines: Arc::default() }
 }
 
 #[test]
@@ -87,10 +81,7 @@ fn each_service_with_routes_says_how_many_tasks_are_ready() {
     let metrics = metrics(Vec::new());
     let mut services = Services::default();
     let labels = |host| [("weft.http.host", host), ("weft.http.port", "80")];
-    let moved = [
-        ("weft.http.host", "old.test"),
-        ("weft.http.redirect", "https://new.test"),
-    ];
+    let moved = [("weft.http.host", "old.test"), ("weft.http.redirect", "https://new.test")];
     let all = vec![
         settings(None),
         Assignment::HttpService(service(1, &labels("a.test,b.test"), &[1, 2])),
@@ -101,12 +92,8 @@ fn each_service_with_routes_says_how_many_tasks_are_ready() {
     let state = services.state().unwrap();
     metrics.shared.state.store(Arc::new(state));
     let page = metrics.page();
-    let ready = page
-        .lines()
-        .filter(|line| line.starts_with("weft_http_ready_tasks"));
-    let expected = [
-        "weft_http_ready_tasks{service=\"s1\"} 2",
-        "weft_http_ready_tasks{service=\"s2\"} 0",
-    ];
+    let ready = page.lines().filter(|line| line.starts_with("weft_http_ready_tasks"));
+    let expected =
+        ["weft_http_ready_tasks{service=\"s1\"} 2", "weft_http_ready_tasks{service=\"s2\"} 0"];
     assert_eq!(ready.collect::<Vec<_>>(), expected);
 }

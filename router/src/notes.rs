@@ -1,8 +1,7 @@
 //! Takes note of answered requests, for the access log and the metrics.
 
 use crate::access_log::Lines;
-use crate::exchange::Exchange;
-use crate::exchange::Recorder;
+use crate::exchange::{Exchange, Recorder};
 use crate::metrics::RequestCounts;
 
 /// The notes of one thread.

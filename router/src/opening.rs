@@ -1,25 +1,17 @@
 //! Reads what comes before the first request of a connection: a PROXY header, and the first message of
 //! TLS.
 
-use crate::outbox::Batched;
-use crate::outbox::Outbox;
+use crate::outbox::{Batched, Outbox};
 use crate::proxy_protocol;
 use crate::proxy_protocol::Received;
-use crate::tls::Hello;
-use crate::tls::read_hello;
-use bytes::Buf;
-use bytes::Bytes;
-use bytes::BytesMut;
+use crate::tls::{Hello, read_hello};
+use bytes::{Buf, Bytes, BytesMut};
 use std::io;
 use std::io::IoSlice;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::task::Context;
-use std::task::Poll;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWrite;
-use tokio::io::ReadBuf;
+use std::task::{Context, Poll};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 /// Most bytes before the first request. A first message of TLS has 2 KiB with the keys of today.
@@ -40,12 +32,7 @@ pub(crate) struct Opening {
 impl Opening {
     pub(crate) fn new(stream: TcpStream, client: SocketAddr) -> io::Result<Self> {
         let local = canonical(stream.local_addr()?);
-        Ok(Self {
-            stream,
-            seen: BytesMut::new(),
-            client: canonical(client),
-            local,
-        })
+        Ok(Self { stream, seen: BytesMut::new(), client: canonical(client), local })
     }
 
     /// Takes the addresses from a PROXY header, if the connection begins with one.
@@ -79,10 +66,7 @@ impl Opening {
 
     /// Returns the connection as if nothing had been read.
     pub(crate) fn into_io(self, outbox: &Outbox) -> Rewound {
-        Rewound {
-            seen: self.seen.freeze(),
-            stream: outbox.attach(self.stream),
-        }
+        Rewound { seen: self.seen.freeze(), stream: outbox.attach(self.stream) }
     }
 
     async fn read(&mut self) -> io::Result<()> {
@@ -163,9 +147,7 @@ mod tests {
     #[tokio::test]
     async fn what_was_seen_is_read_first() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut client = TcpStream::connect(listener.local_addr().unwrap())
-            .await
-            .unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, addr) = listener.accept().await.unwrap();
         let mut opening = Opening::new(stream, addr).unwrap();
         opening.seen.extend_from_slice(b"seen");

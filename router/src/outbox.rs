@@ -12,13 +12,8 @@ use std::io::IoSlice;
 use std::net::Shutdown;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Context;
-use std::task::Poll;
-use std::task::Waker;
-use std::task::ready;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
-use tokio::io::ReadBuf;
+use std::task::{Context, Poll, Waker, ready};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -47,17 +42,9 @@ struct Batch {
 impl Outbox {
     /// Lets a connection write through it.
     pub(crate) fn attach(&self, stream: TcpStream) -> Batched {
-        let socket = Socket {
-            stream,
-            unsent: Vec::new(),
-            backlog: None,
-            writer: None,
-            broken: None,
-        };
-        Batched {
-            socket: Arc::new(Mutex::new(socket)),
-            outbox: self.clone(),
-        }
+        let socket =
+            Socket { stream, unsent: Vec::new(), backlog: None, writer: None, broken: None };
+        Batched { socket: Arc::new(Mutex::new(socket)), outbox: self.clone() }
     }
 
     /// Takes note that the thread has done all it can, and waits for the kernel.

@@ -1,23 +1,13 @@
 //! Opens the ports for HTTP and HTTPS, with one socket for each thread.
 
 use crate::threads::Threads;
-use socket2::Domain;
-use socket2::Protocol;
-use socket2::SockAddr;
-use socket2::Socket;
-use socket2::TcpKeepalive;
-use socket2::Type;
+use socket2::{Domain, Protocol, SockAddr, Socket, TcpKeepalive, Type};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::os::fd::AsFd;
-use std::os::fd::BorrowedFd;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 use weft_proto::wire;
 use weft_routes::Scheme;
 
@@ -94,10 +84,7 @@ impl Ports {
     pub(crate) fn report(&self) -> Vec<wire::RouterPort> {
         let open = self.open.values().map(|open| (open.port, String::new()));
         let all: BTreeMap<u16, String> = open.chain(self.failed.values().cloned()).collect();
-        let port = |(port, error): (u16, String)| wire::RouterPort {
-            port: port.into(),
-            error,
-        };
+        let port = |(port, error): (u16, String)| wire::RouterPort { port: port.into(), error };
         all.into_iter().map(port).collect()
     }
 
@@ -140,9 +127,7 @@ fn bind(port: u16, share: bool) -> io::Result<Socket> {
             (socket, SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)))
         }
     };
-    let keepalive = TcpKeepalive::new()
-        .with_time(KEEPALIVE)
-        .with_interval(KEEPALIVE_INTERVAL);
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
     socket.set_reuse_address(true)?;
     socket.set_reuse_port(share)?;
     socket.set_tcp_nodelay(true)?;

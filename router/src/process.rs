@@ -1,23 +1,16 @@
 //! Runs the router's process, which outlives the daemon as tasks do.
 
-use crate::router::Router;
-use crate::router::RouterError;
+use crate::router::{Router, RouterError};
 use rustix::io::fcntl_dupfd_cloexec;
-use rustix::process::DumpableBehavior;
-use rustix::process::Resource;
-use rustix::process::Rlimit;
-use rustix::process::getrlimit;
-use rustix::process::set_dumpable_behavior;
-use rustix::process::setrlimit;
-use rustix::process::setsid;
-use std::fs;
-use std::io;
+use rustix::process::{
+    DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit, setsid,
+};
 use std::os::fd::RawFd;
 use std::path::Path;
 use std::time::SystemTime;
+use std::{fs, io};
 use tokio::runtime::Builder;
-use tokio::signal::unix::SignalKind;
-use tokio::signal::unix::signal;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 /// The wall clock.
@@ -65,10 +58,7 @@ pub fn run(dir: &Path, clock: Clock) -> Result<(), RouterError> {
 
 /// Raises the limit of open files, as far as this process may, and returns it.
 fn raise_descriptors() -> u64 {
-    let limit = |most| Rlimit {
-        current: Some(most),
-        maximum: Some(most),
-    };
+    let limit = |most| Rlimit { current: Some(most), maximum: Some(most) };
     let now = getrlimit(Resource::Nofile);
     let allowed = now.maximum.unwrap_or(DESCRIPTORS);
     for most in [DESCRIPTORS, allowed] {

@@ -22,25 +22,20 @@ mod watch;
 mod wire;
 mod worker;
 
-use crate::proxy::client::Client;
-use crate::proxy::client::drive;
+use crate::proxy::client::{Client, drive};
 use crate::proxy::handle::handle;
-use crate::proxy::streams::Opened;
-use crate::proxy::streams::WithStreams;
+use crate::proxy::streams::{Opened, WithStreams};
 use crate::proxy::wire::Wire;
-use hyper::server::conn::http1;
-use hyper::server::conn::http2;
+use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 pub(crate) use limits::Spawn;
-pub(crate) use watch::Alarm;
-pub(crate) use watch::Watch;
+pub(crate) use watch::{Alarm, Watch};
 pub(crate) use worker::Worker;
 
 /// What is known of a client's connection before its first request.
@@ -88,12 +83,7 @@ where
         let service = service_fn(move |request| handle(served.clone(), request));
         let served = limits::http1().serve_connection(io, service);
         let served = served.with_upgrades();
-        drive(
-            served,
-            http1::UpgradeableConnection::graceful_shutdown,
-            &client,
-        )
-        .await;
+        drive(served, http1::UpgradeableConnection::graceful_shutdown, &client).await;
     }
     client.wait_for_tunnel().await;
 }

@@ -1,10 +1,7 @@
 //! Reads and writes headers of the PROXY protocol.
 
-use proxy_protocol_rs::HeaderBuilder;
-use proxy_protocol_rs::ParseError;
-use proxy_protocol_rs::parse;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use proxy_protocol_rs::{HeaderBuilder, ParseError, parse};
+use std::net::{IpAddr, SocketAddr};
 use weft_routes::ProxyVersion;
 
 /// What the first bytes of a connection say.
@@ -95,12 +92,6 @@ mod tests {
         assert_eq!(receive(&[22, 3, 1]).unwrap(), Received::Absent);
         assert!(receive(b"PROXY TCP4 here there 1 2\r\n").is_err());
         let unknown = receive(b"PROXY UNKNOWN\r\n").unwrap();
-        assert!(matches!(
-            unknown,
-            Received::Header {
-                addresses: None,
-                length: 15
-            }
-        ));
+        assert!(matches!(unknown, Received::Header { addresses: None, length: 15 }));
     }
 }

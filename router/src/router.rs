@@ -4,38 +4,27 @@ use crate::accept::Shared;
 use crate::access_log::AccessLog;
 use crate::control::Daemon;
 use crate::drains::Drains;
-use crate::handover;
 use crate::handover::Predecessor;
-use crate::metrics::Metrics;
-use crate::metrics::RequestCounts;
-use crate::metrics_server;
+use crate::metrics::{Metrics, RequestCounts};
 use crate::notes::Notes;
 use crate::ports::Ports;
 use crate::process::Clock;
-use crate::services::Changes;
-use crate::services::Services;
+use crate::services::{Changes, Services};
 use crate::state::State;
-use crate::threads::Threads;
-use crate::threads::grace;
-use std::fs;
-use std::fs::DirBuilder;
-use std::fs::Permissions;
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use crate::threads::{Threads, grace};
+use crate::{handover, metrics_server};
+use std::fs::{DirBuilder, Permissions};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::available_parallelism;
-use std::time::Duration;
-use std::time::Instant;
-use tokio::net::UnixListener;
-use tokio::net::UnixStream;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+use tokio::net::{UnixListener, UnixStream};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 use weft_proto::assignment::Assignments;
 use weft_proto::wire;
 
@@ -116,10 +105,7 @@ impl Router {
     pub(crate) fn start(dir: &Path, clock: Clock, room: usize) -> Result<Self, RouterError> {
         let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
         made.and_then(|()| fs::set_permissions(dir, Permissions::from_mode(0o700)))
-            .map_err(|source| RouterError::Directory {
-                path: dir.to_owned(),
-                source,
-            })?;
+            .map_err(|source| RouterError::Directory { path: dir.to_owned(), source })?;
         let shared = Shared::new(room).map_err(io::Error::other);
         let shared = Arc::new(shared.map_err(RouterError::Start)?);
         let access_log =
@@ -193,13 +179,7 @@ impl Router {
 
     async fn next(&mut self, stop: &CancellationToken) -> Event {
         let pause = self.pause();
-        let Self {
-            control,
-            daemon,
-            successors,
-            predecessor,
-            ..
-        } = self;
+        let Self { control, daemon, successors, predecessor, .. } = self;
         let update = async {
             match daemon {
                 Some(daemon) => daemon.next().await,
@@ -243,8 +223,7 @@ impl Router {
         let changes = self.services.update(update, (self.clock)());
         self.apply(changes);
         if self.successors.is_some() {
-            self.ports
-                .adjust(&self.services.ports(), Vec::new(), &self.threads);
+            self.ports.adjust(&self.services.ports(), Vec::new(), &self.threads);
             return Ok(());
         }
         // From here on requests can be answered, so this is the time to take the sockets over.
@@ -254,11 +233,7 @@ impl Router {
             None
         });
         let (inherited, predecessor) = taken.unzip();
-        self.ports.adjust(
-            &self.services.ports(),
-            inherited.unwrap_or_default(),
-            &self.threads,
-        );
+        self.ports.adjust(&self.services.ports(), inherited.unwrap_or_default(), &self.threads);
         self.successors = Some(listen(&self.dir, HANDOVER)?);
         if let Some(mut predecessor) = predecessor {
             // An error means that it has ended.
@@ -284,8 +259,7 @@ impl Router {
         if let Some(state) = self.services.state() {
             self.retired = Some(self.shared.state.swap(Arc::new(state)));
         }
-        self.drains
-            .add(changes.gone, self.services.revision(), Instant::now());
+        self.drains.add(changes.gone, self.services.revision(), Instant::now());
     }
 
     fn find_problems(&mut self) {
@@ -298,8 +272,7 @@ impl Router {
         let now = Instant::now();
         if self.ports.incomplete() && now >= self.retry {
             self.retry = now + RETRY;
-            self.ports
-                .adjust(&self.services.ports(), Vec::new(), &self.threads);
+            self.ports.adjust(&self.services.ports(), Vec::new(), &self.threads);
         }
         if now >= self.review {
             self.review = now + REVIEW;
@@ -308,9 +281,7 @@ impl Router {
             // Time alone can make a certificate bad.
             self.find_problems();
             let names = self.services.names();
-            self.requests
-                .iter()
-                .for_each(|counts| counts.retain(&names));
+            self.requests.iter().for_each(|counts| counts.retain(&names));
         }
         self.report(false);
     }
@@ -368,8 +339,5 @@ fn listen(dir: &Path, name: &str) -> Result<UnixListener, RouterError> {
         fs::rename(&new, &path)?;
         Ok(listener)
     };
-    bind().map_err(|source| RouterError::Directory {
-        path: path.clone(),
-        source,
-    })
+    bind().map_err(|source| RouterError::Directory { path: path.clone(), source })
 }

@@ -1,35 +1,18 @@
 //! Collects what the managers say of services with routes, and makes the state from it that requests are
 //! routed by.
 
-use crate::state::Backend;
-use crate::state::RoutedService;
-use crate::state::State;
-use crate::tls::Certificates;
-use crate::tls::InForce;
-use crate::tls::Scope;
-use crate::tls::Secrets;
-use crate::tls::proofs;
-use crate::tls::show;
-use std::collections::BTreeMap;
-use std::collections::HashSet;
+use crate::state::{Backend, RoutedService, State};
+use crate::tls::{Certificates, InForce, Scope, Secrets, proofs, show};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::SystemTime;
-use weft_proto::ServiceId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Assignments;
-use weft_proto::assignment::HttpBackend;
-use weft_proto::assignment::HttpRouterRecord;
-use weft_proto::assignment::HttpServiceRecord;
+use weft_proto::assignment::{
+    Assignment, AssignmentKey, Assignments, HttpBackend, HttpRouterRecord, HttpServiceRecord,
+};
 use weft_proto::object::AcmeChallenge;
-use weft_proto::wire;
-use weft_routes::Action;
-use weft_routes::Certificate;
-use weft_routes::Entry;
-use weft_routes::Route;
-use weft_routes::Scheme;
-use weft_routes::Table;
+use weft_proto::{ServiceId, wire};
+use weft_routes::{Action, Certificate, Entry, Route, Scheme, Table};
 
 /// The services with routes, as the managers last described them.
 #[derive(Debug, Default)]
@@ -102,8 +85,7 @@ impl Services {
             if let Assignment::HttpService(record) = assignment {
                 records.insert(record.service, record);
             } else if let Assignment::SecretOrConfig(record) = assignment {
-                self.secrets
-                    .insert((record.id, record.version), record.data);
+                self.secrets.insert((record.id, record.version), record.data);
             } else if let Assignment::HttpRouter(settings) = assignment {
                 self.settings = Some(settings);
             }
@@ -270,9 +252,7 @@ impl Services {
             service: Arc::new(RoutedService {
                 id: record.service,
                 name: record.name.to_string(),
-                backends: { record.backends.iter() }
-                    .map(|task| backend(task, tasks))
-                    .collect(),
+                backends: { record.backends.iter() }.map(|task| backend(task, tasks)).collect(),
                 secrets,
             }),
             routes: routes.into_iter().map(Arc::new).collect(),

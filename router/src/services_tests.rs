@@ -1,11 +1,6 @@
 use super::*;
-use crate::fixture::named;
-use crate::fixture::secret;
-use crate::fixture::service;
-use crate::fixture::settings;
-use crate::fixture::update;
-use crate::tls::fixture::make;
-use crate::tls::fixture::now;
+use crate::fixture::{named, secret, service, settings, update};
+use crate::tls::fixture::{make, now};
 
 fn host(number: u128, host: &str, tasks: &[u128]) -> Assignment {
     Assignment::HttpService(service(number, &[("weft.http.host", host)], tasks))
@@ -18,11 +13,7 @@ fn names(tasks: &[Arc<Backend>]) -> Vec<&str> {
 #[test]
 fn a_task_stays_the_same_object_and_is_gone_once() {
     let mut services = Services::default();
-    let first = vec![
-        settings(None),
-        host(1, "a.test", &[1, 2]),
-        host(2, "b.test", &[3]),
-    ];
+    let first = vec![settings(None), host(1, "a.test", &[1, 2]), host(2, "b.test", &[3])];
     let changes = services.update(update(true, first.clone(), vec![]), now());
     assert!(changes.any && changes.gone.is_empty());
     let task = |services: &Services, at: usize| {
@@ -51,10 +42,7 @@ fn a_task_stays_the_same_object_and_is_gone_once() {
 #[test]
 fn a_router_serves_the_routes_of_its_own_service_cluster() {
     let mut services = Services::default();
-    let labels = [
-        ("weft.http.host", "b.test"),
-        ("weft.http.service-cluster", "blue"),
-    ];
+    let labels = [("weft.http.host", "b.test"), ("weft.http.service-cluster", "blue")];
     let blue = Assignment::HttpService(service(2, &labels, &[2]));
     let all = vec![settings(None), host(1, "a.test", &[1]), blue];
     services.update(update(true, all, vec![]), now());
@@ -70,10 +58,7 @@ fn a_router_serves_the_routes_of_its_own_service_cluster() {
 #[test]
 fn https_needs_its_port_once_a_route_has_a_certificate_which_may_arrive_later() {
     let mut services = Services::default();
-    services.update(
-        update(true, vec![settings(None), host(1, "a.test", &[])], vec![]),
-        now(),
-    );
+    services.update(update(true, vec![settings(None), host(1, "a.test", &[])], vec![]), now());
     assert_eq!(services.ports(), [(Scheme::Http, 80)].into());
 
     let labels = [("weft.http.host", "b.test"), ("weft.http.tls", "shop")];
@@ -81,10 +66,7 @@ fn https_needs_its_port_once_a_route_has_a_certificate_which_may_arrive_later() 
     record.secrets.push(named("shop", 1));
     let with_tls = vec![Assignment::HttpService(record)];
     services.update(update(false, with_tls, vec![]), now());
-    assert_eq!(
-        services.ports(),
-        [(Scheme::Http, 80), (Scheme::Https, 443)].into()
-    );
+    assert_eq!(services.ports(), [(Scheme::Http, 80), (Scheme::Https, 443)].into());
     let problems = |services: &Services| {
         let problems = services.problems(&services.certificates(now()), now());
         let messages = problems.into_iter().map(|problem| problem.message);

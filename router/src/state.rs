@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
 use weft_proto::assignment::HttpRouterRecord;
 use weft_proto::object::Data;
+use weft_proto::{ServiceId, TaskId};
 use weft_routes::Table;
 
 /// One revision of the routes. Never changes: a new one replaces it.

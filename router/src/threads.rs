@@ -1,19 +1,16 @@
 //! Serves connections: one thread for each core, which accepts its own.
 
-use crate::accept::Edge;
-use crate::accept::Shared;
+use crate::accept::{Edge, Shared};
 use crate::notes::Notes;
 use crate::outbox::Outbox;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::io;
 use std::net::TcpListener;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
-use tokio::runtime::Builder;
-use tokio::runtime::LocalOptions;
+use std::{io, thread};
+use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 use tokio::time::sleep;
@@ -64,19 +61,13 @@ impl Threads {
                 runtime.block_on(serve(edge, received, cut));
                 drop((runtime, alive));
             };
-            thread::Builder::new()
-                .name(format!("http-{}", orders.len()))
-                .spawn(work)?;
+            thread::Builder::new().name(format!("http-{}", orders.len())).spawn(work)?;
             if let Ok(error) = failure.recv() {
                 return Err(error);
             }
             orders.push(order);
         }
-        Ok(Self {
-            orders,
-            running,
-            cut,
-        })
+        Ok(Self { orders, running, cut })
     }
 
     /// Returns the number of threads.

@@ -2,36 +2,23 @@
 
 use crate::opening::Opening;
 use crate::proxy_protocol;
-use crate::state::Backend;
-use crate::state::RoutedService;
-use crate::tls::INTERNAL_ERROR;
-use crate::tls::alert;
+use crate::state::{Backend, RoutedService};
+use crate::tls::{INTERNAL_ERROR, alert};
 use bytes::BytesMut;
-use std::cell::Cell;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
 use std::collections::HashMap;
-use std::hash::DefaultHasher;
-use std::hash::Hash;
-use std::hash::Hasher;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedReadHalf;
-use tokio::net::tcp::OwnedWriteHalf;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
-use tokio::time::timeout;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::time::{Instant, sleep_until, timeout};
 use weft_proto::TaskId;
-use weft_routes::Action;
-use weft_routes::Balance;
-use weft_routes::Entry;
-use weft_routes::Passthrough;
-use weft_routes::Timeouts;
+use weft_routes::{Action, Balance, Entry, Passthrough, Timeouts};
 
 /// Tasks that are tried before a connection fails.
 const ATTEMPTS: usize = 3;
@@ -88,12 +75,7 @@ impl Tunnels {
             Action::Passthrough(route) => {
                 let tasks = entry.service.backends.iter().cloned();
                 let route = route.clone();
-                tasks
-                    .map(|task| Candidate {
-                        task,
-                        route: route.clone(),
-                    })
-                    .collect()
+                tasks.map(|task| Candidate { task, route: route.clone() }).collect()
             }
             Action::Forward(_) | Action::Redirect(_) | Action::Deny(_) => Vec::new(),
         };
@@ -117,10 +99,7 @@ impl Tunnels {
 
     fn count(&self, task: TaskId) -> impl Drop {
         *self.open.borrow_mut().entry(task).or_default() += 1;
-        Open {
-            tunnels: self,
-            task,
-        }
+        Open { tunnels: self, task }
     }
 }
 

@@ -3,10 +3,7 @@ use std::net::Ipv4Addr;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use weft_proto::ServiceId;
-use weft_routes::Dialect;
-use weft_routes::Matches;
-use weft_routes::ProxyVersion;
-use weft_routes::Route;
+use weft_routes::{Dialect, Matches, ProxyVersion, Route};
 
 /// A route to tasks with these addresses.
 fn route(tasks: &[Ipv4Addr], port: u16, balance: Balance) -> Entry<Arc<RoutedService>> {
@@ -84,9 +81,7 @@ async fn client() -> (TcpStream, Opening) {
 #[tokio::test]
 async fn a_connection_goes_to_a_task_that_answers_and_each_side_may_end_first() {
     // Nothing listens on the first address.
-    let task = TcpListener::bind((Ipv4Addr::new(127, 0, 0, 2), 0))
-        .await
-        .unwrap();
+    let task = TcpListener::bind((Ipv4Addr::new(127, 0, 0, 2), 0)).await.unwrap();
     let port = task.local_addr().unwrap().port();
     let addrs = [Ipv4Addr::new(127, 0, 0, 3), Ipv4Addr::new(127, 0, 0, 2)];
     let (mut client, mut opening) = client().await;

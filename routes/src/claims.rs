@@ -1,11 +1,8 @@
 //! Finds routes that claim the same requests or connections.
 
-use crate::route::Action;
-use crate::route::Route;
-use crate::rule::HostRule;
-use crate::rule::Rule;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::route::{Action, Route};
+use crate::rule::{HostRule, Rule};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Name of a service cluster.
 type Cluster<'a> = Option<&'a str>;
@@ -57,24 +54,16 @@ impl<'a> Claims<'a> {
             return None;
         }
         let cluster = route.service_cluster.as_deref();
-        let clash = |first: &&'a Route, tls| Clash {
-            first,
-            second: route,
-            tls,
-        };
+        let clash = |first: &&'a Route, tls| Clash { first, second: route, tls };
         Rule::of(route).into_iter().find_map(|rule| {
             let host = (cluster, rule.host.clone());
             if is_whole(route) {
                 let other = self.connections.get(&host).map(|other| clash(other, false));
                 return other.or_else(|| Some(clash(self.certificates.get(&host)?, true)));
             }
-            let other = self
-                .connections
-                .get(&host)
-                .filter(|_| route.has_certificate());
+            let other = self.connections.get(&host).filter(|_| route.has_certificate());
             let same = self.requests.get(&(cluster, rule));
-            same.map(|same| clash(same, false))
-                .or_else(|| Some(clash(other?, true)))
+            same.map(|same| clash(same, false)).or_else(|| Some(clash(other?, true)))
         })
     }
 }

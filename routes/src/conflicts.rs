@@ -1,10 +1,7 @@
 //! Finds the service that already has a route which another one asks for.
 
-use crate::claims::Claims;
-use crate::claims::Clash;
-use crate::route::Action;
-use crate::route::Dialect;
-use crate::route::Route;
+use crate::claims::{Claims, Clash};
+use crate::route::{Action, Dialect, Route};
 use std::fmt;
 
 /// A route that belongs to another service.
@@ -22,16 +19,8 @@ pub struct Conflict {
 
 impl fmt::Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            service,
-            route,
-            remedy,
-            ..
-        } = self;
-        write!(
-            f,
-            "the route {route} belongs to service {service}: {remedy}"
-        )
+        let Self { service, route, remedy, .. } = self;
+        write!(f, "the route {route} belongs to service {service}: {remedy}")
     }
 }
 

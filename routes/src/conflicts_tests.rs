@@ -6,11 +6,7 @@ use crate::fixture::routes;
 fn check(new: &[(&str, &str)], old: &[(&str, &str)], expected: Option<bool>) {
     let (new, old) = (routes(new), routes(old));
     let found = conflict(&new, [("other", &[][..]), ("shop", old.as_slice())]);
-    assert_eq!(
-        found.as_ref().map(|found| found.fatal),
-        expected,
-        "{found:?}"
-    );
+    assert_eq!(found.as_ref().map(|found| found.fatal), expected, "{found:?}");
     if let Some(found) = found {
         assert_eq!(found.service, "shop");
     }
@@ -23,14 +19,9 @@ const TRAEFIK: (&str, &str) = ("traefik.http.routers.a.rule", "Host(`a.example`)
 #[test]
 fn a_taken_route_is_refused_with_its_owner() {
     check(&[HOST], &[HOST], Some(true));
-    let new = routes(&[
-        ("weft.http.host", "a.example,b.example"),
-        ("weft.http.path", "/api"),
-    ]);
+    let new = routes(&[("weft.http.host", "a.example,b.example"), ("weft.http.path", "/api")]);
     let old = routes(&[("weft.http.host", "b.example"), ("weft.http.path", "/api/")]);
-    let found = conflict(&new, [("shop", old.as_slice())])
-        .unwrap()
-        .to_string();
+    let found = conflict(&new, [("shop", old.as_slice())]).unwrap().to_string();
     let text = "the route {a.example,b.example}/api belongs to service shop: choose another host or path, \
                 or write weft.http.weight on both to share the requests";
     assert_eq!(found, text);
@@ -57,10 +48,7 @@ fn services_share_a_route_when_both_mean_to() {
     check(&[HOST, weight], &[HOST], Some(true));
     check(&[INTERLOCK], &[INTERLOCK], None);
     check(&[INTERLOCK], &[HOST], Some(true));
-    let mesh = [(
-        "com.docker.ucp.mesh.http",
-        "external_route=http://a.example",
-    )];
+    let mesh = [("com.docker.ucp.mesh.http", "external_route=http://a.example")];
     check(&mesh, &mesh, Some(true));
     let redirect = [HOST, ("weft.http.redirect", "b.example")];
     check(&redirect, &redirect, None);

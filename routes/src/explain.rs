@@ -2,14 +2,9 @@
 
 use crate::labels::Address;
 use crate::normalize;
-use crate::route::Action;
-use crate::route::Route;
-use crate::route::Scheme;
-use crate::rule::Rule;
-use crate::rule::has_cookie;
-use crate::table::Entry;
-use crate::table::Request;
-use crate::table::Table;
+use crate::route::{Action, Route, Scheme};
+use crate::rule::{Rule, has_cookie};
+use crate::table::{Entry, Request, Table};
 use http::HeaderMap;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -54,14 +49,7 @@ impl Target {
         headers: &'a HeaderMap,
         client: IpAddr,
     ) -> Request<'a> {
-        Request {
-            scheme: self.scheme,
-            host: &self.host,
-            path: &self.path,
-            method,
-            headers,
-            client,
-        }
+        Request { scheme: self.scheme, host: &self.host, path: &self.path, method, headers, client }
     }
 }
 
@@ -123,10 +111,8 @@ impl fmt::Display for Reason {
 /// Explains which of the routes takes a request, as [`Table`] finds it.
 pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explanation<'a, T> {
     let numbered = entries.iter().enumerate();
-    let table = Table::new(numbered.map(|(service, entry)| Entry {
-        route: entry.route.clone(),
-        service,
-    }));
+    let table =
+        Table::new(numbered.map(|(service, entry)| Entry { route: entry.route.clone(), service }));
     let whole = match request.scheme {
         Scheme::Https => table.find_passthrough(request.host),
         Scheme::Http => &[],
@@ -136,11 +122,7 @@ pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explana
         false => whole,
     };
     let takers: BTreeSet<usize> = found.iter().map(|entry| entry.service).collect();
-    let mut explanation = Explanation {
-        takes: Vec::new(),
-        others: Vec::new(),
-        ambiguous: None,
-    };
+    let mut explanation = Explanation { takes: Vec::new(), others: Vec::new(), ambiguous: None };
     for (number, entry) in entries.iter().enumerate() {
         match takers.contains(&number) {
             true => explanation.takes.push(entry),
@@ -150,14 +132,9 @@ pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explana
             }
         }
     }
-    explanation
-        .others
-        .sort_by_key(|(_, reason)| Reverse(reason.clone()));
+    explanation.others.sort_by_key(|(_, reason)| Reverse(reason.clone()));
     if takers.is_empty() {
-        let strict = explanation
-            .others
-            .iter()
-            .any(|(_, reason)| *reason == Reason::Outranked);
+        let strict = explanation.others.iter().any(|(_, reason)| *reason == Reason::Outranked);
         let lenient = normalize::lenient(request.path);
         explanation.ambiguous = lenient.filter(|path| {
             let request = Request { path, ..*request };
@@ -170,10 +147,7 @@ pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explana
 /// Why a route does not take a request. `whole`: TLS of this host is passed through.
 fn reason(route: &Route, request: &Request<'_>, whole: bool) -> Reason {
     let rules = Rule::of(route);
-    let mut rules = rules
-        .iter()
-        .filter(|rule| rule.host.takes(request.host))
-        .peekable();
+    let mut rules = rules.iter().filter(|rule| rule.host.takes(request.host)).peekable();
     if rules.peek().is_none() {
         return Reason::Host;
     }
@@ -191,19 +165,9 @@ fn reason(route: &Route, request: &Request<'_>, whole: bool) -> Reason {
     }
     let matches = &route.matches;
     let client = request.client.to_canonical();
-    let header = matches
-        .headers
-        .iter()
-        .find(|header| !header.is_in(request.headers));
-    let cookie = matches
-        .cookies
-        .iter()
-        .find(|cookie| !has_cookie(request.headers, cookie));
-    if matches
-        .except_paths
-        .iter()
-        .any(|path| path.takes(request.path))
-    {
+    let header = matches.headers.iter().find(|header| !header.is_in(request.headers));
+    let cookie = matches.cookies.iter().find(|cookie| !has_cookie(request.headers, cookie));
+    if matches.except_paths.iter().any(|path| path.takes(request.path)) {
         Reason::ExceptPath
     } else if !matches.methods.is_empty() && !matches.methods.contains(request.method) {
         Reason::Method

@@ -1,6 +1,5 @@
 use super::*;
-use crate::fixture::headers;
-use crate::fixture::routes;
+use crate::fixture::{headers, routes};
 
 const LABELS: &[(&str, &str)] = &[
     ("weft.http.all.default", "true"),
@@ -22,9 +21,7 @@ const LABELS: &[(&str, &str)] = &[
 
 /// Names of the routes that take a request, and the others with their reasons.
 fn explained(url: &str) -> (Vec<String>, Vec<(String, Reason)>, Option<String>) {
-    let entries = routes(LABELS)
-        .into_iter()
-        .map(|route| Entry::new(route, ()));
+    let entries = routes(LABELS).into_iter().map(|route| Entry::new(route, ()));
     let entries: Vec<Entry<()>> = entries.collect();
     let target = Target::parse(url).unwrap();
     let headers = headers(&[("cookie", "other=1")]);
@@ -32,10 +29,7 @@ fn explained(url: &str) -> (Vec<String>, Vec<(String, Reason)>, Option<String>) 
     let found = explain(&entries, &target.request("GET", &headers, client));
     let name = |entry: &Entry<()>| entry.route.name.clone();
     let takes = found.takes.iter().map(|entry| name(entry)).collect();
-    let others = found
-        .others
-        .into_iter()
-        .map(|(entry, reason)| (name(entry), reason));
+    let others = found.others.into_iter().map(|(entry, reason)| (name(entry), reason));
     (takes, others.collect(), found.ambiguous)
 }
 
@@ -51,10 +45,7 @@ fn each_route_says_why_it_does_not_take_a_request() {
         ("plain", Reason::Port(Scheme::Http)),
         ("db", Reason::Host),
     ];
-    assert_eq!(
-        others,
-        expected.map(|(name, reason)| (name.to_owned(), reason))
-    );
+    assert_eq!(others, expected.map(|(name, reason)| (name.to_owned(), reason)));
     let (takes, others, _) = explained("app.example.com");
     assert_eq!(takes, ["web"]);
     assert!(others.contains(&("api".to_owned(), Reason::Path)));
@@ -80,19 +71,9 @@ fn a_path_that_could_be_another_routes_is_named() {
 
 #[test]
 fn an_address_that_is_none_is_refused() {
-    for url in [
-        "",
-        "ftp://a",
-        "http://",
-        "http://a b/",
-        "http://a/../..",
-        "http://a:x/",
-    ] {
+    for url in ["", "ftp://a", "http://", "http://a b/", "http://a/../..", "http://a:x/"] {
         assert!(Target::parse(url).is_err(), "{url}");
     }
     let target = Target::parse("https://[::1]:8443/a//b#c").unwrap();
-    assert_eq!(
-        (target.host.as_str(), target.path.as_str()),
-        ("[::1]", "/a/b")
-    );
+    assert_eq!((target.host.as_str(), target.path.as_str()), ("[::1]", "/a/b"));
 }

@@ -4,8 +4,7 @@ use crate::labels::Reading;
 use crate::route::*;
 use crate::table::Request;
 use http::HeaderMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// A route for hosts (`*.a`, `a.*`) and paths (`/a`, `=/a`, `/a*`, `*a`) that forwards to a port.
 pub(crate) fn route(hosts: &[&str], paths: &[&str]) -> Route {
@@ -68,10 +67,7 @@ pub(crate) fn headers(lines: &[(&'static str, &'static str)]) -> HeaderMap {
 
 /// HTTPS with a certificate from a secret.
 pub(crate) fn certificate() -> Option<Tls> {
-    Some(Tls {
-        certificate: secret("cert", None),
-        redirect: None,
-    })
+    Some(Tls { certificate: secret("cert", None), redirect: None })
 }
 
 pub(crate) fn passthrough(hosts: &[&str]) -> Route {
@@ -80,10 +76,7 @@ pub(crate) fn passthrough(hosts: &[&str]) -> Route {
         balance: Balance::LeastRequests,
         proxy_protocol: None,
     });
-    Route {
-        action,
-        ..route(hosts, &[])
-    }
+    Route { action, ..route(hosts, &[]) }
 }
 
 /// Reads labels of a service whose tasks publish port 8080.
@@ -92,9 +85,7 @@ pub(crate) fn read(labels: &[(&str, &str)]) -> Reading {
 }
 
 pub(crate) fn read_with(labels: &[(&str, &str)], ports: &[u16]) -> Reading {
-    let own = labels
-        .iter()
-        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+    let own = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
     crate::labels::read(&own.collect(), ports)
 }
 
@@ -136,26 +127,15 @@ pub(crate) fn refused(labels: &[(&str, &str)], label: &str, text: &str) {
         .any(|told| told.starts_with(&format!("label {label}: ")) && told.contains(text));
     assert!(found, "expected {label}: {text}, got {told:#?}");
     let fatal = !label.starts_with("com.df.") && !label.starts_with("traefik.");
-    assert!(
-        reading
-            .problems
-            .iter()
-            .all(|problem| problem.fatal == fatal)
-    );
+    assert!(reading.problems.iter().all(|problem| problem.fatal == fatal));
 }
 
 /// Lines that describe routes, for a service `web`.
 #[track_caller]
 pub(crate) fn lines(labels: &[(&str, &str)]) -> Vec<String> {
-    routes(labels)
-        .iter()
-        .map(|route| route.line("web"))
-        .collect()
+    routes(labels).iter().map(|route| route.line("web")).collect()
 }
 
 pub(crate) fn secret(certificate: &str, key: Option<&str>) -> Certificate {
-    Certificate::Secret {
-        certificate: certificate.to_owned(),
-        key: key.map(str::to_owned),
-    }
+    Certificate::Secret { certificate: certificate.to_owned(), key: key.map(str::to_owned) }
 }

@@ -38,11 +38,7 @@ mod tests {
 
     #[test]
     fn a_host_is_taken_whatever_the_paths_are() {
-        check(
-            &["a.example", "b.example"],
-            &["b.example"],
-            Some("b.example"),
-        );
+        check(&["a.example", "b.example"], &["b.example"], Some("b.example"));
         check(&["a.example"], &["b.example"], None);
         check(&["*.example"], &["*.example"], Some("*.example"));
         check(&[], &[], Some("*"));

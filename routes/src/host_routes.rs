@@ -1,15 +1,10 @@
 //! Orders the routes of one host pattern for look-ups.
 
 use crate::paths::Paths;
-use crate::route::Action;
-use crate::route::Scheme;
-use crate::rule::HostRule;
-use crate::rule::Rule;
-use crate::table::Entry;
-use crate::table::Request;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::HashMap;
+use crate::route::{Action, Scheme};
+use crate::rule::{HostRule, Rule};
+use crate::table::{Entry, Request};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The routes that name one host pattern.
 #[derive(Clone, Debug)]
@@ -62,13 +57,7 @@ impl<T: Clone> HostRoutes<T> {
         let https = paths(Scheme::Https);
         let connections = connections(&all, &rules, &mut groups);
         let grouped = groups.order.iter().filter_map(|at| all.get(*at));
-        Self {
-            grouped: grouped.cloned().collect(),
-            all,
-            http,
-            https,
-            connections,
-        }
+        Self { grouped: grouped.cloned().collect(), all, http, https, connections }
     }
 }
 
@@ -140,10 +129,7 @@ impl Groups {
         *self.known.entry(members).or_insert_with_key(|members| {
             let from = self.order.len();
             self.order.extend(members);
-            Group {
-                from,
-                to: self.order.len(),
-            }
+            Group { from, to: self.order.len() }
         })
     }
 }

@@ -15,11 +15,7 @@ pub(crate) struct Hosts<V> {
 
 impl<V> Default for Hosts<V> {
     fn default() -> Self {
-        Self {
-            values: HashMap::new(),
-            suffixes: false,
-            prefixes: false,
-        }
+        Self { values: HashMap::new(), suffixes: false, prefixes: false }
     }
 }
 
@@ -50,9 +46,7 @@ impl<V> Hosts<V> {
     pub(crate) fn find<'a>(&'a self, host: &str) -> impl Iterator<Item = &'a V> {
         let named = (!host.is_empty()).then_some(host);
         let dots = || host.match_indices('.').map(|(at, _)| at);
-        let suffixes = dots()
-            .filter(|at| self.suffixes && *at > 0)
-            .filter_map(|at| host.get(at..));
+        let suffixes = dots().filter(|at| self.suffixes && *at > 0).filter_map(|at| host.get(at..));
         let prefixes = dots()
             .rev()
             .filter(|at| self.prefixes && *at + 1 < host.len())

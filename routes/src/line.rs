@@ -1,15 +1,8 @@
 //! Writes a route as one readable line.
 
-use crate::route::Action;
-use crate::route::Balance;
-use crate::route::Forward;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::PathPattern;
-use crate::route::Protocol;
-use crate::route::Redirect;
-use crate::route::Route;
-use crate::route::Scheme;
+use crate::route::{
+    Action, Balance, Forward, HostPattern, Matches, PathPattern, Protocol, Redirect, Route, Scheme,
+};
 
 /// Items of a list that are shown; the others are counted.
 const SHOWN: usize = 3;
@@ -100,16 +93,9 @@ fn conditions(matches: &Matches) -> impl Iterator<Item = String> {
     });
     let cookies = matches.cookies.iter();
     let cookies = cookies.map(|(name, value)| format!("with cookie {name}={value}"));
-    let clients = list(
-        "from",
-        matches.clients.iter().map(ToString::to_string).collect(),
-    );
+    let clients = list("from", matches.clients.iter().map(ToString::to_string).collect());
     let except = list("not", matches.except_paths.iter().map(path).collect());
-    let all = methods
-        .into_iter()
-        .chain(headers)
-        .chain(cookies)
-        .chain(clients);
+    let all = methods.into_iter().chain(headers).chain(cookies).chain(clients);
     all.chain(except).collect::<Vec<_>>().into_iter()
 }
 
@@ -171,10 +157,7 @@ mod tests {
         let line = "https://app.example.com/api -> web:8080, sticky by cookie";
         assert_eq!(lines(&sticky), [line]);
         let canary = [
-            (
-                "weft.http.host",
-                "*.a.example,b.example,c.example,d.example",
-            ),
+            ("weft.http.host", "*.a.example,b.example,c.example,d.example"),
             ("weft.http.path", "=/x,/y"),
             ("weft.http.cookie", "canary=1"),
             ("weft.http.from", "10.0.0.0/8"),
@@ -183,14 +166,9 @@ mod tests {
         let line = "http://{*.a.example,b.example,c.example and 1 more}{/x (alone),/y}, with cookie \
                     canary=1, from 10.0.0.0/8 -> web:8080, weight 5";
         assert_eq!(lines(&canary), [line]);
-        let redirect = [
-            ("weft.http.default", "true"),
-            ("weft.http.redirect", "https://b.example/x"),
-        ];
-        assert_eq!(
-            lines(&redirect),
-            ["http://* -> redirect to https://b.example/x"]
-        );
+        let redirect =
+            [("weft.http.default", "true"), ("weft.http.redirect", "https://b.example/x")];
+        assert_eq!(lines(&redirect), ["http://* -> redirect to https://b.example/x"]);
         let whole = passthrough(&["db.example"]).line("db");
         assert_eq!(whole, "https://db.example -> db:443, TLS passed through");
     }

@@ -83,10 +83,7 @@ fn is_plain_name(name: &str) -> bool {
     // No label can be too long.
     (1..=LABEL_MAX).contains(&name.len())
         && bytes.iter().fold(true, |all, byte| all & known(*byte))
-        && !bytes
-            .iter()
-            .zip(after)
-            .fold(false, |any, pair| any | gap(pair))
+        && !bytes.iter().zip(after).fold(false, |any, pair| any | gap(pair))
         && !name.starts_with('.')
         && !name.ends_with('.')
 }
@@ -142,11 +139,7 @@ fn respell(text: &str) -> Result<String, Refusal> {
     while let Some(byte) = bytes.next() {
         match byte {
             b'%' => {
-                let mut digit = || {
-                    bytes
-                        .next()
-                        .and_then(|digit| char::from(digit).to_digit(16))
-                };
+                let mut digit = || bytes.next().and_then(|digit| char::from(digit).to_digit(16));
                 let code = digit().zip(digit()).map(|(high, low)| high * 16 + low);
                 match code.and_then(|code| u8::try_from(code).ok()) {
                     None | Some(0) => return Err(Refusal::Percent),
@@ -166,11 +159,7 @@ fn respell(text: &str) -> Result<String, Refusal> {
 
 fn encode(byte: u8, out: &mut String) {
     const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
-    let digit = |value: u8| {
-        DIGITS
-            .get(usize::from(value))
-            .map_or('0', |d| char::from(*d))
-    };
+    let digit = |value: u8| DIGITS.get(usize::from(value)).map_or('0', |d| char::from(*d));
     out.push('%');
     out.push(digit(byte >> 4));
     out.push(digit(byte & 15));
@@ -210,9 +199,7 @@ fn hides_dots(segment: &str) -> bool {
 
 /// Decodes what separates segments and their parameters for some servers.
 fn decode_separators(text: &str) -> String {
-    text.replace("%2F", "/")
-        .replace("%5C", "/")
-        .replace("%3B", ";")
+    text.replace("%2F", "/").replace("%5C", "/").replace("%3B", ";")
 }
 
 fn without_parameters(segment: &str) -> &str {

@@ -1,8 +1,6 @@
 //! Says which certificate the cluster has to order for a route.
 
-use crate::route::Certificate;
-use crate::route::HostPattern;
-use crate::route::Route;
+use crate::route::{Certificate, HostPattern, Route};
 use std::collections::BTreeSet;
 
 /// Returns the host names of the certificate that a route asks the cluster for, each once and in order;

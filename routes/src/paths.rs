@@ -5,11 +5,9 @@
 //! no allocation, and no look at the other rules.
 
 use crate::route::PathPattern;
-use crate::rule::Conditions;
-use crate::rule::Rule;
+use crate::rule::{Conditions, Rule};
 use crate::table::Request;
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 /// Rules of one host.
@@ -65,12 +63,7 @@ impl<V: Copy> Paths<V> {
         let mut heads: BTreeMap<String, Vec<Candidate<V>>> = BTreeMap::new();
         let mut tails: HashMap<Box<str>, Vec<Candidate<V>>> = HashMap::new();
         for (rank, (rule, value)) in rules.into_iter().enumerate() {
-            let candidate = |kind| Candidate {
-                rank,
-                kind,
-                conditions: rule.conditions,
-                value,
-            };
+            let candidate = |kind| Candidate { rank, kind, conditions: rule.conditions, value };
             let (text, kind) = match rule.path {
                 PathPattern::Exact(text) => (text, Kind::Nothing),
                 PathPattern::Prefix(text) => (text, Kind::Segment),
@@ -86,11 +79,7 @@ impl<V: Copy> Paths<V> {
         let mut tail_lengths: Vec<usize> = tails.keys().map(|text| text.len()).collect();
         tail_lengths.sort_unstable();
         tail_lengths.dedup();
-        Self {
-            heads: linked(heads),
-            tails,
-            tail_lengths,
-        }
+        Self { heads: linked(heads), tails, tail_lengths }
     }
 
     /// Returns the value of the first rule that takes the request.
@@ -136,21 +125,13 @@ fn linked<V>(sorted: BTreeMap<String, Vec<Candidate<V>>>) -> Vec<Head<V>> {
     // The texts that the last one begins with, and itself.
     let mut open: Vec<usize> = Vec::new();
     for (text, candidates) in sorted {
-        let begins = |at: &usize| {
-            heads
-                .get(*at)
-                .is_some_and(|head| text.starts_with(&*head.text))
-        };
+        let begins = |at: &usize| heads.get(*at).is_some_and(|head| text.starts_with(&*head.text));
         while open.last().is_some_and(|at| !begins(at)) {
             open.pop();
         }
         let parent = open.last().copied();
         open.push(heads.len());
-        heads.push(Head {
-            text: text.into(),
-            parent,
-            candidates,
-        });
+        heads.push(Head { text: text.into(), parent, candidates });
     }
     heads
 }

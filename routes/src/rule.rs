@@ -2,14 +2,9 @@
 //!
 //! The order of rules is the order in which they are asked: the first that takes a request decides.
 
-use crate::route::Action;
-use crate::route::Certificate;
-use crate::route::HeaderPattern;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::PathPattern;
-use crate::route::Route;
-use crate::route::Scheme;
+use crate::route::{
+    Action, Certificate, HeaderPattern, HostPattern, Matches, PathPattern, Route, Scheme,
+};
 use crate::table::Request;
 use http::HeaderMap;
 use http::header::COOKIE;
@@ -69,10 +64,7 @@ impl Rule {
     /// Returns the rules of a route, without doubles.
     pub(crate) fn of(route: &Route) -> BTreeSet<Self> {
         let hosts = HostRule::of(route);
-        hosts
-            .iter()
-            .flat_map(|host| Self::at(route, host))
-            .collect()
+        hosts.iter().flat_map(|host| Self::at(route, host)).collect()
     }
 
     /// Returns the rules of a route for one of its host patterns, without doubles.
@@ -201,14 +193,8 @@ impl Conditions {
                 && (self.methods.is_empty() || self.methods.contains(request.method))
                 && (self.clients.is_empty()
                     || self.clients.iter().any(|net| net.contains(&client)))
-                && self
-                    .headers
-                    .iter()
-                    .all(|header| header.is_in(request.headers))
-                && self
-                    .cookies
-                    .iter()
-                    .all(|cookie| has_cookie(request.headers, cookie))
+                && self.headers.iter().all(|header| header.is_in(request.headers))
+                && self.cookies.iter().all(|cookie| has_cookie(request.headers, cookie))
                 && !self.except.iter().any(|path| path.takes(request.path)))
     }
 }
@@ -221,16 +207,11 @@ impl HeaderPattern {
             Some(value) if self.part => {
                 let value = value.as_bytes();
                 value.is_empty()
-                    || found
-                        .windows(value.len())
-                        .any(|part| part.eq_ignore_ascii_case(value))
+                    || found.windows(value.len()).any(|part| part.eq_ignore_ascii_case(value))
             }
             Some(value) => found == value.as_bytes(),
         };
-        headers
-            .get_all(self.name.as_str())
-            .iter()
-            .any(|found| fits(found.as_bytes()))
+        headers.get_all(self.name.as_str()).iter().any(|found| fits(found.as_bytes()))
     }
 }
 
@@ -255,9 +236,6 @@ impl Route {
     /// Checks whether it brings a certificate for its host names.
     pub(crate) fn has_certificate(&self) -> bool {
         let certificate = self.tls.as_ref().map(|tls| &tls.certificate);
-        matches!(
-            certificate,
-            Some(Certificate::Secret { .. } | Certificate::Automatic)
-        )
+        matches!(certificate, Some(Certificate::Secret { .. } | Certificate::Automatic))
     }
 }

@@ -3,12 +3,10 @@
 use crate::host_routes::HostRoutes;
 use crate::hosts::Hosts;
 use crate::normalize;
-use crate::route::Route;
-use crate::route::Scheme;
+use crate::route::{Route, Scheme};
 use crate::rule::HostRule;
 use http::HeaderMap;
-use std::collections::BTreeMap;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -41,10 +39,7 @@ pub struct Entry<T> {
 impl<T> Entry<T> {
     /// Puts a route and its service together.
     pub fn new(route: impl Into<Arc<Route>>, service: T) -> Self {
-        Self {
-            route: route.into(),
-            service,
-        }
+        Self { route: route.into(), service }
     }
 }
 
@@ -112,10 +107,7 @@ impl<T> Table<T> {
         let Some(path) = normalize::lenient(request.path) else {
             return found;
         };
-        let lenient = Request {
-            path: &path,
-            ..*request
-        };
+        let lenient = Request { path: &path, ..*request };
         match are_same(self.first(&lenient), found) {
             true => found,
             false => &[],

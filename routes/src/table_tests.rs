@@ -1,9 +1,6 @@
 use super::*;
 use crate::fixture::*;
-use crate::route::HeaderPattern;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::PathPattern;
+use crate::route::{HeaderPattern, HostPattern, Matches, PathPattern};
 use http::HeaderMap;
 use proptest::prelude::*;
 
@@ -111,23 +108,15 @@ fn of_equal_paths_the_one_with_more_conditions_decides() {
     let cookie = ("canary".to_owned(), "1".to_owned());
     let table = table(vec![
         route(&["a"], &[]),
-        with(route(&["a"], &[]), |m| {
-            m.headers = vec![header(Some("2"), false)]
-        }),
+        with(route(&["a"], &[]), |m| m.headers = vec![header(Some("2"), false)]),
         with(route(&["a"], &[]), |m| m.cookies = vec![cookie.clone()]),
         with(route(&["a"], &[]), |m| {
             m.cookies = vec![cookie.clone()];
             m.headers = vec![header(None, false)];
         }),
-        with(route(&["a"], &[]), |m| {
-            m.methods = ["DELETE".to_owned()].into()
-        }),
-        with(route(&["b"], &[]), |m| {
-            m.headers = vec![header(Some("BETA"), true)]
-        }),
-        with(route(&["b"], &["/x"]), |m| {
-            m.except_paths = vec![path("/x/y")]
-        }),
+        with(route(&["a"], &[]), |m| m.methods = ["DELETE".to_owned()].into()),
+        with(route(&["b"], &[]), |m| m.headers = vec![header(Some("BETA"), true)]),
+        with(route(&["b"], &["/x"]), |m| m.except_paths = vec![path("/x/y")]),
     ]);
     let find = |host, path, lines: &[(&'static str, &'static str)]| {
         services(table.find(&get(host, path, &headers(lines))))
@@ -143,10 +132,7 @@ fn of_equal_paths_the_one_with_more_conditions_decides() {
     assert_eq!(find("b", "/x", &[]), [6]);
     assert!(find("b", "/x/y/z", &[]).is_empty());
     let none = HeaderMap::new();
-    let delete = Request {
-        method: "DELETE",
-        ..get("a", "/", &none)
-    };
+    let delete = Request { method: "DELETE", ..get("a", "/", &none) };
     assert_eq!(services(table.find(&delete)), [4]);
 }
 
@@ -155,17 +141,12 @@ fn the_narrowest_network_of_the_client_decides() {
     let from = |nets: &[&str]| nets.iter().map(|net| net.parse().unwrap()).collect();
     let table = table(vec![
         with(route(&["a"], &[]), |m| m.clients = from(&["10.0.0.0/8"])),
-        with(route(&["a"], &[]), |m| {
-            m.clients = from(&["10.1.0.0/16", "2001:db8::/32"])
-        }),
+        with(route(&["a"], &[]), |m| m.clients = from(&["10.1.0.0/16", "2001:db8::/32"])),
     ]);
     let none = HeaderMap::new();
     let find = |client: &str| {
         let client = client.parse().unwrap();
-        let request = Request {
-            client,
-            ..get("a", "/", &none)
-        };
+        let request = Request { client, ..get("a", "/", &none) };
         services(table.find(&request))
     };
     assert_eq!(find("10.1.2.3"), [1]);
@@ -176,11 +157,8 @@ fn the_narrowest_network_of_the_client_decides() {
 
 #[test]
 fn services_with_the_same_conditions_share_the_requests() {
-    let table = table(vec![
-        route(&["a", "b"], &[]),
-        route(&["b", "c"], &["/"]),
-        route(&["b"], &["/app"]),
-    ]);
+    let table =
+        table(vec![route(&["a", "b"], &[]), route(&["b", "c"], &["/"]), route(&["b"], &["/app"])]);
     check(&table, "a/", &[0]);
     check(&table, "b/", &[0, 1]);
     check(&table, "c/", &[1]);
@@ -199,10 +177,7 @@ fn https_reaches_only_routes_that_take_part_in_it() {
     let none = HeaderMap::new();
     let find = |path| {
         let scheme = Scheme::Https;
-        services(table.find(&Request {
-            scheme,
-            ..get("a", path, &none)
-        }))
+        services(table.find(&Request { scheme, ..get("a", path, &none) }))
     };
     assert_eq!(find("/secure"), [1]);
     assert_eq!(find("/"), [2]);
@@ -236,11 +211,8 @@ fn tls_connections_go_to_tasks_unless_a_nearer_name_has_a_certificate() {
 
 #[test]
 fn an_encoded_slash_leads_round_no_protected_path() {
-    let table = table(vec![
-        route(&["a"], &["/"]),
-        route(&["a"], &["/admin"]),
-        route(&["a"], &["/api"]),
-    ]);
+    let table =
+        table(vec![route(&["a"], &["/"]), route(&["a"], &["/admin"]), route(&["a"], &["/api"])]);
     let find = |text: &str| {
         let path = normalize::path(text).unwrap();
         services(table.find(&get("a", &path, &HeaderMap::new())))
@@ -261,13 +233,8 @@ fn any_host() -> impl Strategy<Value = HostPattern> {
 
 fn any_path() -> impl Strategy<Value = PathPattern> {
     let kind = prop::sample::select(vec!["", "", "=", "*"]);
-    let text = "(/[ab]{1,2}){0,3}/?".prop_map(|text| {
-        if text.is_empty() {
-            "/".to_owned()
-        } else {
-            text
-        }
-    });
+    let text =
+        "(/[ab]{1,2}){0,3}/?".prop_map(|text| if text.is_empty() { "/".to_owned() } else { text });
     (kind, text, any::<bool>()).prop_map(|(kind, text, open)| match (kind, open) {
         ("", true) => path(&format!("{text}*")),
         (kind, _) => path(&format!("{kind}{text}")),

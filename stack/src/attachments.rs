@@ -1,10 +1,7 @@
 //! Reads which networks a service is on, and under which names it is found there.
 
-use crate::field::Field;
-use crate::field::Fields;
-use crate::field::nearest;
-use crate::networks::DEFAULT;
-use crate::networks::Network;
+use crate::field::{Field, Fields, nearest};
+use crate::networks::{DEFAULT, Network};
 use crate::scope::Scope;
 use crate::yaml::Content;
 use std::net::IpAddr;
@@ -64,10 +61,7 @@ pub(crate) fn read(
         if long {
             options(entry, dnsrr, &mut attachment);
         }
-        if attached
-            .iter()
-            .all(|other| other.network_id != attachment.network_id)
-        {
+        if attached.iter().all(|other| other.network_id != attachment.network_id) {
             attached.push(attachment);
         }
     }

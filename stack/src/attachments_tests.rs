@@ -1,5 +1,4 @@
-use crate::fixture::service;
-use crate::fixture::stack;
+use crate::fixture::{service, stack};
 
 #[test]
 fn services_are_found_by_their_short_name() {
@@ -20,34 +19,20 @@ fn services_are_found_by_their_short_name() {
     assert_eq!(attached(0), ["shop_front web ", "proxy web "]);
     assert_eq!(attached(1), ["shop_front db,pg 10.9.0.5", "shop_back db "]);
     assert_eq!(attached(2), ["shop_default lone "]);
-    let networks = stack
-        .networks
-        .iter()
-        .map(|n| (n.spec.name.as_str(), n.external));
-    let expected = [
-        ("shop_back", false),
-        ("shop_default", false),
-        ("shop_front", false),
-        ("proxy", true),
-    ];
+    let networks = stack.networks.iter().map(|n| (n.spec.name.as_str(), n.external));
+    let expected =
+        [("shop_back", false), ("shop_default", false), ("shop_front", false), ("proxy", true)];
     assert_eq!(networks.collect::<Vec<_>>(), expected);
 }
 
 #[test]
 fn an_undeclared_network_is_refused() {
     let error = service("networks: [backend]").unwrap_err();
-    assert!(
-        error.contains("network backend is not declared: add backend: to networks"),
-        "{error}"
-    );
+    assert!(error.contains("network backend is not declared: add backend: to networks"), "{error}");
     let near = stack("services: {a: {image: a, networks: [frontend]}}\nnetworks: {front-end: {}}");
     assert!(near.unwrap_err().contains("did you mean front-end?"));
     let dnsrr = "deploy: {endpoint_mode: dnsrr}\nnetworks: {default: {ipv4_address: 10.0.0.9}}";
-    assert!(
-        service(dnsrr)
-            .unwrap_err()
-            .contains("one address for each task")
-    );
+    assert!(service(dnsrr).unwrap_err().contains("one address for each task"));
 }
 
 #[test]

@@ -23,25 +23,13 @@ const KEYS: &[(&str, &str)] = &[
     ("task.limits.nano_cpus", "deploy.resources.limits.cpus"),
     ("task.limits.memory_bytes", "deploy.resources.limits.memory"),
     ("task.options.pids_limit", "deploy.resources.limits.pids"),
-    (
-        "task.reservations.nano_cpus",
-        "deploy.resources.reservations.cpus",
-    ),
-    (
-        "task.reservations.memory_bytes",
-        "deploy.resources.reservations.memory",
-    ),
-    (
-        "task.reserved_generic",
-        "deploy.resources.reservations.generic_resources",
-    ),
+    ("task.reservations.nano_cpus", "deploy.resources.reservations.cpus"),
+    ("task.reservations.memory_bytes", "deploy.resources.reservations.memory"),
+    ("task.reserved_generic", "deploy.resources.reservations.generic_resources"),
     ("task.restart", "deploy.restart_policy"),
     ("task.constraints", "deploy.placement.constraints"),
     ("task.preferences", "deploy.placement.preferences"),
-    (
-        "task.max_per_node",
-        "deploy.placement.max_replicas_per_node",
-    ),
+    ("task.max_per_node", "deploy.placement.max_replicas_per_node"),
     ("task.host_ports", "ports (mode: host)"),
     ("task.health", "healthcheck"),
     ("task.mounts", "volumes"),
@@ -60,11 +48,8 @@ const KEYS: &[(&str, &str)] = &[
 ];
 
 /// Keys of specs that repeat others.
-const COPIES: [&str; 3] = [
-    "labels.com.docker.stack.image",
-    "task.image.processors",
-    "task.template_labels",
-];
+const COPIES: [&str; 3] =
+    ["labels.com.docker.stack.image", "task.image.processors", "task.template_labels"];
 
 /// Names what differs between the spec of a service that exists and its new one, by the keys of stack
 /// files: `deploy.replicas: 2 -> 5`. Only numbers, and the image, are shown with their values: others
@@ -72,9 +57,7 @@ const COPIES: [&str; 3] = [
 pub fn changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     let (old, new) = (leaves(old), leaves(new));
     let mut changes = Vec::new();
-    let names = old
-        .keys()
-        .chain(new.keys().filter(|key| !old.contains_key(*key)));
+    let names = old.keys().chain(new.keys().filter(|key| !old.contains_key(*key)));
     for name in names {
         let (before, after) = (old.get(name), new.get(name));
         if before == after {
@@ -205,25 +188,13 @@ mod tests {
     fn every_change_is_told_by_its_key_in_the_file() {
         for (old, new, expected) in [
             ("", "", vec![]),
-            (
-                "deploy: {replicas: 2}",
-                "deploy: {replicas: 5}",
-                vec!["deploy.replicas: 2 -> 5"],
-            ),
+            ("deploy: {replicas: 2}", "deploy: {replicas: 5}", vec!["deploy.replicas: 2 -> 5"]),
             (
                 "environment: [A=1, B=secret, C=1]",
                 "environment: [A=1, B=other, D=1]",
-                vec![
-                    "environment.B",
-                    "environment.C (removed)",
-                    "environment.D (new)",
-                ],
+                vec!["environment.B", "environment.C (removed)", "environment.D (new)"],
             ),
-            (
-                "volumes: ['/a:/a', '/b:/b']",
-                "volumes: ['/a:/a', '/c:/b']",
-                vec!["volumes./b"],
-            ),
+            ("volumes: ['/a:/a', '/b:/b']", "volumes: ['/a:/a', '/c:/b']", vec!["volumes./b"]),
             (
                 "stop_grace_period: 1m30s\nmem_limit: 64m\ncpus: 0.5",
                 "stop_grace_period: 2s\nmem_limit: 1g\ncpus: 2",

@@ -2,10 +2,9 @@
 
 use crate::report::Report;
 use crate::service::Service;
-use weft_proto::NetworkId;
-use weft_proto::SecretOrConfigId;
 use weft_proto::convert::ConvertError;
 use weft_proto::spec::ServiceSpec;
+use weft_proto::{NetworkId, SecretOrConfigId};
 
 /// Refuses a service whose spec managers would refuse.
 pub(crate) fn check(service: &Service, report: &Report) {

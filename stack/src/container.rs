@@ -1,8 +1,6 @@
 //! Reads how a service's containers are isolated, and what they have of their node.
 
-use crate::field::Field;
-use crate::field::Fields;
-use crate::field::amount;
+use crate::field::{Field, Fields, amount};
 use crate::labels;
 use crate::scope::Scope;
 use crate::yaml::Content;
@@ -10,13 +8,8 @@ use std::net::IpAddr;
 use weft_proto::wire;
 
 /// Labels that proxies read from services. Docker's own wait for them in vain here, too.
-const SERVICE_LABELS: [&str; 5] = [
-    "weft.http.",
-    "traefik.",
-    "com.docker.lb.",
-    "com.docker.ucp.mesh.http",
-    "com.df.",
-];
+const SERVICE_LABELS: [&str; 5] =
+    ["weft.http.", "traefik.", "com.docker.lb.", "com.docker.ucp.mesh.http", "com.df."];
 
 /// Driver of log options without one, as in Docker.
 const LOG_DRIVER: &str = "json-file";
@@ -43,16 +36,11 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
     };
     let mut size = |key| fields.get(key).and_then(|field| field.parse(amount::bytes));
     let shm_bytes = size("shm_size").unwrap_or_default();
-    let storage = fields
-        .get("storage_opt")
-        .map(Field::fields)
-        .and_then(|mut fields| {
-            let size = fields
-                .get("size")
-                .and_then(|field| field.parse(amount::bytes));
-            fields.finish();
-            size
-        });
+    let storage = fields.get("storage_opt").map(Field::fields).and_then(|mut fields| {
+        let size = fields.get("size").and_then(|field| field.parse(amount::bytes));
+        fields.finish();
+        size
+    });
     let devices = fields.get("devices").map(Field::items).unwrap_or_default();
     let sysctls = fields.get("sysctls").map(labels::read).unwrap_or_default();
     wire::ContainerOptions {
@@ -70,13 +58,8 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
         pids_limit: pids(fields),
         shm_bytes,
         devices: devices.into_iter().filter_map(device).collect(),
-        oom_score_adj: fields
-            .get("oom_score_adj")
-            .and_then(|field| field.parse(amount::count)),
-        extra_hosts: fields
-            .get("extra_hosts")
-            .map(extra_hosts)
-            .unwrap_or_default(),
+        oom_score_adj: fields.get("oom_score_adj").and_then(|field| field.parse(amount::count)),
+        extra_hosts: fields.get("extra_hosts").map(extra_hosts).unwrap_or_default(),
         dns: (dns != wire::DnsOptions::default()).then_some(dns),
         log_driver: fields.get("logging").map(log_driver),
         labels: container_labels(fields, scope),
@@ -87,12 +70,8 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
 
 /// Reads `pids_limit`, of which -1 means no limit.
 fn pids(fields: &mut Fields<'_>) -> u32 {
-    let field = fields
-        .get("pids_limit")
-        .filter(|field| field.node.text() != Some("-1"));
-    { field }
-        .and_then(|field| field.parse(amount::count))
-        .unwrap_or_default()
+    let field = fields.get("pids_limit").filter(|field| field.node.text() != Some("-1"));
+    { field }.and_then(|field| field.parse(amount::count)).unwrap_or_default()
 }
 
 fn ulimits(field: Field<'_>) -> Vec<wire::Ulimit> {
@@ -125,13 +104,7 @@ fn ulimits(field: Field<'_>) -> Vec<wire::Ulimit> {
 fn device(item: Field<'_>) -> Option<wire::Device> {
     if matches!(item.node.content, Content::Map(_)) {
         let mut fields = item.fields();
-        let mut text = |key| {
-            fields
-                .get(key)
-                .and_then(Field::text)
-                .unwrap_or_default()
-                .to_owned()
-        };
+        let mut text = |key| fields.get(key).and_then(Field::text).unwrap_or_default().to_owned();
         let device = wire::Device {
             source: text("source"),
             target: text("target"),
@@ -143,11 +116,7 @@ fn device(item: Field<'_>) -> Option<wire::Device> {
     let text = item.text()?;
     let mut parts = text.splitn(3, ':').map(str::to_owned);
     let mut part = || parts.next().unwrap_or_default();
-    Some(wire::Device {
-        source: part(),
-        target: part(),
-        permissions: part(),
-    })
+    Some(wire::Device { source: part(), target: part(), permissions: part() })
 }
 
 fn extra_hosts(field: Field<'_>) -> Vec<wire::ExtraHost> {
@@ -165,9 +134,9 @@ fn extra_hosts(field: Field<'_>) -> Vec<wire::ExtraHost> {
                 })
             })
             .collect(),
-        Content::Null | Content::Text { .. } | Content::List(_) => { field.items().into_iter() }
-            .map(|item| (item, item.text().and_then(pair)))
-            .collect(),
+        Content::Null | Content::Text { .. } | Content::List(_) => {
+            { field.items().into_iter() }.map(|item| (item, item.text().and_then(pair))).collect()
+        }
     };
     let mut hosts = Vec::new();
     for (item, pair) in pairs {
@@ -177,17 +146,12 @@ fn extra_hosts(field: Field<'_>) -> Vec<wire::ExtraHost> {
         };
         let bare = addr.trim_start_matches('[').trim_end_matches(']');
         match bare.parse::<IpAddr>() {
-            Ok(addr) => hosts.push(wire::ExtraHost {
-                name,
-                addr: addr.to_string(),
-            }),
+            Ok(addr) => hosts.push(wire::ExtraHost { name, addr: addr.to_string() }),
             Err(_) if addr == "host-gateway" => item.hint(format!(
                 "{name} will be unknown, since a cluster has no single host: write the address of \
                  the node that you mean"
             )),
-            Err(_) => item.refuse(format!(
-                "invalid address {addr:?} of {name}: expected an IP"
-            )),
+            Err(_) => item.refuse(format!("invalid address {addr:?} of {name}: expected an IP")),
         }
     }
     hosts
@@ -206,19 +170,12 @@ fn log_driver(field: Field<'_>) -> wire::LogDriver {
     }
     let options = fields.get("options").map(labels::read).unwrap_or_default();
     fields.finish();
-    wire::LogDriver {
-        name: name.unwrap_or(LOG_DRIVER).to_owned(),
-        options,
-    }
+    wire::LogDriver { name: name.unwrap_or(LOG_DRIVER).to_owned(), options }
 }
 
 fn container_labels(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<wire::Label> {
     let mut found = Vec::new();
-    for file in fields
-        .get("label_file")
-        .map(Field::one_or_more)
-        .unwrap_or_default()
-    {
+    for file in fields.get("label_file").map(Field::one_or_more).unwrap_or_default() {
         let Some(path) = file.text() else { continue };
         let read = scope.values.read(path).map_err(|error| error.to_string());
         let text = read.and_then(|bytes| {

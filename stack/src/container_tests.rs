@@ -1,5 +1,4 @@
-use crate::fixture::service;
-use crate::fixture::task;
+use crate::fixture::{service, task};
 use weft_proto::wire;
 
 fn options(keys: &str) -> wire::ContainerOptions {
@@ -30,38 +29,19 @@ fn every_option_reaches_the_container() {
     let dns = found.dns.unwrap();
     assert_eq!(
         (dns.servers, dns.search, dns.options),
-        (
-            vec!["8.8.8.8".to_owned()],
-            vec!["a.example".to_owned()],
-            vec!["ndots:1".to_owned()]
-        )
+        (vec!["8.8.8.8".to_owned()], vec!["a.example".to_owned()], vec!["ndots:1".to_owned()])
     );
-    assert_eq!(
-        (found.shm_bytes, found.pids_limit, found.disk_bytes),
-        (2 << 30, 100, 1 << 30)
-    );
+    assert_eq!((found.shm_bytes, found.pids_limit, found.disk_bytes), (2 << 30, 100, 1 << 30));
     assert_eq!(found.oom_score_adj, Some(-500));
     assert_eq!(found.sysctls[0].value, "1024");
-    let limits = found
-        .ulimits
-        .iter()
-        .map(|limit| (limit.name.as_str(), limit.soft, limit.hard));
-    assert_eq!(
-        limits.collect::<Vec<_>>(),
-        [("nproc", 65535, 65535), ("nofile", 20000, 40000)]
-    );
+    let limits = found.ulimits.iter().map(|limit| (limit.name.as_str(), limit.soft, limit.hard));
+    assert_eq!(limits.collect::<Vec<_>>(), [("nproc", 65535, 65535), ("nofile", 20000, 40000)]);
     let devices = found
         .devices
         .iter()
         .map(|device| format!("{}|{}|{}", device.source, device.target, device.permissions));
-    assert_eq!(
-        devices.collect::<Vec<_>>(),
-        ["/dev/ttyUSB0|/dev/x|rw", "/dev/fuse||"]
-    );
-    let hosts = found
-        .extra_hosts
-        .iter()
-        .map(|host| format!("{} {}", host.name, host.addr));
+    assert_eq!(devices.collect::<Vec<_>>(), ["/dev/ttyUSB0|/dev/x|rw", "/dev/fuse||"]);
+    let hosts = found.extra_hosts.iter().map(|host| format!("{} {}", host.name, host.addr));
     assert_eq!(hosts.collect::<Vec<_>>(), ["a 10.0.0.1", "b ::1", "c ::2"]);
     assert_eq!(found.log_driver.unwrap().name, "json-file");
 }
@@ -72,10 +52,8 @@ fn an_option_that_nobody_gave_is_left_to_the_image() {
     assert_eq!(plain.labels.len(), 1);
     let stack = plain.labels[0].clone();
     assert_eq!(stack.value, "shop");
-    let nothing = wire::ContainerOptions {
-        labels: vec![stack],
-        ..wire::ContainerOptions::default()
-    };
+    let nothing =
+        wire::ContainerOptions { labels: vec![stack], ..wire::ContainerOptions::default() };
     assert_eq!(plain, nothing);
     assert_eq!(options("pids_limit: -1").pids_limit, 0);
 }
@@ -93,10 +71,7 @@ fn labels_that_proxies_read_belong_to_the_service() {
 #[test]
 fn a_host_without_an_address_is_told() {
     let (_, hints) = service("extra_hosts: ['host.docker.internal:host-gateway']").unwrap();
-    assert!(
-        hints[0].contains("host.docker.internal will be unknown"),
-        "{hints:?}"
-    );
+    assert!(hints[0].contains("host.docker.internal will be unknown"), "{hints:?}");
     for text in ["[lonely]", "['a:b']"] {
         assert!(service(&format!("extra_hosts: {text}")).is_err(), "{text}");
     }
@@ -104,13 +79,9 @@ fn a_host_without_an_address_is_told() {
 
 #[test]
 fn options_without_effect_are_told_and_those_that_isolate_are_refused() {
-    for key in [
-        "pid: host",
-        "ipc: host",
-        "cpu_shares: 5",
-        "container_name: a",
-        "logging: {driver: loki}",
-    ] {
+    for key in
+        ["pid: host", "ipc: host", "cpu_shares: 5", "container_name: a", "logging: {driver: loki}"]
+    {
         assert_eq!(service(key).unwrap().1.len(), 1, "{key}");
     }
     for key in [

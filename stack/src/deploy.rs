@@ -1,14 +1,10 @@
 //! Reads `deploy`: mode, replicas, placement, resources, updates; and the older keys for the same.
 
-use crate::field::Field;
-use crate::field::Fields;
-use crate::field::amount;
+use crate::field::{Field, Fields, amount};
 use crate::labels;
 use crate::service::scale;
-use weft_proto::defaults;
-use weft_proto::spec::Constraint;
-use weft_proto::spec::SpreadPreference;
-use weft_proto::wire;
+use weft_proto::spec::{Constraint, SpreadPreference};
+use weft_proto::{defaults, wire};
 
 /// Label by which swarm-cronjob finds the services that it starts.
 const CRON_LABEL: &str = "swarm.cronjob.schedule";
@@ -49,12 +45,8 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
             );
         }
     }
-    spec.update = fields
-        .get("update_config")
-        .map(|f| update(f, &defaults::UPDATE));
-    spec.rollback = fields
-        .get("rollback_config")
-        .map(|f| update(f, &defaults::ROLLBACK));
+    spec.update = fields.get("update_config").map(|f| update(f, &defaults::UPDATE));
+    spec.rollback = fields.get("rollback_config").map(|f| update(f, &defaults::ROLLBACK));
     let job = spec.replicated_job.is_some() || spec.global_job.is_some();
     let task = spec.task.get_or_insert_default();
     task.restart = match fields.get("restart_policy") {
@@ -82,10 +74,8 @@ fn mode(
     match mode.and_then(Field::text).unwrap_or("replicated") {
         "replicated" => spec.replicated = Some(wire::ReplicatedMode { replicas: count }),
         "replicated-job" => {
-            spec.replicated_job = Some(wire::ReplicatedJobMode {
-                completions: count,
-                max_concurrent: count,
-            });
+            spec.replicated_job =
+                Some(wire::ReplicatedJobMode { completions: count, max_concurrent: count });
         }
         "global" => spec.global = Some(wire::GlobalMode {}),
         "global-job" => spec.global_job = Some(wire::GlobalJobMode {}),
@@ -136,17 +126,11 @@ fn restart_policy(field: Field<'_>, job: bool) -> wire::RestartPolicy {
         })
     });
     policy.condition = condition.map_or(policy.condition, Into::into);
-    let delay = fields
-        .get("delay")
-        .and_then(|field| field.parse(amount::millis));
+    let delay = fields.get("delay").and_then(|field| field.parse(amount::millis));
     policy.delay_ms = delay.unwrap_or(policy.delay_ms);
-    let attempts = fields
-        .get("max_attempts")
-        .and_then(|field| field.parse(amount::count));
+    let attempts = fields.get("max_attempts").and_then(|field| field.parse(amount::count));
     policy.max_attempts = attempts.unwrap_or_default();
-    let window = fields
-        .get("window")
-        .and_then(|field| field.parse(amount::millis));
+    let window = fields.get("window").and_then(|field| field.parse(amount::millis));
     policy.window_ms = window.unwrap_or_default();
     fields.finish();
     policy
@@ -155,17 +139,11 @@ fn restart_policy(field: Field<'_>, job: bool) -> wire::RestartPolicy {
 fn update(field: Field<'_>, default: &weft_proto::spec::UpdateConfig) -> wire::UpdateConfig {
     let mut fields = field.fields();
     let mut config = wire::UpdateConfig::from(default);
-    let parallelism = fields
-        .get("parallelism")
-        .and_then(|field| field.parse(amount::count));
+    let parallelism = fields.get("parallelism").and_then(|field| field.parse(amount::count));
     config.parallelism = parallelism.unwrap_or(config.parallelism);
-    let delay = fields
-        .get("delay")
-        .and_then(|field| field.parse(amount::millis));
+    let delay = fields.get("delay").and_then(|field| field.parse(amount::millis));
     config.delay_ms = delay.unwrap_or(config.delay_ms);
-    let monitor = fields
-        .get("monitor")
-        .and_then(|field| field.parse(amount::millis));
+    let monitor = fields.get("monitor").and_then(|field| field.parse(amount::millis));
     config.monitor_ms = monitor.or(config.monitor_ms);
     let action = fields.get("failure_action").and_then(|field| {
         field.parse(|text| match text {
@@ -184,9 +162,7 @@ fn update(field: Field<'_>, default: &weft_proto::spec::UpdateConfig) -> wire::U
         })
     });
     config.order = order.map_or(config.order, Into::into);
-    let ratio = fields
-        .get("max_failure_ratio")
-        .and_then(|field| field.parse(thousandths));
+    let ratio = fields.get("max_failure_ratio").and_then(|field| field.parse(thousandths));
     config.max_failure_thousandths = ratio.unwrap_or(config.max_failure_thousandths);
     fields.finish();
     config
@@ -204,9 +180,7 @@ type Both = (Option<wire::Resources>, Option<wire::Resources>);
 
 /// Reads `cpus`, `mem_limit` and `mem_reservation` of a service.
 fn old_resources(fields: &mut Fields<'_>) -> Both {
-    let cpus = fields
-        .get("cpus")
-        .and_then(|field| field.parse(amount::nano_cpus));
+    let cpus = fields.get("cpus").and_then(|field| field.parse(amount::nano_cpus));
     let mut size = |key| fields.get(key).and_then(|field| field.parse(amount::bytes));
     let (limit, reservation) = (size("mem_limit"), size("mem_reservation"));
     let resources = |nano_cpus: Option<u64>, memory_bytes: Option<u64>| {
@@ -223,10 +197,7 @@ fn resources(field: Field<'_>, task: &mut wire::TaskSpec) {
     if let Some(limits) = fields.get("limits") {
         let mut fields = limits.fields();
         amounts(&mut fields, task.limits.get_or_insert_default());
-        if let Some(pids) = fields
-            .get("pids")
-            .and_then(|field| field.parse(amount::count))
-        {
+        if let Some(pids) = fields.get("pids").and_then(|field| field.parse(amount::count)) {
             task.options.get_or_insert_default().pids_limit = pids;
         }
         fields.finish();
@@ -234,27 +205,19 @@ fn resources(field: Field<'_>, task: &mut wire::TaskSpec) {
     if let Some(reservations) = fields.get("reservations") {
         let mut fields = reservations.fields();
         amounts(&mut fields, task.reservations.get_or_insert_default());
-        let generic = fields
-            .get("generic_resources")
-            .map(Field::items)
-            .unwrap_or_default();
+        let generic = fields.get("generic_resources").map(Field::items).unwrap_or_default();
         task.reserved_generic = generic.into_iter().filter_map(generic_resource).collect();
         let devices = fields.get("devices").map(Field::items).unwrap_or_default();
-        task.reserved_generic
-            .extend(devices.into_iter().filter_map(device));
+        task.reserved_generic.extend(devices.into_iter().filter_map(device));
         fields.finish();
     }
     fields.finish();
 }
 
 fn amounts(fields: &mut Fields<'_>, resources: &mut wire::Resources) {
-    let cpus = fields
-        .get("cpus")
-        .and_then(|field| field.parse(amount::nano_cpus));
+    let cpus = fields.get("cpus").and_then(|field| field.parse(amount::nano_cpus));
     resources.nano_cpus = cpus.unwrap_or(resources.nano_cpus);
-    let memory = fields
-        .get("memory")
-        .and_then(|field| field.parse(amount::bytes));
+    let memory = fields.get("memory").and_then(|field| field.parse(amount::bytes));
     resources.memory_bytes = memory.unwrap_or(resources.memory_bytes);
 }
 
@@ -264,31 +227,18 @@ fn generic_resource(item: Field<'_>) -> Option<wire::GenericResource> {
     fields.finish();
     let mut fields = spec?.fields();
     let kind = fields.get("kind").and_then(Field::text);
-    let value = fields
-        .get("value")
-        .and_then(|field| field.parse(amount::count));
+    let value = fields.get("value").and_then(|field| field.parse(amount::count));
     fields.finish();
-    Some(wire::GenericResource {
-        name: kind?.to_owned(),
-        count: value?,
-    })
+    Some(wire::GenericResource { name: kind?.to_owned(), count: value? })
 }
 
 /// Reads a reserved device, which is a GPU in practice: it is counted as a generic resource.
 fn device(item: Field<'_>) -> Option<wire::GenericResource> {
     let mut fields = item.fields();
-    let capabilities = fields
-        .get("capabilities")
-        .map(Field::texts)
-        .unwrap_or_default();
-    let count = fields
-        .get("count")
-        .filter(|field| field.node.text() != Some("all"));
+    let capabilities = fields.get("capabilities").map(Field::texts).unwrap_or_default();
+    let count = fields.get("count").filter(|field| field.node.text() != Some("all"));
     let count = count.and_then(|field| field.parse(amount::count));
-    let ids = fields
-        .get("device_ids")
-        .map(Field::texts)
-        .unwrap_or_default();
+    let ids = fields.get("device_ids").map(Field::texts).unwrap_or_default();
     fields.skip(&["driver", "options"]);
     fields.finish();
     let name = capabilities.first()?.clone();
@@ -297,39 +247,26 @@ fn device(item: Field<'_>) -> Option<wire::GenericResource> {
          to the service with devices"
     ));
     let named = u64::try_from(ids.len()).unwrap_or_default();
-    Some(wire::GenericResource {
-        name,
-        count: count.unwrap_or(named.max(1)),
-    })
+    Some(wire::GenericResource { name, count: count.unwrap_or(named.max(1)) })
 }
 
 fn placement(field: Field<'_>, task: &mut wire::TaskSpec) {
     let mut fields = field.fields();
-    let constraints = fields
-        .get("constraints")
-        .map(Field::one_or_more)
-        .unwrap_or_default();
+    let constraints = fields.get("constraints").map(Field::one_or_more).unwrap_or_default();
     for item in constraints {
         let constraint = item.parse(str::parse::<Constraint>);
-        task.constraints
-            .extend(constraint.map(|constraint| constraint.to_string()));
+        task.constraints.extend(constraint.map(|constraint| constraint.to_string()));
     }
-    let preferences = fields
-        .get("preferences")
-        .map(Field::items)
-        .unwrap_or_default();
+    let preferences = fields.get("preferences").map(Field::items).unwrap_or_default();
     for item in preferences {
         let mut fields = item.fields();
         let spread = fields.get("spread").and_then(|field| {
             field.parse(|text| format!("spread={text}").parse::<SpreadPreference>())
         });
         fields.finish();
-        task.preferences
-            .extend(spread.map(|spread| wire::SpreadPreference { key: spread.key }));
+        task.preferences.extend(spread.map(|spread| wire::SpreadPreference { key: spread.key }));
     }
-    let most = fields
-        .get("max_replicas_per_node")
-        .and_then(|field| field.parse(amount::count));
+    let most = fields.get("max_replicas_per_node").and_then(|field| field.parse(amount::count));
     task.max_per_node = most.unwrap_or_default();
     fields.finish();
 }

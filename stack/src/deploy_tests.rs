@@ -15,10 +15,7 @@ fn all_four_modes_are_known() {
         assert_eq!(spec(text).replicated.unwrap().replicas, 1, "{text}");
     }
     assert_eq!(spec("{replicas: 0}").replicated.unwrap().replicas, 0);
-    assert_eq!(
-        service("scale: 3").unwrap().0.replicated.unwrap().replicas,
-        3
-    );
+    assert_eq!(service("scale: 3").unwrap().0.replicated.unwrap().replicas, 3);
     assert!(spec("{mode: global}").global.is_some());
     assert!(spec("{mode: global-job}").global_job.is_some());
     let job = spec("{mode: replicated-job, replicas: 4}");
@@ -35,20 +32,14 @@ fn restart_is_the_policy_where_there_is_no_other() {
     let condition = |keys: &str| restart(keys).unwrap().condition();
     assert_eq!(restart(""), None);
     assert_eq!(condition("restart: always"), wire::RestartCondition::Any);
-    assert_eq!(
-        condition("restart: unless-stopped"),
-        wire::RestartCondition::Any
-    );
+    assert_eq!(condition("restart: unless-stopped"), wire::RestartCondition::Any);
     assert_eq!(condition("restart: no"), wire::RestartCondition::None);
     assert_eq!(condition("restart: \"no\""), wire::RestartCondition::None);
     assert_eq!(restart("restart: on-failure:3").unwrap().max_attempts, 3);
     let both = "restart: always\ndeploy: {restart_policy: {condition: on-failure, delay: 5s, max_attempts: 3, window: 120s}}";
     let policy = restart(both).unwrap();
     assert_eq!(policy.condition(), wire::RestartCondition::OnFailure);
-    assert_eq!(
-        (policy.delay_ms, policy.max_attempts, policy.window_ms),
-        (5_000, 3, 120_000)
-    );
+    assert_eq!((policy.delay_ms, policy.max_attempts, policy.window_ms), (5_000, 3, 120_000));
 }
 
 #[test]
@@ -61,10 +52,7 @@ fn updates_are_as_written_with_docker_s_defaults() {
          max_failure_ratio: 0.3, order: start-first}}",
     );
     let rollback = rollback.rollback.unwrap();
-    assert_eq!(
-        (rollback.parallelism, rollback.monitor_ms),
-        (3, Some(60_000))
-    );
+    assert_eq!((rollback.parallelism, rollback.monitor_ms), (3, Some(60_000)));
     assert_eq!(rollback.max_failure_thousandths, 300);
     assert_eq!(rollback.order(), wire::UpdateOrder::StartFirst);
     assert!(refusal("deploy: {update_config: {max_failure_ratio: 3}}").contains("from 0 to 1"));
@@ -80,40 +68,19 @@ fn resources_and_placement_are_kept() {
     );
     let task = task.task.unwrap();
     let limits = task.limits.unwrap();
-    assert_eq!(
-        (limits.nano_cpus, limits.memory_bytes),
-        (500_000_000, 50 << 20)
-    );
+    assert_eq!((limits.nano_cpus, limits.memory_bytes), (500_000_000, 50 << 20));
     assert_eq!(task.options.unwrap().pids_limit, 7);
     assert_eq!(task.reservations.unwrap().nano_cpus, 250_000_000);
     assert_eq!(
-        (
-            task.reserved_generic[0].name.as_str(),
-            task.reserved_generic[0].count
-        ),
+        (task.reserved_generic[0].name.as_str(), task.reserved_generic[0].count),
         ("gpu", 2)
     );
-    assert_eq!(
-        task.constraints,
-        ["node.role==manager", "node.labels.a.b==c"]
-    );
-    assert_eq!(
-        (task.max_per_node, task.preferences[0].key.as_str()),
-        (5, "node.labels.az")
-    );
-    let old = service("mem_limit: 1g\ncpus: 2")
-        .unwrap()
-        .0
-        .task
-        .unwrap()
-        .limits
-        .unwrap();
+    assert_eq!(task.constraints, ["node.role==manager", "node.labels.a.b==c"]);
+    assert_eq!((task.max_per_node, task.preferences[0].key.as_str()), (5, "node.labels.az"));
+    let old = service("mem_limit: 1g\ncpus: 2").unwrap().0.task.unwrap().limits.unwrap();
     assert_eq!((old.memory_bytes, old.nano_cpus), (1 << 30, 2_000_000_000));
     let unknown = refusal("deploy:\n  placement:\n    constraints: [node=foo]");
-    assert!(
-        unknown.starts_with("1.yml:6:23: invalid constraints"),
-        "{unknown}"
-    );
+    assert!(unknown.starts_with("1.yml:6:23: invalid constraints"), "{unknown}");
 }
 
 #[test]
@@ -129,8 +96,5 @@ fn a_gpu_is_counted_as_a_generic_resource() {
 #[test]
 fn a_misspelt_key_is_refused_with_the_nearest_one() {
     let error = refusal("deploy:\n  replcas: 2");
-    assert_eq!(
-        error,
-        "1.yml:5:7: unknown key \"replcas\" in deploy: did you mean replicas?"
-    );
+    assert_eq!(error, "1.yml:5:7: unknown key \"replcas\" in deploy: did you mean replicas?");
 }

@@ -1,11 +1,9 @@
 //! Reads the environment of a service, with its files of variables.
 
-use crate::field::Field;
-use crate::field::Fields;
+use crate::field::{Field, Fields};
 use crate::scope::Scope;
-use crate::source;
-use crate::variables;
 use crate::yaml::Content;
+use crate::{source, variables};
 use std::io;
 
 /// Variables in the order in which they were given last.
@@ -29,9 +27,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
             scope.report.hint(&pair.node.place, text);
         }
     }
-    env.into_iter()
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect()
+    env.into_iter().map(|(name, value)| format!("{name}={value}")).collect()
 }
 
 fn put(env: &mut Environment, name: &str, value: String) {

@@ -1,8 +1,6 @@
 //! Reads secrets and configs: where their data comes from, and where tasks find them.
 
-use crate::field::Field;
-use crate::field::amount;
-use crate::field::nearest;
+use crate::field::{Field, amount, nearest};
 use crate::labels;
 use crate::objects::named;
 use crate::report::Place;
@@ -10,11 +8,9 @@ use crate::values::Values;
 use crate::yaml::Content;
 use std::collections::BTreeMap;
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
-use weft_proto::defaults;
 use weft_proto::object::Data;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::SecretOrConfigName;
-use weft_proto::wire;
+use weft_proto::spec::{SecretOrConfigKind, SecretOrConfigName};
+use weft_proto::{defaults, wire};
 
 /// Declared secrets or configs, by their name in the file.
 pub(crate) type Files = BTreeMap<String, File>;
@@ -40,9 +36,7 @@ pub(crate) fn read(
     values: Values<'_>,
 ) -> Files {
     let files = field.fields_of_names().into_iter();
-    files
-        .map(|entry| (entry.name.to_owned(), file(entry, kind, stack, values)))
-        .collect()
+    files.map(|entry| (entry.name.to_owned(), file(entry, kind, stack, values))).collect()
 }
 
 fn file(entry: Field<'_>, kind: SecretOrConfigKind, stack: &str, values: Values<'_>) -> File {
@@ -110,9 +104,7 @@ fn data(source: Field<'_>, text: &str, values: Values<'_>) -> Option<Data> {
         "environment" => match values.get(&source.node.place, text) {
             Some(value) => value.into_bytes(),
             None => {
-                source.refuse(format!(
-                    "variable {text} has no value: set it in the environment"
-                ));
+                source.refuse(format!("variable {text} has no value: set it in the environment"));
                 return None;
             }
         },
@@ -147,9 +139,7 @@ pub(crate) fn references(
     declared: &Files,
 ) -> Vec<wire::FileReference> {
     let items = field.items().into_iter();
-    items
-        .filter_map(|item| reference(item, kind, declared))
-        .collect()
+    items.filter_map(|item| reference(item, kind, declared)).collect()
 }
 
 fn reference(
@@ -170,9 +160,7 @@ fn reference(
             let mut number = |key| fields.get(key).and_then(|field| field.parse(amount::count));
             reference.uid = number("uid").unwrap_or_default();
             reference.gid = number("gid").unwrap_or_default();
-            reference.mode = fields
-                .get("mode")
-                .and_then(|field| field.parse(amount::mode));
+            reference.mode = fields.get("mode").and_then(|field| field.parse(amount::mode));
             fields.finish();
             if source.is_none() {
                 item.refuse(format!("a {kind} has no source: add source: NAME"));

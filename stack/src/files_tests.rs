@@ -1,5 +1,4 @@
-use crate::fixture::service;
-use crate::fixture::stack;
+use crate::fixture::{service, stack};
 use weft_proto::spec::DOCKER_STACK_LABEL;
 
 #[test]
@@ -12,16 +11,9 @@ fn data_comes_from_files_variables_and_the_file_itself() {
     );
     let stack = stack.unwrap();
     let files = stack.files.iter().map(|file| {
-        let data = file
-            .data
-            .as_ref()
-            .map(|data| String::from_utf8_lossy(data.bytes()).into_owned());
-        (
-            file.kind.to_string(),
-            file.spec.name.as_str(),
-            data.unwrap(),
-            file.spec.template,
-        )
+        let data =
+            file.data.as_ref().map(|data| String::from_utf8_lossy(data.bytes()).into_owned());
+        (file.kind.to_string(), file.spec.name.as_str(), data.unwrap(), file.spec.template)
     });
     let expected = [
         ("secret", "shop_a", "secret", false),
@@ -33,13 +25,7 @@ fn data_comes_from_files_variables_and_the_file_itself() {
         .map(|(kind, name, data, template)| (kind.to_owned(), name, data.to_owned(), template));
     // Nobody uses the external one.
     assert_eq!(files.collect::<Vec<_>>(), expected);
-    assert!(
-        stack.files[0]
-            .spec
-            .labels
-            .iter()
-            .any(|label| label.key == DOCKER_STACK_LABEL)
-    );
+    assert!(stack.files[0].spec.labels.iter().any(|label| label.key == DOCKER_STACK_LABEL));
 }
 
 #[test]
@@ -84,10 +70,7 @@ fn what_has_no_data_is_refused_with_its_remedy() {
         assert!(error.contains(&text), "{secret}: {error}");
     }
     let error = service("secrets: [db-password2]").unwrap_err();
-    assert!(
-        error.contains("1.yml:4:15: secret db-password2 is not declared"),
-        "{error}"
-    );
+    assert!(error.contains("1.yml:4:15: secret db-password2 is not declared"), "{error}");
     let near =
         stack("services: {a: {image: a, secrets: [pasword]}}\nsecrets: {password: {file: pw.txt}}");
     assert!(near.unwrap_err().contains("did you mean password?"));

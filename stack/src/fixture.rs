@@ -1,13 +1,9 @@
 //! Short ways to trees and stacks, for tests.
 
-use crate::Project;
-use crate::SourceFile;
-use crate::Sources;
-use crate::Stack;
 use crate::report::Report;
 use crate::variables::Variables;
-use crate::yaml;
 use crate::yaml::Node;
+use crate::{Project, SourceFile, Sources, Stack, yaml};
 use std::io;
 use std::path::Path;
 use weft_proto::wire;
@@ -46,10 +42,7 @@ pub(crate) fn files(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// The machine with [`environment`] and [`files`].
-pub(crate) const SOURCES: Sources<'static> = Sources {
-    environment: &environment,
-    read: &files,
-};
+pub(crate) const SOURCES: Sources<'static> = Sources { environment: &environment, read: &files };
 
 /// Reads files as `1.yml`, `2.yml`, ... in folder `/srv`.
 pub(crate) fn project(texts: &[&str]) -> Result<Project, String> {

@@ -1,12 +1,8 @@
 //! Merges stack files as Docker Compose does: later files win, lists are joined.
 
-use crate::mounts;
-use crate::ports;
 use crate::report::Report;
-use crate::yaml::Content;
-use crate::yaml::Entry;
-use crate::yaml::Merging;
-use crate::yaml::Node;
+use crate::yaml::{Content, Entry, Merging, Node};
+use crate::{mounts, ports};
 
 /// How the values of a key are merged.
 #[derive(Clone, Copy)]
@@ -41,11 +37,9 @@ fn rule(path: &[&str]) -> Rule {
         ["services", _, "ports"] => Rule::Items(ports::identity),
         ["services", _, "volumes"] => Rule::Items(mounts::identity),
         ["services", _, "secrets" | "configs"] => Rule::Items(file),
-        [
-            "services",
-            _,
-            "env_file" | "label_file" | "dns" | "dns_search" | "dns_opt" | "tmpfs",
-        ] => Rule::Lists,
+        ["services", _, "env_file" | "label_file" | "dns" | "dns_search" | "dns_opt" | "tmpfs"] => {
+            Rule::Lists
+        }
         ["services", _, "extra_hosts"] => Rule::Hosts,
         ["services", _, "logging"] => Rule::Driver,
         ["networks", _, "ipam", "config"] => Rule::Items(subnet),
@@ -61,9 +55,7 @@ fn file(node: &Node) -> Option<String> {
 
 fn has_other_driver(earlier: &Node, later: &Node) -> bool {
     let driver = |node: &Node| node.get("driver")?.text().map(str::to_owned);
-    driver(earlier)
-        .zip(driver(later))
-        .is_some_and(|(earlier, later)| earlier != later)
+    driver(earlier).zip(driver(later)).is_some_and(|(earlier, later)| earlier != later)
 }
 
 fn subnet(node: &Node) -> Option<String> {
@@ -201,11 +193,7 @@ fn as_map(node: Node, pairs: bool) -> Node {
             None => (text, Node::new(item.place.clone(), Content::Null)),
         };
         entries.retain(|known| known.key != key);
-        entries.push(Entry {
-            key: key.to_owned(),
-            place: item.place.clone(),
-            value,
-        });
+        entries.push(Entry { key: key.to_owned(), place: item.place.clone(), value });
     }
     Node::new(node.place, Content::Map(entries))
 }

@@ -20,11 +20,7 @@ fn later_files_win_and_lists_are_joined() {
             "deploy: {replicas: 2}",
             "{deploy: {replicas: 2, mode: global}}",
         ),
-        (
-            "deploy: {replicas: 1}",
-            "deploy: ",
-            "{deploy: {replicas: 1}}",
-        ),
+        ("deploy: {replicas: 1}", "deploy: ", "{deploy: {replicas: 1}}"),
         ("cap_add: [A]", "cap_add: [B]", "{cap_add: [A, B]}"),
         ("command: [a, b]", "command: c", "{command: c}"),
         ("entrypoint: [a]", "entrypoint: [b]", "{entrypoint: [b]}"),
@@ -53,11 +49,7 @@ fn later_files_win_and_lists_are_joined() {
             "ports: [{target: 80, published: 80}, 1]",
             "{ports: [{target: 80, published: 80}, '90:90', 1]}",
         ),
-        (
-            "volumes: ['a:/x', 'b:/y']",
-            "volumes: ['./c:/x:ro']",
-            "{volumes: ['./c:/x:ro', 'b:/y']}",
-        ),
+        ("volumes: ['a:/x', 'b:/y']", "volumes: ['./c:/x:ro']", "{volumes: ['./c:/x:ro', 'b:/y']}"),
         (
             "secrets: [a, {source: b, target: t}]",
             "secrets: [a, {source: c, target: t}]",

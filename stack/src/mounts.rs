@@ -1,12 +1,8 @@
 //! Reads the volumes of a service: named volumes, directories of the node, memory.
 
-use crate::field::Field;
-use crate::field::Fields;
-use crate::field::amount;
-use crate::field::nearest;
+use crate::field::{Field, Fields, amount, nearest};
 use crate::volumes::Volumes;
-use crate::yaml::Content;
-use crate::yaml::Node;
+use crate::yaml::{Content, Node};
 use weft_proto::wire;
 use weft_proto::wire::mount::Kind;
 
@@ -39,9 +35,7 @@ pub(crate) fn read(field: Field<'_>, volumes: &Volumes) -> Vec<wire::Mount> {
         };
         if let Some(other) = mounts.iter().find(|other| other.target == mount.target) {
             let (target, other) = (&mount.target, &other.source);
-            item.refuse(format!(
-                "{target} is mounted twice, first from {other:?}: remove one"
-            ));
+            item.refuse(format!("{target} is mounted twice, first from {other:?}: remove one"));
         }
         if DOCKER_SOCKETS.contains(&mount.source.as_str()) {
             item.hint(format!(
@@ -76,10 +70,7 @@ pub(crate) fn read_tmpfs(field: Field<'_>) -> Vec<wire::Mount> {
         Ok(mount)
     };
     let items = field.one_or_more();
-    items
-        .into_iter()
-        .filter_map(|item| item.parse(parse))
-        .collect()
+    items.into_iter().filter_map(|item| item.parse(parse)).collect()
 }
 
 fn of(kind: Kind, source: &str, target: &str) -> Result<wire::Mount, String> {
@@ -114,11 +105,7 @@ fn short(text: &str) -> Result<wire::Mount, String> {
         [source, target, options] => (*source, *target, options.trim_start_matches('/')),
         _ => return Err("expected SOURCE:TARGET or SOURCE:TARGET:ro".to_owned()),
     };
-    let kind = if is_path(source) {
-        Kind::Bind
-    } else {
-        Kind::Volume
-    };
+    let kind = if is_path(source) { Kind::Bind } else { Kind::Volume };
     let mut mount = of(kind, source, target)?;
     for option in options.split(',').filter(|option| !option.is_empty()) {
         match option {
@@ -151,11 +138,7 @@ fn long(item: Field<'_>) -> Option<wire::Mount> {
     let (source, target) = (text("source"), text("target"));
     let read_only = fields.get("read_only").is_some_and(Field::flag);
     fields.skip(&["consistency"]);
-    let (bind, volume, tmpfs) = (
-        fields.get("bind"),
-        fields.get("volume"),
-        fields.get("tmpfs"),
-    );
+    let (bind, volume, tmpfs) = (fields.get("bind"), fields.get("volume"), fields.get("tmpfs"));
     fields.finish();
     let kind = match kind {
         Some(kind) => kind,
@@ -188,13 +171,9 @@ fn long(item: Field<'_>) -> Option<wire::Mount> {
     }
     if let Some(tmpfs) = tmpfs {
         let mut fields = tmpfs.fields();
-        let size = fields
-            .get("size")
-            .and_then(|field| field.parse(amount::bytes));
+        let size = fields.get("size").and_then(|field| field.parse(amount::bytes));
         mount.size_bytes = size.unwrap_or_default();
-        mount.mode = fields
-            .get("mode")
-            .and_then(|field| field.parse(amount::mode));
+        mount.mode = fields.get("mode").and_then(|field| field.parse(amount::mode));
         fields.finish();
     }
     Some(mount)

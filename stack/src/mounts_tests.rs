@@ -38,55 +38,24 @@ fn volumes_are_read_in_every_form() {
             false,
         ),
         ("/d", Kind::Volume, "", "/d", false),
-        (
-            "{type: bind, source: /x, target: /d, read_only: true}",
-            Kind::Bind,
-            "/x",
-            "/d",
-            true,
-        ),
-        (
-            "{source: data, target: /d}",
-            Kind::Volume,
-            "shop_data",
-            "/d",
-            false,
-        ),
-        (
-            "{type: tmpfs, target: /d, tmpfs: {size: 64m, mode: 0700}}",
-            Kind::Tmpfs,
-            "",
-            "/d",
-            false,
-        ),
+        ("{type: bind, source: /x, target: /d, read_only: true}", Kind::Bind, "/x", "/d", true),
+        ("{source: data, target: /d}", Kind::Volume, "shop_data", "/d", false),
+        ("{type: tmpfs, target: /d, tmpfs: {size: 64m, mode: 0700}}", Kind::Tmpfs, "", "/d", false),
     ] {
         let found = mounts(&format!("[{}]", quoted(yaml))).unwrap();
-        let [mount] = found.as_slice() else {
-            panic!("{yaml}")
-        };
-        let seen = (
-            mount.kind(),
-            mount.source.as_str(),
-            mount.target.as_str(),
-            mount.read_only,
-        );
+        let [mount] = found.as_slice() else { panic!("{yaml}") };
+        let seen = (mount.kind(), mount.source.as_str(), mount.target.as_str(), mount.read_only);
         assert_eq!(seen, (kind, source, target, read_only), "{yaml}");
     }
     let nfs =
         mounts("[{type: volume, source: nfs, target: /d, volume: {nocopy: true, subpath: a}}]");
     let nfs = nfs.unwrap().remove(0);
-    assert_eq!(
-        (nfs.driver.as_str(), nfs.no_copy, nfs.subpath.as_str()),
-        ("nfs", true, "a")
-    );
+    assert_eq!((nfs.driver.as_str(), nfs.no_copy, nfs.subpath.as_str()), ("nfs", true, "a"));
     let bind = mounts(
         "[{type: bind, source: /x, target: /d, bind: {create_host_path: true, propagation: rshared}}]",
     );
     let bind = bind.unwrap().remove(0);
-    assert_eq!(
-        (bind.create_source, bind.propagation.as_str()),
-        (true, "rshared")
-    );
+    assert_eq!((bind.create_source, bind.propagation.as_str()), (true, "rshared"));
 }
 
 fn quoted(text: &str) -> String {
@@ -120,10 +89,7 @@ fn what_cannot_be_mounted_is_refused_with_its_remedy() {
         ("[data:/d, nfs:/d]", "mounted twice"),
         ("[{type: cluster, source: a, target: /d}]", "CSI"),
         ("[{type: bind, target: /d}]", "add source"),
-        (
-            "[{type: bind, source: /x, target: /d, readonly: true}]",
-            "did you mean read_only?",
-        ),
+        ("[{type: bind, source: /x, target: /d, readonly: true}]", "did you mean read_only?"),
         ("data:/d", "expected a list"),
     ] {
         let error = mounts(yaml).unwrap_err();

@@ -3,17 +3,14 @@
 use crate::field::Field;
 use crate::labels;
 use crate::objects::named;
-use crate::report::Place;
-use crate::report::Report;
-use crate::yaml::Content;
-use crate::yaml::Node;
+use crate::report::{Place, Report};
+use crate::yaml::{Content, Node};
 use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use weft_proto::defaults;
 use weft_proto::object::Network as Existing;
 use weft_proto::spec::HOST_NETWORK;
-use weft_proto::wire;
+use weft_proto::{defaults, wire};
 
 /// Network of services that name none.
 pub(crate) const DEFAULT: &str = "default";
@@ -58,9 +55,7 @@ impl Network {
 /// Reads `networks` at the top level.
 pub(crate) fn read(field: Field<'_>, stack: &str) -> Networks {
     let networks = field.fields_of_names().into_iter();
-    networks
-        .map(|entry| (entry.name.to_owned(), network(entry, stack)))
-        .collect()
+    networks.map(|entry| (entry.name.to_owned(), network(entry, stack))).collect()
 }
 
 /// The network that services without networks share.
@@ -104,11 +99,7 @@ fn network(entry: Field<'_>, stack: &str) -> Network {
             spec.name
         ));
     }
-    Network {
-        spec,
-        external: name.external,
-        place: entry.node.place.clone(),
-    }
+    Network { spec, external: name.external, place: entry.node.place.clone() }
 }
 
 fn driver(field: Field<'_>, external: bool) {
@@ -118,9 +109,7 @@ fn driver(field: Field<'_>, external: bool) {
             field.hint("a bridge ends at its node: an overlay network is made instead");
         }
         Some(_) if external => {}
-        Some(other) => field.refuse(format!(
-            "unknown network driver {other:?}: expected overlay"
-        )),
+        Some(other) => field.refuse(format!("unknown network driver {other:?}: expected overlay")),
     }
 }
 
@@ -151,10 +140,7 @@ fn ipam(field: Field<'_>, spec: &mut wire::NetworkSpec) {
     fields.finish();
     for config in configs {
         let mut fields = config.fields();
-        let subnet = |text: &str| {
-            text.parse::<IpNet>()
-                .map_err(|_| "expected e.g. 10.1.2.0/24")
-        };
+        let subnet = |text: &str| text.parse::<IpNet>().map_err(|_| "expected e.g. 10.1.2.0/24");
         let net = fields.get("subnet").and_then(|field| field.parse(subnet));
         let place = match net {
             Some(IpNet::V6(_)) => &mut spec.subnet6,
@@ -177,10 +163,8 @@ fn ipam(field: Field<'_>, spec: &mut wire::NetworkSpec) {
                 let text = format!("invalid address {addr:?}: expected e.g. 10.1.2.9");
                 field.report.refuse(&pair.node.place, text);
             }
-            spec.reserved.push(wire::ReservedAddress {
-                name: pair.name.to_owned(),
-                addr: addr.to_owned(),
-            });
+            spec.reserved
+                .push(wire::ReservedAddress { name: pair.name.to_owned(), addr: addr.to_owned() });
         }
         fields.finish();
     }
@@ -217,10 +201,7 @@ mod tests {
         let labels = read_one("{labels: [a=b]}").0.spec.labels;
         assert_eq!(
             labels,
-            [
-                labels::label("a", "b"),
-                labels::label(weft_proto::spec::DOCKER_STACK_LABEL, "shop")
-            ]
+            [labels::label("a", "b"), labels::label(weft_proto::spec::DOCKER_STACK_LABEL, "shop")]
         );
     }
 
@@ -233,10 +214,7 @@ mod tests {
         );
         let spec = network.spec;
         assert!(spec.internal && spec.attachable && spec.ipv4_only && !spec.encrypted);
-        assert_eq!(
-            (spec.subnet.as_str(), spec.subnet6.as_str()),
-            ("10.9.0.0/24", "fd00:9::/64")
-        );
+        assert_eq!((spec.subnet.as_str(), spec.subnet6.as_str()), ("10.9.0.0/24", "fd00:9::/64"));
         assert_eq!(spec.ip_range, "10.9.0.128/25");
         assert_eq!(spec.reserved[0].addr, "10.9.0.9");
         assert!(read_one("{driver_opts: {encrypted: ''}}").0.spec.encrypted);
@@ -248,14 +226,8 @@ mod tests {
         for (yaml, text) in [
             ("{driver: macvlan}", "unknown network driver"),
             ("{external: true, name: bridge}", "mode: host"),
-            (
-                "{ipam: {config: [{subnet: 10.9.0.0/24}, {subnet: 10.8.0.0/24}]}}",
-                "one subnet",
-            ),
-            (
-                "{ipam: {config: [{subnet: ten}]}}",
-                "expected e.g. 10.1.2.0/24",
-            ),
+            ("{ipam: {config: [{subnet: 10.9.0.0/24}, {subnet: 10.8.0.0/24}]}}", "one subnet"),
+            ("{ipam: {config: [{subnet: ten}]}}", "expected e.g. 10.1.2.0/24"),
             ("{atachable: true}", "did you mean attachable?"),
             ("overlay", "expected a map"),
         ] {

@@ -1,7 +1,6 @@
 //! Reads what networks, volumes, secrets and configs have in common: their name in the cluster.
 
-use crate::field::Field;
-use crate::field::Fields;
+use crate::field::{Field, Fields};
 use crate::yaml::Content;
 
 /// Name of an object in the cluster.

@@ -10,11 +10,7 @@ pub(crate) fn sort(mut services: Vec<Service>, report: &Report) -> Vec<Service> 
     while !services.is_empty() {
         let waits = |service: &Service| {
             let mut after = service.after.iter();
-            after.any(|dependency| {
-                services
-                    .iter()
-                    .any(|other| other.name == dependency.service)
-            })
+            after.any(|dependency| services.iter().any(|other| other.name == dependency.service))
         };
         let free = services.iter().position(|service| !waits(service));
         let next = services.remove(free.unwrap_or_default());
@@ -30,9 +26,7 @@ pub(crate) fn sort(mut services: Vec<Service>, report: &Report) -> Vec<Service> 
         let (before, rest) = sorted.split_at_mut(at);
         if let Some(service) = rest.first_mut() {
             let there = |name: &String| before.iter().any(|other| &other.name == name);
-            service
-                .after
-                .retain(|dependency| there(&dependency.service));
+            service.after.retain(|dependency| there(&dependency.service));
         }
     }
     sorted
@@ -42,8 +36,7 @@ pub(crate) fn sort(mut services: Vec<Service>, report: &Report) -> Vec<Service> 
 mod tests {
     use super::*;
     use crate::report::Place;
-    use crate::service::Condition;
-    use crate::service::Dependency;
+    use crate::service::{Condition, Dependency};
     use weft_proto::wire;
 
     fn sorted(services: &[(&str, &[&str])]) -> (Vec<String>, usize) {
@@ -56,33 +49,19 @@ mod tests {
                     condition: Condition::Started,
                 })
                 .collect(),
-            place: Place {
-                file: "f".into(),
-                line: 1,
-                column: 1,
-            },
+            place: Place { file: "f".into(), line: 1, column: 1 },
         };
         let report = Report::default();
         let sorted = sort(services.iter().map(service).collect(), &report);
         let hints = report.finish(()).unwrap().1;
-        (
-            sorted.into_iter().map(|service| service.name).collect(),
-            hints.len(),
-        )
+        (sorted.into_iter().map(|service| service.name).collect(), hints.len())
     }
 
     #[test]
     fn services_come_after_what_they_depend_on() {
-        let services: &[(&str, &[&str])] = &[
-            ("web", &["app", "off"]),
-            ("app", &["db"]),
-            ("log", &[]),
-            ("db", &[]),
-        ];
-        assert_eq!(
-            sorted(services),
-            (["log", "db", "app", "web"].map(str::to_owned).to_vec(), 0)
-        );
+        let services: &[(&str, &[&str])] =
+            &[("web", &["app", "off"]), ("app", &["db"]), ("log", &[]), ("db", &[])];
+        assert_eq!(sorted(services), (["log", "db", "app", "web"].map(str::to_owned).to_vec(), 0));
     }
 
     #[test]

@@ -2,13 +2,9 @@
 
 use crate::mounts;
 use crate::report::Place;
-use crate::yaml::Content;
-use crate::yaml::Entry;
-use crate::yaml::Node;
+use crate::yaml::{Content, Entry, Node};
 use std::collections::BTreeSet;
-use std::path::Component;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Component, Path, PathBuf};
 
 /// Folders that paths begin at.
 #[derive(Clone, Copy, Debug)]
@@ -64,9 +60,7 @@ pub(crate) struct RelativeBind {
 pub(crate) fn resolve(tree: &mut Node, roots: Roots<'_>) -> Vec<Place> {
     for kind in ["secrets", "configs"] {
         for Entry { value: file, .. } in entries(tree.get_mut(kind)) {
-            file.get_mut("file")
-                .into_iter()
-                .for_each(|path| roots.replace(path));
+            file.get_mut("file").into_iter().for_each(|path| roots.replace(path));
         }
     }
     let mut relative = Vec::new();
@@ -112,10 +106,7 @@ fn volume(volume: &mut Node, roots: Roots<'_>) -> bool {
 /// What a volume shows, and whether it is a path of the node. An explicit bind has no other source.
 fn source(volume: &Node) -> Option<(&str, bool)> {
     let Some(text) = volume.text() else {
-        let source = volume
-            .get("source")?
-            .text()
-            .filter(|text| !text.is_empty())?;
+        let source = volume.get("source")?.text().filter(|text| !text.is_empty())?;
         let is_path = match volume.get("type").and_then(Node::text) {
             Some(kind) => kind == "bind",
             None => mounts::is_path(source),
@@ -130,12 +121,7 @@ fn source(volume: &Node) -> Option<(&str, bool)> {
 pub(crate) fn binds(tree: &Node, relative: &BTreeSet<Place>) -> Vec<RelativeBind> {
     let services = tree.get("services").map(Node::entries).unwrap_or_default();
     let mut binds = Vec::new();
-    for Entry {
-        key,
-        value: service,
-        ..
-    } in services
-    {
+    for Entry { key, value: service, .. } in services {
         let Some(Content::List(volumes)) = service.get("volumes").map(|node| &node.content) else {
             continue;
         };
@@ -181,10 +167,7 @@ mod tests {
              secrets: {s: {file: s.txt}}",
         );
         let (project, home) = (Path::new("/srv/my app"), Path::new("/root"));
-        let roots = Roots {
-            project,
-            home: Some(home),
-        };
+        let roots = Roots { project, home: Some(home) };
         let relative = resolve(&mut files, roots).into_iter().collect();
         let binds = binds(&files, &relative);
         let binds: Vec<&str> = binds.iter().map(|bind| bind.path.as_str()).collect();

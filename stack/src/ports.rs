@@ -1,10 +1,8 @@
 //! Reads published ports: `127.0.0.1:8080:80/udp`, ranges, and the long form.
 
-use crate::field::Field;
-use crate::field::amount;
+use crate::field::{Field, amount};
 use crate::report::Report;
-use crate::yaml::Content;
-use crate::yaml::Node;
+use crate::yaml::{Content, Node};
 use ipnet::IpNet;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
@@ -24,10 +22,7 @@ pub(crate) struct Published {
 pub(crate) fn identity(node: &Node) -> Option<String> {
     let report = Report::default();
     let ports = read_item(Field::new("ports", node, &report));
-    report
-        .finish(ports)
-        .ok()
-        .map(|(ports, _)| format!("{ports:?}"))
+    report.finish(ports).ok().map(|(ports, _)| format!("{ports:?}"))
 }
 
 /// Reads the ports of a service.
@@ -62,10 +57,7 @@ fn read_item(item: Field<'_>) -> Vec<Published> {
             item.parse(short).unwrap_or_default()
         }
     };
-    if parsed
-        .iter()
-        .any(|port| port.host && port.port.published == 0)
-    {
+    if parsed.iter().any(|port| port.host && port.port.published == 0) {
         item.refuse("mode host needs a published port: add published: PORT");
     }
     parsed
@@ -83,11 +75,7 @@ fn short(text: &str) -> Result<Vec<Published>, String> {
     };
     let address = parts.next().map_or(Ok(String::new()), address)?;
     pair(target, published, |port| Published {
-        port: wire::Port {
-            protocol,
-            address: address.clone(),
-            ..port
-        },
+        port: wire::Port { protocol, address: address.clone(), ..port },
         host: false,
     })
 }
@@ -97,13 +85,9 @@ fn long(item: Field<'_>) -> Vec<Published> {
     // For people, and for proxies of other platforms.
     fields.skip(&["name", "app_protocol"]);
     let target = fields.get("target").and_then(|field| field.parse(range));
-    let published = fields
-        .get("published")
-        .filter(|field| field.node.text() != Some(""));
+    let published = fields.get("published").filter(|field| field.node.text() != Some(""));
     let published = published.and_then(|field| field.parse(range));
-    let protocol = fields
-        .get("protocol")
-        .and_then(|field| field.parse(protocol));
+    let protocol = fields.get("protocol").and_then(|field| field.parse(protocol));
     let address = fields.get("host_ip").and_then(|field| field.parse(address));
     let host = fields.get("mode").and_then(|field| {
         field.parse(|text| match text {
@@ -157,10 +141,7 @@ fn pair(
             target.len()
         ));
     }
-    Ok(target
-        .zip(published)
-        .map(|(target, published)| port(target, published))
-        .collect())
+    Ok(target.zip(published).map(|(target, published)| port(target, published)).collect())
 }
 
 fn range(text: &str) -> Result<RangeInclusive<u16>, String> {
@@ -171,9 +152,7 @@ fn range(text: &str) -> Result<RangeInclusive<u16>, String> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let range = port(first)?..=port(last)?;
     match range.is_empty() {
-        true => Err(format!(
-            "the range {text} ends before it begins: swap its ends"
-        )),
+        true => Err(format!("the range {text} ends before it begins: swap its ends")),
         false => Ok(range),
     }
 }
@@ -183,24 +162,16 @@ fn protocol(name: &str) -> Result<i32, String> {
         "tcp" => Ok(wire::Protocol::Tcp.into()),
         "udp" => Ok(wire::Protocol::Udp.into()),
         "sctp" => Ok(wire::Protocol::Sctp.into()),
-        _ => Err(format!(
-            "unknown protocol {name:?}: expected tcp, udp or sctp"
-        )),
+        _ => Err(format!("unknown protocol {name:?}: expected tcp, udp or sctp")),
     }
 }
 
 /// Parses an address of nodes. That for all addresses means those of its family.
 fn address(text: &str) -> Result<String, String> {
     let bare = text.trim_start_matches('[').trim_end_matches(']');
-    let address: IpAddr = bare
-        .parse()
-        .map_err(|_| format!("invalid address {text:?}: {SHAPE}"))?;
+    let address: IpAddr = bare.parse().map_err(|_| format!("invalid address {text:?}: {SHAPE}"))?;
     let whole = IpNet::from(address);
-    let prefix = if address.is_unspecified() {
-        0
-    } else {
-        whole.prefix_len()
-    };
+    let prefix = if address.is_unspecified() { 0 } else { whole.prefix_len() };
     Ok(IpNet::new(address, prefix).unwrap_or(whole).to_string())
 }
 
@@ -213,22 +184,14 @@ mod tests {
         let report = Report::default();
         let ports = read(Field::new("ports", &tree(yaml), &report));
         let shown = ports.iter().map(|Published { port, host }| {
-            let (protocol, host) = (
-                port.protocol().as_str_name(),
-                if *host { " host" } else { "" },
-            );
+            let (protocol, host) =
+                (port.protocol().as_str_name(), if *host { " host" } else { "" });
             let protocol = protocol.trim_start_matches("PROTOCOL_").to_lowercase();
             let address = &port.address;
-            format!(
-                "{address} {}:{}/{protocol}{host}",
-                port.published, port.target
-            )
+            format!("{address} {}:{}/{protocol}{host}", port.published, port.target)
         });
         let shown = shown.collect();
-        report
-            .finish(shown)
-            .map(|(ports, _)| ports)
-            .map_err(|error| error.to_string())
+        report.finish(shown).map(|(ports, _)| ports).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -237,15 +200,9 @@ mod tests {
             ("[80]", vec![" 0:80/tcp"]),
             ("[22:22]", vec![" 22:22/tcp"]),
             ("['8080:80/UDP']", vec![" 8080:80/udp"]),
-            (
-                "['9090-9091:8080-8081']",
-                vec![" 9090:8080/tcp", " 9091:8081/tcp"],
-            ),
+            ("['9090-9091:8080-8081']", vec![" 9090:8080/tcp", " 9091:8081/tcp"]),
             ("['3001-3002']", vec![" 0:3001/tcp", " 0:3002/tcp"]),
-            (
-                "['127.0.0.1:8001:8001']",
-                vec!["127.0.0.1/32 8001:8001/tcp"],
-            ),
+            ("['127.0.0.1:8001:8001']", vec!["127.0.0.1/32 8001:8001/tcp"]),
             ("['127.0.0.1::80']", vec!["127.0.0.1/32 0:80/tcp"]),
             ("['[::1]:80:80']", vec!["::1/128 80:80/tcp"]),
             ("['0.0.0.0:80:80']", vec!["0.0.0.0/0 80:80/tcp"]),
@@ -254,10 +211,7 @@ mod tests {
                 "[{target: 80, published: 80, mode: host, protocol: udp, host_ip: 10.0.0.1, name: x}]",
                 vec!["10.0.0.1/32 80:80/udp host"],
             ),
-            (
-                "[443:443/tcp, 443:443/udp, '443:443']",
-                vec![" 443:443/tcp", " 443:443/udp"],
-            ),
+            ("[443:443/tcp, 443:443/udp, '443:443']", vec![" 443:443/tcp", " 443:443/udp"]),
         ] {
             let expected = expected.into_iter().map(str::to_owned).collect();
             assert_eq!(ports(yaml), Ok(expected), "{yaml}");
@@ -267,10 +221,7 @@ mod tests {
     #[test]
     fn a_port_that_cannot_be_kept_is_refused_with_its_place() {
         for (yaml, text) in [
-            (
-                "['8000-8010:80']",
-                "f:1:2: invalid ports \"8000-8010:80\": 11 published ports for 1",
-            ),
+            ("['8000-8010:80']", "f:1:2: invalid ports \"8000-8010:80\": 11 published ports for 1"),
             ("['0:80']", "no port from 1 to 65535"),
             ("['80:70000']", "no port from 1 to 65535"),
             ("['web:80']", "no port"),

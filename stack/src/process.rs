@@ -1,9 +1,7 @@
 //! Reads what a service runs: command, environment, user, host name, health check.
 
 use crate::environment;
-use crate::field::Field;
-use crate::field::Fields;
-use crate::field::amount;
+use crate::field::{Field, Fields, amount};
 use crate::scope::Scope;
 use crate::yaml::Content;
 use weft_proto::convert::signal_name;
@@ -15,17 +13,9 @@ const NO_BREAK: char = '\u{a0}';
 
 /// Reads the keys about the process.
 pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::TaskSpec {
-    let mut text = |key| {
-        fields
-            .get(key)
-            .and_then(Field::text)
-            .unwrap_or_default()
-            .to_owned()
-    };
+    let mut text = |key| fields.get(key).and_then(Field::text).unwrap_or_default().to_owned();
     let (working_dir, user) = (text("working_dir"), text("user"));
-    let hostname = fields
-        .get("hostname")
-        .and_then(|field| field.parse(str::parse::<Hostname>));
+    let hostname = fields.get("hostname").and_then(|field| field.parse(str::parse::<Hostname>));
     let signal = fields.get("stop_signal").and_then(|field| {
         let known = |text: &str| signal_name(text).ok_or("expected a signal, e.g. SIGTERM");
         field.parse(known)
@@ -49,11 +39,7 @@ pub(crate) fn words(field: Field<'_>) -> Vec<String> {
     if !matches!(field.node.content, Content::Text { .. }) {
         return field.texts();
     }
-    if field
-        .node
-        .text()
-        .is_some_and(|text| text.contains(NO_BREAK))
-    {
+    if field.node.text().is_some_and(|text| text.contains(NO_BREAK)) {
         field.hint("no-break spaces, as web pages have them, count as spaces");
     }
     let split = |text: &str| {
@@ -76,11 +62,7 @@ fn health(field: Field<'_>) -> Option<wire::HealthCheck> {
     let mut fields = field.fields();
     let off = fields.get("disable").is_some_and(Field::flag);
     let test = fields.get("test").map(test).unwrap_or_default();
-    let mut time = |key| {
-        fields
-            .get(key)
-            .and_then(|field| field.parse(amount::millis))
-    };
+    let mut time = |key| fields.get(key).and_then(|field| field.parse(amount::millis));
     let check = wire::HealthCheck {
         command: if off { vec!["NONE".to_owned()] } else { test },
         interval_ms: time("interval").unwrap_or_default(),

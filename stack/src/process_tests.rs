@@ -1,5 +1,4 @@
-use crate::fixture::service;
-use crate::fixture::task;
+use crate::fixture::{service, task};
 
 #[test]
 fn a_command_is_cut_into_words_without_a_shell() {
@@ -13,29 +12,13 @@ fn a_command_is_cut_into_words_without_a_shell() {
     let image = task("entrypoint: [sh, -c]").image.unwrap();
     assert_eq!(image.entrypoint.unwrap().words, ["sh", "-c"]);
     assert_eq!(task("").image.unwrap().entrypoint, None);
-    assert_eq!(
-        task("entrypoint: []")
-            .image
-            .unwrap()
-            .entrypoint
-            .unwrap()
-            .words
-            .len(),
-        0
-    );
+    assert_eq!(task("entrypoint: []").image.unwrap().entrypoint.unwrap().words.len(), 0);
     let (pasted, hints) = service("command: run\u{a0}-p 80").unwrap();
     assert_eq!(pasted.task.unwrap().command, ["run", "-p", "80"]);
     assert_eq!(hints.len(), 1, "{hints:?}");
     let hints = service("command: a && b").unwrap().1;
-    assert!(
-        hints[0].contains("1.yml:4:14: no shell reads this command, so && is"),
-        "{hints:?}"
-    );
-    assert!(
-        service("command: a 'b")
-            .unwrap_err()
-            .contains("a quote is not closed")
-    );
+    assert!(hints[0].contains("1.yml:4:14: no shell reads this command, so && is"), "{hints:?}");
+    assert!(service("command: a 'b").unwrap_err().contains("a quote is not closed"));
 }
 
 #[test]
@@ -45,38 +28,12 @@ fn the_environment_wins_over_its_files() {
     let (spec, hints) = service(text).unwrap();
     let env = spec.task.unwrap().env;
     // B has a value in the file; alone it asks for that of the machine.
-    assert_eq!(
-        env,
-        [
-            "B=two words",
-            "TOKEN=t0ken",
-            "A=1.10",
-            "YES=yes",
-            "BIG=true",
-            "HOME=/root"
-        ]
-    );
-    assert!(
-        hints
-            .iter()
-            .any(|hint| hint.contains("GONE has no value here")),
-        "{hints:?}"
-    );
-    assert_eq!(
-        task("environment: [A=b=c, 'B=x y', A=d]").env,
-        ["B=x y", "A=d"]
-    );
-    assert_eq!(
-        task("env_file: [{path: none.env, required: false}]")
-            .env
-            .len(),
-        0
-    );
+    assert_eq!(env, ["B=two words", "TOKEN=t0ken", "A=1.10", "YES=yes", "BIG=true", "HOME=/root"]);
+    assert!(hints.iter().any(|hint| hint.contains("GONE has no value here")), "{hints:?}");
+    assert_eq!(task("environment: [A=b=c, 'B=x y', A=d]").env, ["B=x y", "A=d"]);
+    assert_eq!(task("env_file: [{path: none.env, required: false}]").env.len(), 0);
     let gone = service("env_file: [none.env]").unwrap_err();
-    assert!(
-        gone.contains("cannot read env_file /srv/none.env"),
-        "{gone}"
-    );
+    assert!(gone.contains("cannot read env_file /srv/none.env"), "{gone}");
 }
 
 #[test]
@@ -96,9 +53,7 @@ fn values_of_a_file_may_refer_to_earlier_lines_and_files() {
     let raw = task("env_file: [{path: last.env, format: raw}]").env;
     assert_eq!(raw, ["AGAIN=\"$URL\"", "RAW='$URL'"]);
     assert!(
-        service("env_file: [{path: last.env, format: json}]")
-            .unwrap_err()
-            .contains("expected raw")
+        service("env_file: [{path: last.env, format: json}]").unwrap_err().contains("expected raw")
     );
 }
 
@@ -110,34 +65,17 @@ fn health_checks_are_commands() {
     );
     assert_eq!(full.command, ["curl", "-f", "x"]);
     assert_eq!(
-        (
-            full.interval_ms,
-            full.timeout_ms,
-            full.retries,
-            full.start_period_ms
-        ),
+        (full.interval_ms, full.timeout_ms, full.retries, full.start_period_ms),
         (90_000, 10_000, 3, 40_000)
     );
-    assert_eq!(
-        check("{test: curl x || exit 1}").command,
-        ["/bin/sh", "-c", "curl x || exit 1"]
-    );
-    assert_eq!(
-        check("{test: [CMD-SHELL, curl x]}").command,
-        ["/bin/sh", "-c", "curl x"]
-    );
+    assert_eq!(check("{test: curl x || exit 1}").command, ["/bin/sh", "-c", "curl x || exit 1"]);
+    assert_eq!(check("{test: [CMD-SHELL, curl x]}").command, ["/bin/sh", "-c", "curl x"]);
     assert_eq!(check("{test: [NONE]}").command, ["NONE"]);
     assert_eq!(check("{disable: true}").command, ["NONE"]);
     assert!(
-        service("healthcheck: {test: [curl, x]}")
-            .unwrap_err()
-            .contains("[CMD, curl, -f, URL]")
+        service("healthcheck: {test: [curl, x]}").unwrap_err().contains("[CMD, curl, -f, URL]")
     );
-    assert!(
-        service("healthcheck: {interval: 10}")
-            .unwrap_err()
-            .contains("with its unit")
-    );
+    assert!(service("healthcheck: {interval: 10}").unwrap_err().contains("with its unit"));
 }
 
 #[test]
@@ -146,19 +84,9 @@ fn the_process_is_described_in_full() {
         "user: 1000:1000\nworking_dir: /srv\nhostname: '{{.Task.Slot}}.x'\nstop_signal: SIGINT\n\
          stop_grace_period: 1m",
     );
-    assert_eq!(
-        (task.user.as_str(), task.working_dir.as_str()),
-        ("1000:1000", "/srv")
-    );
+    assert_eq!((task.user.as_str(), task.working_dir.as_str()), ("1000:1000", "/srv"));
     assert_eq!(task.hostname, "{{.Task.Slot}}.x");
-    assert_eq!(
-        (task.stop_signal.as_str(), task.stop_grace_ms),
-        ("SIGINT", Some(60_000))
-    );
+    assert_eq!((task.stop_signal.as_str(), task.stop_grace_ms), ("SIGINT", Some(60_000)));
     assert!(service("hostname: '{{.Nope}}'").is_err());
-    assert!(
-        service("stop_signal: SIGNOPE")
-            .unwrap_err()
-            .contains("SIGTERM")
-    );
+    assert!(service("stop_signal: SIGNOPE").unwrap_err().contains("SIGTERM"));
 }

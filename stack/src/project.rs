@@ -1,21 +1,15 @@
 //! Reads files into one merged tree, as Docker merges them.
 
-use crate::load::Loaded;
-use crate::load::Loader;
+use crate::load::{Loaded, Loader};
 use crate::merge::merge;
-use crate::paths;
 use crate::paths::RelativeBind;
-use crate::report::Place;
-use crate::report::Problems;
-use crate::report::Report;
+use crate::report::{Place, Problems, Report};
 use crate::values::Defaults;
 use crate::variables::Lookup;
-use crate::yaml;
-use crate::yaml::Content;
-use crate::yaml::Node;
-use std::fmt;
-use std::io;
+use crate::yaml::{Content, Node};
+use crate::{paths, yaml};
 use std::path::Path;
+use std::{fmt, io};
 
 /// A stack file, as it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,11 +64,7 @@ impl Project {
         let mut loader = Loader::new(sources, &report, folder, first.unwrap_or_default());
         let trees = loader.all(files, verbatim).into_iter();
         let tree = trees.reduce(|earlier, later| merge(earlier, later, &report));
-        let Loaded {
-            relative,
-            defaults,
-            unset,
-        } = loader.finish();
+        let Loaded { relative, defaults, unset } = loader.finish();
         let unset: Vec<String> = unset.into_iter().collect();
         if !unset.is_empty() {
             report.note(format!(
@@ -84,19 +74,9 @@ impl Project {
             ));
         }
         let (tree, hints) = report.finish(tree)?;
-        let nowhere = Place {
-            file: "".into(),
-            line: 1,
-            column: 1,
-        };
+        let nowhere = Place { file: "".into(), line: 1, column: 1 };
         let tree = tree.unwrap_or_else(|| Node::new(nowhere, Content::Null));
-        Ok(Project {
-            binds: paths::binds(&tree, &relative),
-            tree,
-            defaults,
-            hints,
-            verbatim,
-        })
+        Ok(Project { binds: paths::binds(&tree, &relative), tree, defaults, hints, verbatim })
     }
 
     /// Name of the project, if the files have one.

@@ -1,19 +1,12 @@
-use crate::Project;
-use crate::SourceFile;
-use crate::fixture::SOURCES;
-use crate::fixture::project;
-use crate::fixture::stack;
+use crate::fixture::{SOURCES, project, stack};
+use crate::{Project, SourceFile};
 use std::path::Path;
 
 #[test]
 fn variables_come_from_the_environment_before_the_file() {
     let project = project(&["a: ${TOKEN} ${FROM_FILE} ${GONE}$NONE"]).unwrap();
     assert_eq!(project.to_json()["a"], "t0ken yes ");
-    assert!(
-        project.hints[0].contains("replaced by nothing: GONE, NONE;"),
-        "{:?}",
-        project.hints
-    );
+    assert!(project.hints[0].contains("replaced by nothing: GONE, NONE;"), "{:?}", project.hints);
 }
 
 #[test]
@@ -32,11 +25,7 @@ fn a_merged_file_reads_as_the_same_project() {
     let first = project(&[text, "services: {web: {ports: ['80:80']}}"]).unwrap();
     let again = project(&[&first.to_yaml()]).unwrap();
     assert_eq!(again.to_json(), first.to_json(), "{}", first.to_yaml());
-    assert!(
-        first.to_yaml().contains("command: echo $$HOME"),
-        "{}",
-        first.to_yaml()
-    );
+    assert!(first.to_yaml().contains("command: echo $$HOME"), "{}", first.to_yaml());
     let specs = |project: &Project| {
         let stack = project.stack("shop", &[], SOURCES).unwrap();
         stack.services[0].spec.clone()
@@ -46,10 +35,7 @@ fn a_merged_file_reads_as_the_same_project() {
 
 #[test]
 fn variables_can_be_left_alone() {
-    let file = SourceFile {
-        name: "a.yml".to_owned(),
-        bytes: b"image: ${TAG:?}$X\n".to_vec(),
-    };
+    let file = SourceFile { name: "a.yml".to_owned(), bytes: b"image: ${TAG:?}$X\n".to_vec() };
     let project = Project::read(&[file], Path::new("/srv"), SOURCES, true).unwrap();
     assert_eq!(project.to_yaml(), "image: ${TAG:?}$X\n");
 }
@@ -59,20 +45,13 @@ fn a_file_reads_the_same_however_it_was_saved() {
     let text = "services:\r\n  web:\r\n    image: nginx\r\n    environment:\r\n      A: ü\r\n";
     let wide = text.encode_utf16().flat_map(u16::to_le_bytes);
     let wide: Vec<u8> = [0xff, 0xfe].into_iter().chain(wide).collect();
-    let file = |bytes: Vec<u8>| SourceFile {
-        name: "a.yml".to_owned(),
-        bytes,
-    };
+    let file = |bytes: Vec<u8>| SourceFile { name: "a.yml".to_owned(), bytes };
     let read = |bytes| Project::read(&[file(bytes)], Path::new("/srv"), SOURCES, false).unwrap();
     let plain = read(text.replace('\r', "").into_bytes()).to_json();
     assert_eq!(read(text.as_bytes().to_vec()).to_json(), plain);
     assert_eq!(read(wide).to_json(), plain);
-    let latin = Project::read(
-        &[file(b"a: b\nc: M\xfcller".to_vec())],
-        Path::new("/srv"),
-        SOURCES,
-        false,
-    );
+    let latin =
+        Project::read(&[file(b"a: b\nc: M\xfcller".to_vec())], Path::new("/srv"), SOURCES, false);
     assert_eq!(
         latin.unwrap_err().to_string(),
         "a.yml:2:5: this is not UTF-8: save the file as UTF-8"
@@ -85,30 +64,14 @@ fn what_web_pages_add_to_a_copied_file_is_left_out() {
     let error = project(&[text]).unwrap_err();
     assert!(error.starts_with("1.yml:4:6: a single '$'"), "{error}");
     let project = project(&[&text.replace("$?", "2")]).unwrap();
-    assert_eq!(
-        project.to_json(),
-        serde_json::json!({"a": {"b": 1, "c": 2}})
-    );
-    assert!(
-        project.hints[0].starts_with("1.yml:3:1: no-break spaces"),
-        "{:?}",
-        project.hints
-    );
+    assert_eq!(project.to_json(), serde_json::json!({"a": {"b": 1, "c": 2}}));
+    assert!(project.hints[0].starts_with("1.yml:3:1: no-break spaces"), "{:?}", project.hints);
 }
 
 #[test]
 fn versions_and_names_are_no_obstacle() {
-    for top in [
-        "version: 3.8",
-        "version: '2'",
-        "version: '3'",
-        "name: other",
-        "x-any: [1]",
-    ] {
-        assert!(
-            stack(&format!("{top}\nservices: {{web: {{image: a}}}}")).is_ok(),
-            "{top}"
-        );
+    for top in ["version: 3.8", "version: '2'", "version: '3'", "name: other", "x-any: [1]"] {
+        assert!(stack(&format!("{top}\nservices: {{web: {{image: a}}}}")).is_ok(), "{top}");
     }
     let error = stack("service: {web: {image: a}}").unwrap_err();
     assert!(error.contains("did you mean services?"), "{error}");

@@ -55,10 +55,7 @@ pub(crate) struct Report {
 impl Report {
     /// Records a problem: the files are refused.
     pub(crate) fn refuse(&self, place: &Place, text: impl Into<String>) {
-        self.add(Problem {
-            place: place.clone(),
-            text: text.into(),
-        });
+        self.add(Problem { place: place.clone(), text: text.into() });
     }
 
     pub(crate) fn add(&self, problem: Problem) {

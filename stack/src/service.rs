@@ -1,21 +1,11 @@
 //! Reads a service and translates it to Weft's spec.
 
-use crate::attachments;
-use crate::container;
-use crate::deploy;
-use crate::field::Field;
-use crate::field::Fields;
-use crate::field::amount;
-use crate::files;
-use crate::labels;
+use crate::field::{Field, Fields, amount};
 use crate::labels::label;
-use crate::mounts;
-use crate::ports;
-use crate::process;
 use crate::report::Place;
 use crate::scope::Scope;
-use crate::unused;
 use crate::yaml::Content;
+use crate::{attachments, container, deploy, files, labels, mounts, ports, process, unused};
 use std::collections::BTreeSet;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
@@ -79,9 +69,9 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     let pull = fields.get("pull_policy").and_then(pull_policy);
     task.image = Some(wire::Image {
         reference: image.unwrap_or_default().to_owned(),
-        entrypoint: fields.get("entrypoint").map(|field| wire::Words {
-            words: process::words(field),
-        }),
+        entrypoint: fields
+            .get("entrypoint")
+            .map(|field| wire::Words { words: process::words(field) }),
         pull: pull.unwrap_or_default().into(),
         ..wire::Image::default()
     });
@@ -96,9 +86,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         ("secrets", SecretOrConfigKind::Secret, &scope.secrets),
         ("configs", SecretOrConfigKind::Config, &scope.configs),
     ] {
-        let references = fields
-            .get(key)
-            .map(|f| files::references(f, kind, declared));
+        let references = fields.get(key).map(|f| files::references(f, kind, declared));
         task.files.extend(references.unwrap_or_default());
     }
     let mut spec = wire::ServiceSpec {
@@ -110,11 +98,8 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     attachments::read(&mut fields, entry.name, scope, &mut spec);
     publish(&mut fields, &mut spec);
     spec.labels = labels::of_stack(std::mem::take(&mut spec.labels), scope.stack);
-    spec.labels
-        .push(label(IMAGE_LABEL, image.unwrap_or_default()));
-    let after = fields
-        .get("depends_on")
-        .map(|field| dependencies(field, scope));
+    spec.labels.push(label(IMAGE_LABEL, image.unwrap_or_default()));
+    let after = fields.get("depends_on").map(|field| dependencies(field, scope));
     unused::read(&mut fields);
     fields.finish();
     image?;
@@ -140,10 +125,7 @@ fn image<'a>(entry: Field<'a>, fields: &mut Fields<'a>) -> Option<&'a str> {
         let text = image.text()?;
         let text = text.trim();
         if text.is_empty() {
-            image.refuse(format!(
-                "service {} has an empty image: name one",
-                entry.name
-            ));
+            image.refuse(format!("service {} has an empty image: name one", entry.name));
         }
         return Some(text);
     }
@@ -216,9 +198,7 @@ fn dependencies(field: Field<'_>, scope: &Scope<'_>) -> Vec<Dependency> {
         let mut condition = None;
         if map {
             let mut fields = entry.fields();
-            condition = fields
-                .get("condition")
-                .and_then(|field| field.parse(self::condition));
+            condition = fields.get("condition").and_then(|field| field.parse(self::condition));
             fields.skip(&["required", "restart"]);
             fields.finish();
         }
@@ -241,7 +221,5 @@ fn condition(text: &str) -> Result<Condition, &'static str> {
 
 /// Reads the number of replicas that `scale` of a service gives.
 pub(crate) fn scale(fields: &mut Fields<'_>) -> Option<u32> {
-    fields
-        .get("scale")
-        .and_then(|field| field.parse(amount::count))
+    fields.get("scale").and_then(|field| field.parse(amount::count))
 }

@@ -61,10 +61,7 @@ fn utf8(bytes: &[u8]) -> Result<String, NotText> {
         Ok(text) => Ok(text.to_owned()),
         Err(error) => {
             let valid = bytes.get(..error.valid_up_to()).unwrap_or_default();
-            Err(after(
-                &String::from_utf8_lossy(valid),
-                "is not UTF-8: save the file as UTF-8",
-            ))
+            Err(after(&String::from_utf8_lossy(valid), "is not UTF-8: save the file as UTF-8"))
         }
     }
 }
@@ -72,11 +69,7 @@ fn utf8(bytes: &[u8]) -> Result<String, NotText> {
 /// Place of the character after `text`.
 fn after(text: &str, reason: &'static str) -> NotText {
     let last = text.rsplit('\n').next().unwrap_or_default();
-    NotText {
-        line: text.matches('\n').count() + 1,
-        column: last.chars().count() + 1,
-        reason,
-    }
+    NotText { line: text.matches('\n').count() + 1, column: last.chars().count() + 1, reason }
 }
 
 #[cfg(test)]

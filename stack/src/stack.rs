@@ -1,25 +1,16 @@
 //! Translates a merged project into the objects of a stack.
 
-use crate::Project;
-use crate::Sources;
 use crate::check::check;
 use crate::field::Field;
-use crate::files;
 use crate::files::File;
-use crate::networks;
-use crate::networks::DEFAULT;
-use crate::networks::Network;
-use crate::order;
+use crate::networks::{DEFAULT, Network};
 use crate::paths::RelativeBind;
-use crate::report::Problem;
-use crate::report::Problems;
-use crate::report::Report;
+use crate::report::{Problem, Problems, Report};
 use crate::scope::Scope;
-use crate::service;
 use crate::service::Service;
 use crate::values::Values;
-use crate::volumes;
 use crate::volumes::Volume;
+use crate::{Project, Sources, files, networks, order, service, volumes};
 use std::collections::BTreeSet;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
@@ -65,21 +56,14 @@ impl Project {
         profiles: &[String],
         sources: Sources<'_>,
     ) -> Result<Stack, Problems> {
-        let values = Values {
-            sources,
-            defaults: &self.defaults,
-        };
+        let values = Values { sources, defaults: &self.defaults };
         let report = Report::default();
         let mut fields = Field::new("the file", &self.tree, &report).fields();
         // What the schema's version allowed is allowed anyway.
         fields.skip(&["version", "name"]);
         let services = fields.get("services");
-        let networks = fields
-            .get("networks")
-            .map(|field| networks::read(field, name));
-        let volumes = fields
-            .get("volumes")
-            .map(|field| volumes::read(field, name));
+        let networks = fields.get("networks").map(|field| networks::read(field, name));
+        let volumes = fields.get("volumes").map(|field| volumes::read(field, name));
         let mut files = |key, kind| {
             let field = fields.get(key);
             let files = field.map(|field| files::read(field, kind, name, values));
@@ -94,10 +78,7 @@ impl Project {
         let entries = services.map(Field::fields_of_names).unwrap_or_default();
         if entries.is_empty() {
             let place = &services.map_or(&self.tree, |field| field.node).place;
-            report.refuse(
-                place,
-                "there are no services: add services: with at least one",
-            );
+            report.refuse(place, "there are no services: add services: with at least one");
         }
         let mut scope = Scope {
             stack: name,
@@ -110,17 +91,10 @@ impl Project {
             secrets,
             configs,
         };
-        let names = { scope.services.iter() }
-            .map(|service| format!("{name}_{service}"))
-            .collect();
+        let names = { scope.services.iter() }.map(|service| format!("{name}_{service}")).collect();
         let default = || networks::default(&self.tree, name, &report);
-        scope
-            .networks
-            .entry(DEFAULT.to_owned())
-            .or_insert_with(default);
-        let services = entries
-            .into_iter()
-            .filter_map(|entry| service::read(entry, &scope));
+        scope.networks.entry(DEFAULT.to_owned()).or_insert_with(default);
+        let services = entries.into_iter().filter_map(|entry| service::read(entry, &scope));
         let services = order::sort(services.collect(), &report);
         if report.is_clean() {
             // Otherwise it would repeat what is known.
@@ -143,36 +117,25 @@ impl Project {
 }
 
 fn used_networks(scope: Scope<'_>, services: &[Service]) -> Vec<Network> {
-    let tasks = services
-        .iter()
-        .filter_map(|service| service.spec.task.as_ref());
+    let tasks = services.iter().filter_map(|service| service.spec.task.as_ref());
     let used = tasks.flat_map(|task| task.networks.iter().map(|network| &network.network_id));
     let used: BTreeSet<&String> = used.collect();
     let networks = scope.networks.into_values();
-    networks
-        .filter(|network| used.contains(&network.spec.name))
-        .collect()
+    networks.filter(|network| used.contains(&network.spec.name)).collect()
 }
 
 fn used_volumes(scope: &Scope<'_>, services: &[Service]) -> Vec<Volume> {
-    let tasks = services
-        .iter()
-        .filter_map(|service| service.spec.task.as_ref());
+    let tasks = services.iter().filter_map(|service| service.spec.task.as_ref());
     let used = tasks.flat_map(|task| &task.mounts);
     let used = used.filter(|mount| mount.kind() == wire::mount::Kind::Volume);
     let used: BTreeSet<&String> = used.map(|mount| &mount.source).collect();
     let volumes = scope.volumes.values();
-    volumes
-        .filter(|volume| used.contains(&volume.spec.name))
-        .cloned()
-        .collect()
+    volumes.filter(|volume| used.contains(&volume.spec.name)).cloned().collect()
 }
 
 /// All files of the stack itself, and those of others that a service needs.
 fn used_files(scope: &Scope<'_>, services: &[Service]) -> Vec<File> {
-    let tasks = services
-        .iter()
-        .filter_map(|service| service.spec.task.as_ref());
+    let tasks = services.iter().filter_map(|service| service.spec.task.as_ref());
     let used = tasks.flat_map(|task| task.files.iter().map(|file| (file.kind, &file.material_id)));
     let used: BTreeSet<(i32, &String)> = used.collect();
     let needed = |file: &&File| {

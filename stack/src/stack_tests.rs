@@ -1,7 +1,4 @@
-use crate::fixture::SOURCES;
-use crate::fixture::project;
-use crate::fixture::service;
-use crate::fixture::stack;
+use crate::fixture::{SOURCES, project, service, stack};
 use crate::labels::label;
 use crate::service::Condition;
 
@@ -23,22 +20,12 @@ fn services_have_docker_s_names_and_labels() {
 #[test]
 fn a_service_without_an_image_is_refused_by_name() {
     let error = stack("services:\n  web: {deploy: {replicas: 2}}\n").unwrap_err();
-    assert!(
-        error.contains("1.yml:2:8: service web has no image: add image"),
-        "{error}"
-    );
+    assert!(error.contains("1.yml:2:8: service web has no image: add image"), "{error}");
     let build = stack("services: {web: {build: .}}").unwrap_err();
     assert!(build.contains("docker build -t web"), "{build}");
     let both = service("build: .").unwrap().1;
-    assert!(
-        both[0].contains("not built when a stack is deployed"),
-        "{both:?}"
-    );
-    assert!(
-        stack("services: {}")
-            .unwrap_err()
-            .contains("there are no services")
-    );
+    assert!(both[0].contains("not built when a stack is deployed"), "{both:?}");
+    assert!(stack("services: {}").unwrap_err().contains("there are no services"));
     assert!(stack("").unwrap_err().contains("there are no services"));
 }
 
@@ -68,25 +55,11 @@ fn dependencies_say_what_to_wait_for_and_are_never_an_error() {
          init: {image: a, depends_on: [db, gone]}\n",
     );
     let stack = stack.unwrap();
-    let order: Vec<&str> = stack
-        .services
-        .iter()
-        .map(|service| service.name.as_str())
-        .collect();
+    let order: Vec<&str> = stack.services.iter().map(|service| service.name.as_str()).collect();
     assert_eq!(order, ["db", "init", "web"]);
-    let conditions = stack.services[2]
-        .after
-        .iter()
-        .map(|dependency| dependency.condition);
-    assert_eq!(
-        conditions.collect::<Vec<_>>(),
-        [Condition::Healthy, Condition::Completed]
-    );
-    assert!(
-        stack.hints[0].contains("there is no service gone"),
-        "{:?}",
-        stack.hints
-    );
+    let conditions = stack.services[2].after.iter().map(|dependency| dependency.condition);
+    assert_eq!(conditions.collect::<Vec<_>>(), [Condition::Healthy, Condition::Completed]);
+    assert!(stack.hints[0].contains("there is no service gone"), "{:?}", stack.hints);
 }
 
 #[test]
@@ -96,15 +69,8 @@ fn directories_of_this_machine_are_told_unless_one_node_runs_the_service() {
         stack(&text).unwrap().local_paths
     };
     let problems = paths("");
-    assert!(
-        problems[0]
-            .to_string()
-            .contains("any node may run web, and has to have /srv/x")
-    );
-    assert_eq!(
-        paths("{placement: {constraints: [node.hostname == n1]}}"),
-        []
-    );
+    assert!(problems[0].to_string().contains("any node may run web, and has to have /srv/x"));
+    assert_eq!(paths("{placement: {constraints: [node.hostname == n1]}}"), []);
     let absolute = stack("services: {web: {image: a, volumes: ['/x:/x']}}").unwrap();
     assert_eq!(absolute.local_paths, []);
 }

@@ -2,8 +2,7 @@
 
 use ipnet::IpNet;
 use std::collections::BTreeSet;
-use weft_proto::spec::Mode;
-use weft_proto::spec::ServiceSpec;
+use weft_proto::spec::{Mode, ServiceSpec};
 use weft_proto::wire;
 
 /// Puts into the spec of a file what `old` has and no file can say: the schedule of a job and how many
@@ -49,8 +48,7 @@ fn keep_address(port: &mut wire::Port, before: &[wire::Port]) {
     };
     let old = before.iter().find(same).map(|old| old.address.as_str());
     let network = |text: &&str| {
-        text.parse::<IpNet>()
-            .is_ok_and(|net| (1..net.max_prefix_len()).contains(&net.prefix_len()))
+        text.parse::<IpNet>().is_ok_and(|net| (1..net.max_prefix_len()).contains(&net.prefix_len()))
     };
     if let Some(address) = old.filter(network) {
         address.clone_into(&mut port.address);

@@ -4,14 +4,7 @@
 use crate::field::Fields;
 
 /// Describe or document, or have their effect elsewhere.
-const SILENT: &[&str] = &[
-    "annotations",
-    "attach",
-    "develop",
-    "domainname",
-    "expose",
-    "links",
-];
+const SILENT: &[&str] = &["annotations", "attach", "develop", "domainname", "expose", "links"];
 
 /// Work without, or not as well; with what to do.
 const HINTS: &[(&str, &str)] = &[
@@ -26,10 +19,7 @@ const HINTS: &[(&str, &str)] = &[
     ("cpu_rt_runtime", "use deploy.resources.limits.cpus"),
     ("cpu_shares", "use deploy.resources.reservations.cpus"),
     ("cpuset", "use deploy.resources.limits.cpus"),
-    (
-        "external_links",
-        "put both services on a network, and use the other one's name",
-    ),
+    ("external_links", "put both services on a network, and use the other one's name"),
     ("ipc", "containers have shared memory of their own"),
     ("mac_address", "the cluster chooses it"),
     ("mem_swappiness", "the node's own value holds"),
@@ -46,17 +36,11 @@ const REFUSED: &[(&str, &str)] = &[
     ("gpus", "name the devices in devices, e.g. nvidia.com/gpu=0"),
     ("models", "run the model as a service"),
     ("post_start", "put the command into the image's entrypoint"),
-    (
-        "pre_stop",
-        "let the program do it when it gets the stop signal",
-    ),
+    ("pre_stop", "let the program do it when it gets the stop signal"),
     ("provider", "run it as a service with an image"),
     ("use_api_socket", "mount the socket under volumes"),
     ("userns_mode", "set user to run as somebody else than root"),
-    (
-        "volumes_from",
-        "declare a volume, and mount it in both services",
-    ),
+    ("volumes_from", "declare a volume, and mount it in both services"),
 ];
 
 /// Container runtimes that are the usual one.
@@ -96,9 +80,7 @@ pub(crate) fn read(fields: &mut Fields<'_>) {
         field.refuse("isolation is for Windows: remove it");
     }
     if let Some(field) = fields.get("platform")
-        && field
-            .text()
-            .is_some_and(|platform| !platform.starts_with("linux"))
+        && field.text().is_some_and(|platform| !platform.starts_with("linux"))
     {
         field.refuse("nodes run Linux: expected linux/ARCHITECTURE");
     }

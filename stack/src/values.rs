@@ -4,10 +4,9 @@
 use crate::Sources;
 use crate::report::Place;
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fmt, io};
 
 /// Variables of files `.env`, by the names of the stack files that may refer to them.
 pub(crate) type Defaults = BTreeMap<Arc<str>, Arc<BTreeMap<String, String>>>;

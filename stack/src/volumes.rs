@@ -48,9 +48,7 @@ impl Volume {
 /// Reads `volumes` at the top level.
 pub(crate) fn read(field: Field<'_>, stack: &str) -> Volumes {
     let volumes = field.fields_of_names().into_iter();
-    volumes
-        .map(|entry| (entry.name.to_owned(), volume(entry, stack)))
-        .collect()
+    volumes.map(|entry| (entry.name.to_owned(), volume(entry, stack))).collect()
 }
 
 fn volume(entry: Field<'_>, stack: &str) -> Volume {
@@ -65,10 +63,7 @@ fn volume(entry: Field<'_>, stack: &str) -> Volume {
     let labels = fields.get("labels").map(labels::read).unwrap_or_default();
     fields.finish();
     let spec = match name.external {
-        true => wire::VolumeSpec {
-            name: name.text,
-            ..wire::VolumeSpec::default()
-        },
+        true => wire::VolumeSpec { name: name.text, ..wire::VolumeSpec::default() },
         false => wire::VolumeSpec {
             name: name.text,
             driver: driver.unwrap_or_default().to_owned(),
@@ -76,11 +71,7 @@ fn volume(entry: Field<'_>, stack: &str) -> Volume {
             labels: labels::of_stack(labels, stack),
         },
     };
-    Volume {
-        spec,
-        external: name.external,
-        place: entry.node.place.clone(),
-    }
+    Volume { spec, external: name.external, place: entry.node.place.clone() }
 }
 
 #[cfg(test)]
@@ -100,10 +91,7 @@ mod tests {
         let names = volumes.iter().map(|volume| volume.spec.name.as_str());
         assert_eq!(names.collect::<Vec<_>>(), ["shop_data", "shop_nfs", "out"]);
         let exists = |driver: &str| {
-            let spec = wire::VolumeSpec {
-                driver: driver.to_owned(),
-                ..volumes[0].spec.clone()
-            };
+            let spec = wire::VolumeSpec { driver: driver.to_owned(), ..volumes[0].spec.clone() };
             let volume = wire::Volume {
                 id: weft_proto::VolumeId::from_entropy(1).to_string(),
                 spec: Some(spec),

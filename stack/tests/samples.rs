@@ -1,21 +1,13 @@
 //! Whole stack files: each is translated, or refused with file, line, column and remedy.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 use weft_proto::wire;
-use weft_stack::Project;
-use weft_stack::SourceFile;
-use weft_stack::Sources;
-use weft_stack::Stack;
+use weft_stack::{Project, SourceFile, Sources, Stack};
 
 /// The machine on which files are read.
-const SOURCES: Sources<'static> = Sources {
-    environment: &|_| None,
-    read: &content,
-};
+const SOURCES: Sources<'static> = Sources { environment: &|_| None, read: &content };
 
 /// Every file that they name contains the same variable.
 #[expect(clippy::unnecessary_wraps, reason = "the type of a reader")]
@@ -39,39 +31,23 @@ fn read_merged(paths: &[&Path]) -> Result<(Project, Stack), String> {
     let file = |path: &&Path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let bytes = fs::read(path).map_err(|error| error.to_string())?;
-        Ok(SourceFile {
-            name: name.into_owned(),
-            bytes,
-        })
+        Ok(SourceFile { name: name.into_owned(), bytes })
     };
     let files: Result<Vec<SourceFile>, String> = paths.iter().map(file).collect();
     merged(&files?)
 }
 
 fn own(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/files")
-        .join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/files").join(name)
 }
 
 #[test]
 fn a_usual_stack_becomes_services_in_order() {
     let stack = read(&[&own("shop.yml")]).unwrap();
-    let services = stack
-        .services
-        .iter()
-        .map(|service| service.spec.name.as_str());
-    assert_eq!(
-        services.collect::<Vec<_>>(),
-        ["demo_api", "demo_web", "demo_db", "demo_agent"]
-    );
-    let [hint] = stack.hints.as_slice() else {
-        panic!("{:?}", stack.hints)
-    };
-    assert!(
-        hint.contains("/run/weft/docker.sock:/var/run/docker.sock"),
-        "{hint}"
-    );
+    let services = stack.services.iter().map(|service| service.spec.name.as_str());
+    assert_eq!(services.collect::<Vec<_>>(), ["demo_api", "demo_web", "demo_db", "demo_agent"]);
+    let [hint] = stack.hints.as_slice() else { panic!("{:?}", stack.hints) };
+    assert!(hint.contains("/run/weft/docker.sock:/var/run/docker.sock"), "{hint}");
     let api = stack.services[0].spec.task.as_ref().unwrap();
     assert_eq!(api.command, ["serve", "--price", "$5"]);
     assert_eq!(api.networks[1].aliases, ["api", "backend"]);
@@ -85,10 +61,7 @@ fn a_second_file_changes_the_first() {
     assert_eq!(web.replicated, Some(wire::ReplicatedMode { replicas: 5 }));
     assert_eq!(web.ports.len(), 1);
     let alone = read(&[&production]).unwrap_err();
-    assert!(
-        alone.contains("shop-production.yml:4:5: service web has no image"),
-        "{alone}"
-    );
+    assert!(alone.contains("shop-production.yml:4:5: service web has no image"), "{alone}");
 }
 
 #[test]
@@ -117,10 +90,8 @@ fn every_fault_is_told_at_once() {
 }
 
 /// Files that cannot become a stack alone, and what is said about them.
-const REFUSED: [(&str, &str); 2] = [
-    ("broken", "did you mean back-end?"),
-    ("shop-production", "service web has no image"),
-];
+const REFUSED: [(&str, &str); 2] =
+    [("broken", "did you mean back-end?"), ("shop-production", "service web has no image")];
 
 /// Stack files of the project.
 fn all() -> BTreeMap<String, PathBuf> {
@@ -160,10 +131,7 @@ fn the_merged_form_of_every_sample_is_the_same_stack() {
             // Another test looks at those with faults.
             continue;
         };
-        let printed = SourceFile {
-            name,
-            bytes: project.to_yaml().into_bytes(),
-        };
+        let printed = SourceFile { name, bytes: project.to_yaml().into_bytes() };
         let (_, again) = merged(&[printed]).unwrap();
         assert_eq!(specs(&again), specs(&stack), "{}", project.to_yaml());
     }

@@ -4,9 +4,7 @@
 //! `tests/released/README.md` says what they are.
 #![forbid(unsafe_code)]
 
-use anyhow::Context;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context, bail, ensure};
 use prost::Message;
 use serde_json::Value;
 use std::fs;
@@ -14,23 +12,11 @@ use std::net::UdpSocket;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::time::Duration;
-use weft_pki::CertificateChain;
-use weft_pki::PrivateKey;
-use weft_pki::Root;
-use weft_pki::UserIdentity;
-use weft_pki::certificate_request;
-use weft_pki::issue_user;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
-use weft_rig::Host;
-use weft_rig::Rig;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
-use weft_tests::Machines;
-use weft_tests::released::Objects;
-use weft_tests::released::Release;
-use weft_tests::released::Script;
-use weft_tests::released::Shell;
+use weft_pki::{CertificateChain, PrivateKey, Root, UserIdentity, certificate_request, issue_user};
+use weft_proto::time::{Clock, SystemClock};
+use weft_rig::{Host, Rig};
+use weft_tests::released::{Objects, Release, Script, Shell};
+use weft_tests::{CEILING, Cluster, Machines};
 
 /// Longer than any root lives, which bounds what it issues.
 const FOR_EVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
@@ -85,9 +71,7 @@ fn store_cluster(release: &Release, weft: &Path) -> anyhow::Result<()> {
     manager.weft_ok(&["cluster", "update", "--cert-ttl", "20s", "--development"])?;
     for host in cluster.nodes().filter(|host| host.name() != "n4") {
         cluster.wait("certificates that end soon", || {
-            let info = host
-                .weft_json(&["cluster", "info", "--format", "json"])
-                .ok()?;
+            let info = host.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
             let ends = info["certificate_expires"].as_str()?;
             let ends = chrono::DateTime::parse_from_rfc3339(ends).ok()?;
             let left = ends.timestamp_millis() - SystemClock.timestamp().as_millis();
@@ -97,9 +81,7 @@ fn store_cluster(release: &Release, weft: &Path) -> anyhow::Result<()> {
     // A task that its node knows of and has not begun: only such a one is started without a manager.
     run(&shell, WAITING)?;
     cluster.wait("a task that waits for its network", || {
-        let tasks = manager
-            .weft_json(&["service", "ps", "cache", "--format", "json"])
-            .ok()?;
+        let tasks = manager.weft_json(&["service", "ps", "cache", "--format", "json"]).ok()?;
         (tasks[0]["state"] == "preparing").then_some(())
     })?;
     worker.stop_daemon()?;
@@ -121,17 +103,12 @@ fn own_root(manager: &Host) -> anyhow::Result<Root> {
     let info = manager.weft_json(&["cluster", "info", "--format", "json"])?;
     let id = info["cluster_id"].as_str().context("no cluster")?;
     let root = Root::create(id.parse()?, SystemClock.now())?;
-    let (cert, key) = (
-        manager.dir().join("root.crt"),
-        manager.dir().join("root.key"),
-    );
+    let (cert, key) = (manager.dir().join("root.crt"), manager.dir().join("root.key"));
     fs::write(&cert, root.cert().to_pem())?;
     fs::write(&key, root.key_pem())?;
     let (cert, key) = (text(&cert)?, text(&key)?);
-    manager.weft_ok_within(
-        CEILING,
-        &["cluster", "ca", "--rotate", "--cert", cert, "--key", key],
-    )?;
+    manager
+        .weft_ok_within(CEILING, &["cluster", "ca", "--rotate", "--cert", cert, "--key", key])?;
     Ok(root)
 }
 
@@ -167,18 +144,13 @@ fn run(shell: &Shell<'_>, line: &str) -> anyhow::Result<()> {
 fn store_user(release: &Release, made: &Path, root: &Root) -> anyhow::Result<()> {
     let mut bundle: Value = serde_json::from_slice(&fs::read(made)?)?;
     let field = |name: &str| bundle[name].as_str().context("no bundle");
-    let identity = UserIdentity {
-        cluster: field("cluster")?.parse()?,
-        name: field("user")?.parse()?,
-    };
+    let identity =
+        UserIdentity { cluster: field("cluster")?.parse()?, name: field("user")?.parse()? };
     let request = certificate_request(&PrivateKey::from_pem(field("key")?)?)?;
     let chain: CertificateChain =
         issue_user(root, &request, &identity, SystemClock.now(), FOR_EVER)?;
     bundle["certificate"] = Value::from(chain.to_pem());
-    fs::write(
-        release.file("alice.weft"),
-        serde_json::to_string_pretty(&bundle)? + "\n",
-    )?;
+    fs::write(release.file("alice.weft"), serde_json::to_string_pretty(&bundle)? + "\n")?;
     Ok(())
 }
 
@@ -190,13 +162,7 @@ fn store_answers(release: &Release, weft: &Path) -> anyhow::Result<()> {
     host.wait_ready(CEILING)?;
     let backup = release.file("cluster.backup");
     let own = host.addr().to_string();
-    host.weft_ok(&[
-        "cluster",
-        "restore",
-        "--advertise-addr",
-        &own,
-        text(&backup)?,
-    ])?;
+    host.weft_ok(&["cluster", "restore", "--advertise-addr", &own, text(&backup)?])?;
     let commands = fs::read_to_string(release.file("../commands.sh"))?;
     let script = Script::record(&Shell::new(&host, weft)?, &commands)?;
     fs::write(release.file("answers.txt"), script.to_string())?;

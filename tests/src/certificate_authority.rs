@@ -1,17 +1,12 @@
 //! Runs a certificate authority of a test's own, and the name server that it asks (Debian's `pebble`).
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
 use std::fs::File;
 use std::net::Ipv4Addr;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use weft_rig::Host;
-use weft_rig::Rig;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use weft_rig::{Host, Rig};
 
 /// Lifetime of its certificates in seconds: renewals come within a test.
 const LIFETIME: u32 = 24;
@@ -70,11 +65,9 @@ impl CertificateAuthority {
             port,
             dir,
         };
-        rig.wait_for(
-            "an answer of the certificate authority",
-            crate::CEILING,
-            || authority.fetch(port, "dir").ok(),
-        )
+        rig.wait_for("an answer of the certificate authority", crate::CEILING, || {
+            authority.fetch(port, "dir").ok()
+        })
         .with_context(|| authority.log())?;
         Ok(authority)
     }
@@ -108,9 +101,7 @@ impl CertificateAuthority {
         let url = format!("https://{}:{port}/{page}", self.host.addr());
         let root = self.server_root();
         let words = ["curl", "-sS", "--fail", "--max-time", "5", "--cacert"];
-        let output = self
-            .host
-            .sh(&[&words[..], &[root.as_str(), url.as_str()]].concat())?;
+        let output = self.host.sh(&[&words[..], &[root.as_str(), url.as_str()]].concat())?;
         ensure!(output.success(), "{url}: {}", output.stderr);
         Ok(output.stdout)
     }
@@ -143,10 +134,7 @@ impl NameServer {
             .args(["-dns01", &at(NAMES), "-management", &at(NAMES_MANAGEMENT)])
             .args(["-http01", "", "-https01", "", "-tlsalpn01", ""])
             .args(["-defaultIPv4", &addr.to_string(), "-defaultIPv6", ""]);
-        let names = NameServer {
-            daemon: spawn(host, &dir, command)?,
-            host: host.clone(),
-        };
+        let names = NameServer { daemon: spawn(host, &dir, command)?, host: host.clone() };
         rig.wait_for("an answer of the name server", crate::CEILING, || {
             names.lead("ready.test", addr).ok()
         })
@@ -161,16 +149,7 @@ impl NameServer {
     pub fn lead(&self, name: &str, addr: Ipv4Addr) -> anyhow::Result<()> {
         let record = serde_json::json!({ "host": name, "addresses": [addr] }).to_string();
         let url = format!("http://{}:{NAMES_MANAGEMENT}/add-a", self.host.addr());
-        let words = [
-            "curl",
-            "-sS",
-            "--fail",
-            "--max-time",
-            "5",
-            "-d",
-            &record,
-            &url,
-        ];
+        let words = ["curl", "-sS", "--fail", "--max-time", "5", "-d", &record, &url];
         let output = self.host.sh(&words)?;
         ensure!(output.success(), "{url}: {}", output.stderr);
         Ok(())
@@ -195,12 +174,8 @@ fn end(daemon: &mut Child) {
 
 fn spawn(host: &Host, dir: &Path, mut command: Command) -> anyhow::Result<Child> {
     let log = File::create(dir.join("log"))?;
-    command
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log);
-    host.spawn(&mut command)?
-        .context("pebble is missing: run deploy/install-deps.sh")
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    host.spawn(&mut command)?.context("pebble is missing: run deploy/install-deps.sh")
 }
 
 /// Makes the certificate of the authority's own server, which is its own root.
@@ -213,17 +188,8 @@ fn make_certificate(dir: &Path, addr: Ipv4Addr) -> anyhow::Result<()> {
     fs::write(dir.join("openssl.cnf"), config)?;
     let made = Command::new("openssl")
         .current_dir(dir)
-        .args([
-            "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2",
-        ])
-        .args([
-            "-config",
-            "openssl.cnf",
-            "-keyout",
-            "key.pem",
-            "-out",
-            "cert.pem",
-        ])
+        .args(["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2"])
+        .args(["-config", "openssl.cnf", "-keyout", "key.pem", "-out", "cert.pem"])
         .output()?;
     let said = String::from_utf8_lossy(&made.stderr);
     ensure!(made.status.success(), "{said}");

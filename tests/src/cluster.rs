@@ -1,15 +1,10 @@
 //! Starts clusters for end-to-end tests, and waits for their state.
 
-use crate::Docker;
-use crate::container_tasks;
 use crate::container_tasks::program_is_named;
-use crate::load::Load;
-use crate::load::LoadOptions;
-use anyhow::Context;
-use anyhow::bail;
-use anyhow::ensure;
-use nix::sys::signal::Signal;
-use nix::sys::signal::kill;
+use crate::load::{Load, LoadOptions};
+use crate::{Docker, container_tasks};
+use anyhow::{Context, bail, ensure};
+use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -18,12 +13,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
-use weft_rig::Host;
-use weft_rig::Output;
-use weft_rig::Rig;
-use weft_rig::contract;
-use weft_rig::guest;
 use weft_rig::guest::GuestConfig;
+use weft_rig::{Host, Output, Rig, contract, guest};
 
 /// Timeout of every condition in a test, generous enough for a busy machine.
 pub const CEILING: Duration = Duration::from_secs(90);
@@ -44,10 +35,7 @@ impl Machines {
     /// The default kind: namespaces, or guests if `WEFT_MACHINES` is `guests` or the test program is
     /// named `..._in_guests`, so that one suite tests both. With `distribution`, guests run Debian's
     /// kernel, or the one that `WEFT_DEBIAN_KERNEL` names, which is slow.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "tests have no command line of their own"
-    )]
+    #[expect(clippy::disallowed_methods, reason = "tests have no command line of their own")]
     pub fn usual() -> anyhow::Result<Machines> {
         match std::env::var("WEFT_MACHINES").as_deref() {
             Err(_) | Ok("") if program_is_named("_in_guests")? => Machines::guests(),
@@ -112,16 +100,9 @@ pub struct Cluster {
 /// The program under test: built beside the tests.
 pub fn weft_binary() -> anyhow::Result<PathBuf> {
     let me = std::env::current_exe().context("where am I")?;
-    let dir = me
-        .parent()
-        .and_then(|deps| deps.parent())
-        .context("no target directory")?;
+    let dir = me.parent().and_then(|deps| deps.parent()).context("no target directory")?;
     let weft = dir.join("weft");
-    ensure!(
-        weft.exists(),
-        "{} is not built: run cargo build --bin weft",
-        weft.display()
-    );
+    ensure!(weft.exists(), "{} is not built: run cargo build --bin weft", weft.display());
     Ok(weft)
 }
 
@@ -150,13 +131,7 @@ impl Cluster {
         workers: usize,
         options: &[&str],
     ) -> anyhow::Result<Cluster> {
-        Self::found(
-            Rig::new(name, &weft_binary()?)?,
-            machines,
-            managers,
-            workers,
-            options,
-        )
+        Self::found(Rig::new(name, &weft_binary()?)?, machines, managers, workers, options)
     }
 
     /// Like [`Cluster::start`], on an empty rig.
@@ -182,22 +157,15 @@ impl Cluster {
             host.wait_ready(machines.ceiling())?;
         }
         let workers = hosts.split_off(managers);
-        let cluster = Cluster {
-            rig,
-            managers: hosts,
-            workers,
-            client,
-            machines: machines.clone(),
-            engine,
-        };
+        let cluster =
+            Cluster { rig, managers: hosts, workers, client, machines: machines.clone(), engine };
         let founder = cluster.founder();
         let mut init = contract::init(&founder.addr().to_string());
         init.extend(options.iter().map(|option| (*option).to_owned()));
         founder.weft_ok(&init)?;
-        for (role, hosts) in [
-            ("manager", cluster.managers.get(1..)),
-            ("worker", Some(cluster.workers.as_slice())),
-        ] {
+        for (role, hosts) in
+            [("manager", cluster.managers.get(1..)), ("worker", Some(cluster.workers.as_slice()))]
+        {
             let token = founder.weft_ok(&contract::join_token(role))?;
             for host in hosts.unwrap_or_default() {
                 let (manager, own) = (founder.addr().to_string(), host.addr().to_string());
@@ -221,10 +189,7 @@ impl Cluster {
     /// # Errors
     /// A thread cannot be started.
     pub fn load(&self, targets: &[SocketAddr]) -> anyhow::Result<Load> {
-        let options = LoadOptions {
-            rest: self.machines.rest(),
-            ..LoadOptions::default()
-        };
+        let options = LoadOptions { rest: self.machines.rest(), ..LoadOptions::default() };
         Load::start(self.client.netns(), targets, options)
     }
 
@@ -240,9 +205,7 @@ impl Cluster {
 
     /// A node by name.
     pub fn node(&self, name: &str) -> anyhow::Result<&Host> {
-        self.nodes()
-            .find(|host| host.name() == name)
-            .with_context(|| format!("no node {name}"))
+        self.nodes().find(|host| host.name() == name).with_context(|| format!("no node {name}"))
     }
 
     /// Waits until `look` returns a value.
@@ -332,9 +295,7 @@ impl Cluster {
 
     /// State that a node reports: `none`, `worker` or `manager`.
     pub fn state_of(&self, host: &Host) -> Option<String> {
-        let info = host
-            .weft_json(&["cluster", "info", "--format", "json"])
-            .ok()?;
+        let info = host.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
         Some(info["state"].as_str()?.to_owned())
     }
 
@@ -367,17 +328,13 @@ impl Cluster {
         count: usize,
     ) -> anyhow::Result<Vec<(String, String)>> {
         self.wait(&format!("{count} running tasks of {service}"), || {
-            self.running(service)
-                .ok()
-                .filter(|tasks| tasks.len() == count)
+            self.running(service).ok().filter(|tasks| tasks.len() == count)
         })
     }
 
     /// Runs a program inside a task's namespaces: `web.1`.
     pub fn in_task(&self, task: &str, words: &[&str]) -> anyhow::Result<Output> {
-        let (service, _) = task
-            .split_once('.')
-            .context("a task is called SERVICE.SLOT")?;
+        let (service, _) = task.split_once('.').context("a task is called SERVICE.SLOT")?;
         let tasks = self.ask(&["service", "ps", service, "--format", "json"])?;
         let id = contract::task_id(&tasks, task).with_context(|| format!("{task} does not run"))?;
         let (program, args) = words.split_first().context("no program")?;
@@ -440,10 +397,9 @@ impl Cluster {
         port: u16,
     ) -> anyhow::Result<()> {
         for node in nodes {
-            self.wait(
-                &format!("an answer of {} on port {port}", node.name()),
-                || self.get(node, port).ok(),
-            )?;
+            self.wait(&format!("an answer of {} on port {port}", node.name()), || {
+                self.get(node, port).ok()
+            })?;
         }
         Ok(())
     }
@@ -469,11 +425,7 @@ pub fn get_from(host: &Host, url: &str) -> anyhow::Result<String> {
 
 /// Sorts and deduplicates values.
 pub fn distinct<T: Ord>(values: impl IntoIterator<Item = T>) -> Vec<T> {
-    values
-        .into_iter()
-        .collect::<BTreeSet<T>>()
-        .into_iter()
-        .collect()
+    values.into_iter().collect::<BTreeSet<T>>().into_iter().collect()
 }
 
 fn text(value: &Value) -> String {

@@ -1,11 +1,8 @@
 //! Runs the tasks of a whole cluster as containers of one engine, which its nodes share.
 
-use crate::Docker;
-use crate::weft_binary;
+use crate::{Docker, weft_binary};
 use anyhow::Context;
-use weft_rig::ContainerTasks;
-use weft_rig::Host;
-use weft_rig::Rig;
+use weft_rig::{ContainerTasks, Host, Rig};
 
 /// Image of all tasks. Its programs are those of this machine, as for tasks that are programs: a test finds
 /// the same commands in both.
@@ -15,11 +12,7 @@ const IMAGE: &str = "machine:1";
 const WEFT: &str = "/weft";
 
 /// Directories of this machine that a container sees.
-const DIRS: [(&str, &str); 3] = [
-    ("/usr", "/usr"),
-    ("/usr/lib", "/lib"),
-    ("/usr/lib64", "/lib64"),
-];
+const DIRS: [(&str, &str); 3] = [("/usr", "/usr"), ("/usr/lib", "/lib"), ("/usr/lib64", "/lib64")];
 
 /// Starts the engine that this test program is named after: `..._in_docker` or `..._in_podman`. It runs outside
 /// of the cluster, so that it survives the nodes' machines.
@@ -45,23 +38,14 @@ pub(crate) fn use_engine(node: &Host, engine: &Docker) -> anyhow::Result<()> {
         false => &["--init"],
     };
     let weft = weft_binary()?;
-    let weft = weft
-        .parent()
-        .context("weft is in no directory")?
-        .display()
-        .to_string();
-    let mut create_options = ["--image", IMAGE, "--pull", "never"]
-        .map(str::to_owned)
-        .to_vec();
+    let weft = weft.parent().context("weft is in no directory")?.display().to_string();
+    let mut create_options = ["--image", IMAGE, "--pull", "never"].map(str::to_owned).to_vec();
     create_options.extend(ends.iter().map(|word| (*word).to_owned()));
     for (source, target) in DIRS.into_iter().chain([(weft.as_str(), WEFT)]) {
         let mount = format!("type=bind,source={source},target={target},readonly");
         create_options.extend(["--mount".to_owned(), mount]);
     }
-    node.run_containers(ContainerTasks {
-        engine: engine.socket(),
-        create_options,
-    });
+    node.run_containers(ContainerTasks { engine: engine.socket(), create_options });
     Ok(())
 }
 

@@ -1,11 +1,9 @@
 //! Makes container images of programs that Debian's packages installed on this machine.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Directory with a folder for each version of PostgreSQL.

@@ -1,13 +1,9 @@
 //! Works as people do: on a machine outside of the cluster, with contexts of their own.
 
-use crate::cluster::Cluster;
-use crate::cluster::weft_binary;
-use anyhow::Context;
-use anyhow::ensure;
+use crate::cluster::{Cluster, weft_binary};
+use anyhow::{Context, ensure};
 use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 use weft_rig::Host;
 
 /// A machine outside of the cluster, with contexts of several people.
@@ -84,14 +80,8 @@ impl<'a> Desk<'a> {
         let (found, out, err) = self.weft(who, args)?;
         let err = out + &err;
         ensure!(found == code, "weft {args:?} ends with {found}: {err}");
-        ensure!(
-            err.contains(says),
-            "weft {args:?} says {err:?}, without {says:?}"
-        );
-        ensure!(
-            !err.contains("panicked") && !err.contains("Status {"),
-            "{err}"
-        );
+        ensure!(err.contains(says), "weft {args:?} says {err:?}, without {says:?}");
+        ensure!(!err.contains("panicked") && !err.contains("Status {"), "{err}");
         Ok(())
     }
 }

@@ -1,20 +1,14 @@
 //! Runs a Docker or Podman of a test's own: in the namespace of a host, with folders below the rig's.
 
 use crate::debian_image::DebianImage;
-use anyhow::Context;
-use anyhow::ensure;
-use nix::sys::signal::Signal;
-use nix::sys::signal::kill;
+use anyhow::{Context, ensure};
+use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs;
 use std::fs::File;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use weft_rig::Host;
-use weft_rig::Rig;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use weft_rig::{Host, Rig};
 
 /// Programs of the image, all of them BusyBox.
 const PROGRAMS: [&str; 7] = ["sh", "httpd", "cat", "sleep", "id", "wget", "env"];
@@ -73,20 +67,11 @@ impl Docker {
         let marker = rig.layout().marker(host.name());
         fs::write(dir.join("containers.conf"), podman_config(&marker, &dir))?;
         fs::create_dir_all(dir.join("tmp"))?;
-        let cgroup = format!(
-            "/{}",
-            rig.layout().cgroup(&format!("{}-docker", host.name()))
-        );
+        let cgroup = format!("/{}", rig.layout().cgroup(&format!("{}-docker", host.name())));
         // As at a machine's start: whoever switches forwarding on, Docker here, drops what it does not know.
         host.sh(&["sysctl", "-qw", "net.ipv4.ip_forward=0"])?;
         let daemon = spawn(kind, host, &dir, &cgroup)?;
-        let docker = Docker {
-            kind,
-            host: host.clone(),
-            dir,
-            cgroup,
-            daemon,
-        };
+        let docker = Docker { kind, host: host.clone(), dir, cgroup, daemon };
         docker.wait(rig)?;
         Ok(docker)
     }
@@ -128,10 +113,7 @@ impl Docker {
 
     /// Restarts the daemon in order, as an upgrade of its package does.
     pub fn restart(&mut self, rig: &Rig) -> anyhow::Result<()> {
-        kill(
-            Pid::from_raw(i32::try_from(self.daemon.id())?),
-            Signal::SIGTERM,
-        )?;
+        kill(Pid::from_raw(i32::try_from(self.daemon.id())?), Signal::SIGTERM)?;
         self.daemon.wait()?;
         self.start_again(rig)
     }
@@ -220,8 +202,7 @@ impl Docker {
     fn wait(&self, rig: &Rig) -> anyhow::Result<()> {
         let answers = || self.run(&["info"]).ok().map(drop);
         let log = || fs::read_to_string(self.dir.join("log")).unwrap_or_default();
-        rig.wait_for("an answer of Docker", crate::CEILING, answers)
-            .with_context(log)
+        rig.wait_for("an answer of Docker", crate::CEILING, answers).with_context(log)
     }
 }
 
@@ -257,21 +238,14 @@ fn podman_config(marker: &str, dir: &Path) -> String {
 }
 
 fn spawn(kind: Kind, host: &Host, dir: &Path, cgroup: &str) -> anyhow::Result<Child> {
-    let log = File::options()
-        .create(true)
-        .append(true)
-        .open(dir.join("log"))?;
+    let log = File::options().create(true).append(true).open(dir.join("log"))?;
     let socket = format!("unix://{}", dir.join("docker.sock").display());
     let mut command = match kind {
         Kind::Docker => dockerd(dir, cgroup, &socket),
         Kind::Podman => podman(dir, &socket),
     };
-    command
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log);
-    host.spawn(&mut command)?
-        .context("docker.io or podman is missing")
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    host.spawn(&mut command)?.context("docker.io or podman is missing")
 }
 
 fn podman(dir: &Path, socket: &str) -> Command {

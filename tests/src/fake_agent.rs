@@ -2,36 +2,23 @@
 
 use anyhow::Context;
 use prost::Message;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use weft_pki::Expect;
-use weft_pki::Keystore;
-use weft_pki::LiveCredentials;
-use weft_proto::NodeId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Assignments;
-use weft_proto::assignment::EpochsRecord;
-use weft_proto::assignment::TunnelRecord;
+use weft_pki::{Expect, Keystore, LiveCredentials};
+use weft_proto::assignment::{Assignment, AssignmentKey, Assignments, EpochsRecord, TunnelRecord};
 use weft_proto::key::SecretKey;
 use weft_proto::task_state::TaskState;
-use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as Up;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 use weft_proto::wire::manager_message::Kind as Down;
+use weft_proto::{NodeId, wire};
 use weft_rig::Host;
 
 const HEARTBEAT: Duration = Duration::from_millis(500);
@@ -92,10 +79,7 @@ impl FakeAgent {
                 tunnel_key: vec![number; 32],
                 ..wire::Hello::default()
             },
-            managers: managers
-                .iter()
-                .map(|ip| SocketAddr::from((*ip, 2377)))
-                .collect(),
+            managers: managers.iter().map(|ip| SocketAddr::from((*ip, 2377))).collect(),
             state: Arc::clone(&state),
             asleep: Arc::clone(&asleep),
             end: Arc::clone(&end),
@@ -109,13 +93,7 @@ impl FakeAgent {
             let done = netns.run(|| runtime.block_on(work.run()));
             drop(done);
         });
-        Ok(FakeAgent {
-            node,
-            state,
-            asleep,
-            end,
-            thread: Some(thread),
-        })
+        Ok(FakeAgent { node, state, asleep, end, thread: Some(thread) })
     }
 
     /// Disconnects from the managers while asleep.
@@ -293,10 +271,7 @@ impl AgentLoop {
         });
         let tasks: Vec<_> = tasks.collect();
         if !tasks.is_empty() {
-            let report = wire::StatusReport {
-                tasks,
-                ..wire::StatusReport::default()
-            };
+            let report = wire::StatusReport { tasks, ..wire::StatusReport::default() };
             say(up, Up::Status(report)).await?;
         }
         Ok(())

@@ -1,24 +1,12 @@
 //! Implements clients of `weft whoami` with a fixed source port, and persistent connections.
 
-use anyhow::Context;
-use anyhow::bail;
-use nix::sys::socket::AddressFamily;
-use nix::sys::socket::SockFlag;
-use nix::sys::socket::SockType;
-use nix::sys::socket::SockaddrStorage;
-use nix::sys::socket::bind;
-use nix::sys::socket::connect;
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::socket;
+use anyhow::{Context, bail};
 use nix::sys::socket::sockopt::ReuseAddr;
-use std::io::Read;
-use std::io::Write;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use nix::sys::socket::{
+    AddressFamily, SockFlag, SockType, SockaddrStorage, bind, connect, setsockopt, socket,
+};
+use std::io::{Read, Write};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 use weft_rig::Host;
@@ -84,9 +72,7 @@ pub fn datagram(host: &Host, port: u16, to: SocketAddr) -> anyhow::Result<String
     socket.connect(to)?;
     socket.send(b"?")?;
     let mut page = [0; 1024];
-    let length = socket
-        .recv(&mut page)
-        .with_context(|| format!("{to}/udp"))?;
+    let length = socket.recv(&mut page).with_context(|| format!("{to}/udp"))?;
     Ok(String::from_utf8_lossy(&page[..length]).into_owned())
 }
 

@@ -17,10 +17,7 @@ impl RequestCounts {
             let part = line.split(", ").find_map(|part| part.strip_suffix(what))?;
             part.trim().parse().ok()
         };
-        Some(RequestCounts {
-            succeeded: count(" succeeded")?,
-            failed: count(" failed")?,
-        })
+        Some(RequestCounts { succeeded: count(" succeeded")?, failed: count(" failed")? })
     }
 }
 
@@ -33,10 +30,7 @@ mod tests {
         let line =
             "requests: 9 total, 8 started, 8 done, 6 succeeded, 2 failed, 1 errored, 0 timeout";
         let said = format!("finished in 1s\n{line}\nstatus codes: 6 2xx\n");
-        let counts = RequestCounts {
-            succeeded: 6,
-            failed: 2,
-        };
+        let counts = RequestCounts { succeeded: 6, failed: 2 };
         assert_eq!(RequestCounts::parse(&said), Some(counts));
         assert_eq!(RequestCounts::parse("failed to connect"), None);
     }

@@ -1,7 +1,6 @@
 //! Sends HTTP requests by name to a chosen node, as clients do whose DNS leads there.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use weft_rig::Host;
 
 /// An answer.

@@ -4,22 +4,13 @@ use anyhow::Context;
 use std::fs;
 use std::fs::File;
 use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use weft_rig::Host;
-use weft_rig::Rig;
+use std::process::{Child, Command, Stdio};
+use weft_rig::{Host, Rig};
 
 /// Passwords of the user `ci`, one at a time, with their hashes (bcrypt) as the registry wants them.
 const PASSWORDS: [(&str, &str); 2] = [
-    (
-        "first-password",
-        "$2b$05$KKnf9LTthBdcaDfEB5pMM.f2VRxhM/9iNK9ybCY.VYcssKMylumMO",
-    ),
-    (
-        "second-password",
-        "$2b$05$TlMMkrAUXvxe9S9WiPmFgutqBTyPtjCU/ufmRC6XlGnqbPEdD3kO6",
-    ),
+    ("first-password", "$2b$05$KKnf9LTthBdcaDfEB5pMM.f2VRxhM/9iNK9ybCY.VYcssKMylumMO"),
+    ("second-password", "$2b$05$TlMMkrAUXvxe9S9WiPmFgutqBTyPtjCU/ufmRC6XlGnqbPEdD3kO6"),
 ];
 
 /// A registry. The rig ends it with its host.
@@ -52,11 +43,7 @@ impl ImageRegistry {
             passwords.display()
         );
         fs::write(dir.join("config.yml"), config)?;
-        let registry = ImageRegistry {
-            daemon: spawn(host, &dir)?,
-            host: host.clone(),
-            dir,
-        };
+        let registry = ImageRegistry { daemon: spawn(host, &dir)?, host: host.clone(), dir };
         registry.take_password(0)?;
         registry.wait(rig)?;
         Ok(registry)
@@ -89,15 +76,11 @@ impl ImageRegistry {
     fn wait(&self, rig: &Rig) -> anyhow::Result<()> {
         let url = format!("http://{}/", Self::ADDR);
         let answers = || {
-            let asked = self
-                .host
-                .sh(&["curl", "-s", "-o", "/dev/null", &url])
-                .ok()?;
+            let asked = self.host.sh(&["curl", "-s", "-o", "/dev/null", &url]).ok()?;
             asked.success().then_some(())
         };
         let log = || fs::read_to_string(self.dir.join("log")).unwrap_or_default();
-        rig.wait_for("an answer of the registry", crate::CEILING, answers)
-            .with_context(log)
+        rig.wait_for("an answer of the registry", crate::CEILING, answers).with_context(log)
     }
 }
 
@@ -109,10 +92,7 @@ impl Drop for ImageRegistry {
 }
 
 fn spawn(host: &Host, dir: &std::path::Path) -> anyhow::Result<Child> {
-    let log = File::options()
-        .create(true)
-        .append(true)
-        .open(dir.join("log"))?;
+    let log = File::options().create(true).append(true).open(dir.join("log"))?;
     let mut command = Command::new("docker-registry");
     command
         .arg("serve")
@@ -120,6 +100,5 @@ fn spawn(host: &Host, dir: &std::path::Path) -> anyhow::Result<Child> {
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log);
-    host.spawn(&mut command)?
-        .context("docker-registry is missing")
+    host.spawn(&mut command)?.context("docker-registry is missing")
 }

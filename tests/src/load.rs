@@ -1,17 +1,12 @@
 //! Generates HTTP load and counts failed requests.
 
 use chrono::Utc;
-use std::io::Read;
-use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use weft_rig::Netns;
 
 /// Maximum number of requests of one client.
@@ -95,11 +90,7 @@ impl Load {
                 })?);
             }
         }
-        Ok(Load {
-            stop,
-            answered,
-            clients,
-        })
+        Ok(Load { stop, answered, clients })
     }
 
     /// Number of successful requests so far.
@@ -134,12 +125,7 @@ struct Client {
 
 impl Client {
     fn new(target: SocketAddr, habit: ConnectionReuse, options: LoadOptions) -> Self {
-        Client {
-            target,
-            habit,
-            options,
-            open: None,
-        }
+        Client { target, habit, options, open: None }
     }
 
     fn work(mut self, stop: &AtomicBool, answered: &AtomicUsize) -> Report {
@@ -191,9 +177,7 @@ impl Client {
     fn on(&mut self, mut stream: TcpStream) -> Result<(), Trouble> {
         let keep = self.habit == ConnectionReuse::KeepAlive;
         let other = |why: std::io::Error| Trouble::Other(why.to_string());
-        stream
-            .set_read_timeout(Some(self.options.patience))
-            .map_err(other)?;
+        stream.set_read_timeout(Some(self.options.patience)).map_err(other)?;
         stream.set_nodelay(true).map_err(other)?;
         let connection = if keep { "keep-alive" } else { "close" };
         let request = format!("GET / HTTP/1.1\r\nHost: weft\r\nConnection: {connection}\r\n\r\n");
@@ -228,12 +212,8 @@ fn read_answer(stream: &mut TcpStream) -> Result<Answer, Trouble> {
     loop {
         if let Some(end) = seen.windows(4).position(|four| four == b"\r\n\r\n") {
             let head = String::from_utf8_lossy(&seen[..end]).to_ascii_lowercase();
-            let length = head
-                .lines()
-                .find_map(|line| line.strip_prefix("content-length:"));
-            let length: usize = length
-                .and_then(|text| text.trim().parse().ok())
-                .unwrap_or(0);
+            let length = head.lines().find_map(|line| line.strip_prefix("content-length:"));
+            let length: usize = length.and_then(|text| text.trim().parse().ok()).unwrap_or(0);
             if seen.len() >= end + 4 + length {
                 return Ok(Answer {
                     last: head.contains("connection: close"),

@@ -1,10 +1,8 @@
 //! Builds the Debian package of the program under test.
 
 use crate::weft_binary;
-use anyhow::Context;
-use anyhow::ensure;
-use std::path::Path;
-use std::path::PathBuf;
+use anyhow::{Context, ensure};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Builds the package in `dir`, and returns its path. It is not compressed, which would take a minute.

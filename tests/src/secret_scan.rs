@@ -6,10 +6,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
-use std::path::PathBuf;
-use weft_rig::DaemonState;
-use weft_rig::Host;
+use std::path::{Path, PathBuf};
+use weft_rig::{DaemonState, Host};
 
 /// Bytes read at a time. Chunks overlap, so that no match is missed at a boundary.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -41,10 +39,7 @@ impl SecretPatterns {
             assert!(bytes.len() >= 8, "{name} is found by accident");
         }
         let longest = named.iter().map(|(_, bytes)| bytes.len()).max();
-        SecretPatterns {
-            named,
-            longest: longest.unwrap_or(0),
-        }
+        SecretPatterns { named, longest: longest.unwrap_or(0) }
     }
 
     /// The names of all of them.

@@ -14,9 +14,7 @@ pub fn self_signed_certificate(host: &Host, name: &str) -> anyhow::Result<(Strin
     let path = |end: &str| host.dir().join(format!("{name}.{end}"));
     let (cert, key, both) = (path("crt"), path("key"), path("pem"));
     let made = Command::new("openssl")
-        .args([
-            "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2",
-        ])
+        .args(["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2"])
         .args(["-subj", "/CN=example.com"])
         .args(["-addext", "subjectAltName=DNS:*.example.com"])
         .arg("-keyout")

@@ -1,11 +1,8 @@
 //! Echoes text over websockets: the server as a program for tasks, and its client.
 
-use anyhow::Context;
-use anyhow::ensure;
-use std::io::Read;
-use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use anyhow::{Context, ensure};
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 use weft_rig::Host;
 

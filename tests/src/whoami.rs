@@ -21,9 +21,7 @@ impl Whoami {
                 .with_context(|| format!("no {name} in {page:?}"))
         };
         let client = field("client")?;
-        let client = client
-            .rsplit_once(':')
-            .map_or(client.as_str(), |(addr, _)| addr);
+        let client = client.rsplit_once(':').map_or(client.as_str(), |(addr, _)| addr);
         Ok(Whoami {
             // An IPv6 address has brackets before a port.
             client: client.trim_matches(['[', ']']).to_owned(),

@@ -5,8 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Everything, for composition roots.
 const ANY: &[&str] = &["*"];
@@ -16,22 +15,10 @@ const CRATES: &[(&str, &[&str])] = &[
     ("weft-proto", &[]),
     ("weft-pki", &["weft-proto"]),
     ("weft-raft", &["weft-proto", "weft-pki"]),
-    (
-        "weft-manager",
-        &["weft-proto", "weft-pki", "weft-raft", "weft-routes"],
-    ),
+    ("weft-manager", &["weft-proto", "weft-pki", "weft-raft", "weft-routes"]),
     // Knows Linux and no word of clusters, hence not even the types of one.
     ("weft-kernel", &[]),
-    (
-        "weft-worker",
-        &[
-            "weft-proto",
-            "weft-pki",
-            "weft-kernel",
-            "weft-wireguard",
-            "weft-routes",
-        ],
-    ),
+    ("weft-worker", &["weft-proto", "weft-pki", "weft-kernel", "weft-wireguard", "weft-routes"]),
     // A stand-in for a device of the kernel: keys and peers, and no word of clusters.
     ("weft-wireguard", &["weft-kernel", "weft-tun"]),
     // Two ioctls, and all the unsafe code there is.
@@ -70,11 +57,7 @@ const fn row(
     imports: &'static [&'static str],
     never: &'static [&'static str],
 ) -> Row {
-    Row {
-        room,
-        imports,
-        never,
-    }
+    Row { room, imports, never }
 }
 
 /// Decides in pure code on views of the store: no consensus, no network.
@@ -165,36 +148,18 @@ const MANAGER: &[Row] = &[
     row("http_routing", &["store"], LOOPS),
     row(
         "ca",
-        &[
-            "request_context",
-            "store",
-            "propose",
-            "entropy",
-            "managers",
-            "status",
-            "allocator",
-        ],
+        &["request_context", "store", "propose", "entropy", "managers", "status", "allocator"],
         NO_ENGINE,
     ),
     row(
         "membership_service",
-        &[
-            "api", "ca", "store", "propose", "status", "quorum", "volumes",
-        ],
+        &["api", "ca", "store", "propose", "status", "quorum", "volumes"],
         NO_ENGINE,
     ),
     // Reads what the others count and know, for whoever watches the cluster.
     row(
         "metrics",
-        &[
-            "api",
-            "authz",
-            "leader",
-            "orchestrator",
-            "quorum",
-            "sessions",
-            "store",
-        ],
+        &["api", "authz", "leader", "orchestrator", "quorum", "sessions", "store"],
         NO_ENGINE,
     ),
     // Counts managers, nothing else.
@@ -202,38 +167,19 @@ const MANAGER: &[Row] = &[
     // Opens and creates logs while no manager runs on them.
     row(
         "recovery",
-        &[
-            "request_context",
-            "store",
-            "consensus",
-            "ca",
-            "allocator",
-            "vault",
-        ],
+        &["request_context", "store", "consensus", "ca", "allocator", "vault"],
         NO_ENGINE,
     ),
     // Users and their certificates; the API handles their RPCs.
     row(
         "users",
-        &[
-            "request_context",
-            "store",
-            "propose",
-            "entropy",
-            "managers",
-            "status",
-            "ca",
-        ],
+        &["request_context", "store", "propose", "entropy", "managers", "status", "ca"],
         NO_ENGINE,
     ),
     // Knows callers and RPCs, but not what the RPCs do.
     row("authz", &["request_context"], NO_ENGINE),
     // Serves other managers; neither consensus nor the logs know it.
-    row(
-        "peer",
-        &["consensus", "leader", "logs", "propose", "trace", "access"],
-        NO_ENGINE,
-    ),
+    row("peer", &["consensus", "leader", "logs", "propose", "trace", "access"], NO_ENGINE),
     // Agents' sessions with this manager; whoever has a question for an agent sends it there.
     row("sessions", &[], LOOPS),
     row("logs", &["sessions", "store"], NO_ENGINE),
@@ -255,11 +201,7 @@ const MANAGER: &[Row] = &[
     row("scheduler", &["store", "volumes"], LOOPS),
     row("allocator", &["store"], LOOPS),
     // Turns the Raft crate into a `Proposer`: log entries in, store changes out.
-    row(
-        "consensus",
-        &["request_context", "store", "propose", "entropy", "vault"],
-        NO_ENGINE,
-    ),
+    row("consensus", &["request_context", "store", "propose", "entropy", "vault"], NO_ENGINE),
     // The request context only for the fake in tests.
     row("propose", &["request_context", "store"], NO_ENGINE),
     row("store", &[], LOOPS),
@@ -275,47 +217,25 @@ const WORKER: &[Row] = &[
     // The runtime for what tasks wrote: logs go straight from disk to whom asked.
     row(
         "agent",
-        &[
-            "desired", "observed", "db", "describe", "runtime", "keys", "volumes",
-        ],
+        &["desired", "observed", "db", "describe", "runtime", "keys", "volumes"],
         NO_LINUX,
     ),
     // Asks the kernel what this node is made of.
     row("describe", &[], NO_CLUSTER),
     row(
         "reconciler",
-        &[
-            "desired",
-            "observed",
-            "dataplane",
-            "network",
-            "runtime",
-            "dns",
-            "task",
-        ],
+        &["desired", "observed", "dataplane", "network", "runtime", "dns", "task"],
         NO_CLUSTER,
     ),
     // One round over all that tasks are connected by. The ingress plugs itself in from below.
-    row(
-        "dataplane",
-        &["desired", "network", "dns", "encryption", "peers", "drift"],
-        NO_CLUSTER,
-    ),
+    row("dataplane", &["desired", "network", "dns", "encryption", "peers", "drift"], NO_CLUSTER),
     // What others took away, and when to look again.
     row("drift", &["rules"], NO_CLUSTER),
     // Who does not answer, and what that means for connections from here.
     row("peers", &["desired"], NO_CLUSTER),
     // Its process lives among the supervisors of tasks.
-    row(
-        "encryption",
-        &["desired", "keys", "network", "rules", "runtime"],
-        NO_CLUSTER,
-    ),
-    row(
-        "ingress",
-        &["desired", "dataplane", "rules", "diff"],
-        NO_CLUSTER,
-    ),
+    row("encryption", &["desired", "keys", "network", "rules", "runtime"], NO_CLUSTER),
+    row("ingress", &["desired", "dataplane", "rules", "diff"], NO_CLUSTER),
     // The resolver of a task is part of its namespace.
     row("network", &["desired", "dns", "rules", "diff"], NO_CLUSTER),
     row("rules", &[], NO_CLUSTER),
@@ -338,35 +258,14 @@ const WORKER: &[Row] = &[
     // Reads what the others made, for whom the agent asks.
     row(
         "trace",
-        &[
-            "agent",
-            "desired",
-            "dns",
-            "encryption",
-            "ingress",
-            "keys",
-            "network",
-            "runtime",
-        ],
+        &["agent", "desired", "dns", "encryption", "ingress", "keys", "network", "runtime"],
         NO_CLUSTER,
     ),
-    row(
-        "http_router",
-        &["companion", "desired", "network", "peers", "runtime"],
-        NO_CLUSTER,
-    ),
+    row("http_router", &["companion", "desired", "network", "peers", "runtime"], NO_CLUSTER),
     // Reads what the others count and made, for whoever watches the node.
     row(
         "metrics",
-        &[
-            "desired",
-            "encryption",
-            "ingress",
-            "network",
-            "peers",
-            "reconciler",
-            "runtime",
-        ],
+        &["desired", "encryption", "ingress", "network", "peers", "reconciler", "runtime"],
         NO_CLUSTER,
     ),
     // Says what managers and the reconciler said.
@@ -376,14 +275,8 @@ const WORKER: &[Row] = &[
 ];
 
 /// The kernel crate names no crate that speaks of clusters, whatever its manifest says.
-const KERNEL_NEVER: &[&str] = &[
-    "weft_proto",
-    "weft_pki",
-    "weft_worker",
-    "tonic",
-    "prost",
-    "openraft",
-];
+const KERNEL_NEVER: &[&str] =
+    &["weft_proto", "weft_pki", "weft_worker", "tonic", "prost", "openraft"];
 
 /// The one crate that may have modules with unsafe code.
 const UNSAFE_ROOM: &str = "worker/tun/src/lib.rs";
@@ -392,16 +285,8 @@ const FILE_MAX: usize = 700;
 const PORCH_MAX: usize = 100;
 
 /// Names that say nothing about what is inside.
-const EMPTY_NAMES: &[&str] = &[
-    "util",
-    "utils",
-    "common",
-    "helper",
-    "helpers",
-    "misc",
-    "core_utils",
-    "stuff",
-];
+const EMPTY_NAMES: &[&str] =
+    &["util", "utils", "common", "helper", "helpers", "misc", "core_utils", "stuff"];
 
 // ---- the rules -------------------------------------------------------------------------------
 
@@ -415,10 +300,8 @@ fn own_dependencies(manifest: &str) -> Vec<String> {
             continue;
         }
         let product = section.ends_with("dependencies]") && !section.contains("dev-");
-        let name: String = line
-            .chars()
-            .take_while(|c| c.is_ascii_alphanumeric() || *c == '-')
-            .collect();
+        let name: String =
+            line.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '-').collect();
         if product && (name.starts_with("weft-") || name == "weft") {
             found.push(name);
         }
@@ -436,10 +319,7 @@ fn crate_complaints(name: &str, manifest: &str) -> Vec<String> {
         .filter(forbidden)
         .map(|dep| format!("crate {name} must not depend on {dep}"))
         .collect();
-    if !manifest
-        .replace(' ', "")
-        .contains("[lints]\nworkspace=true")
-    {
+    if !manifest.replace(' ', "").contains("[lints]\nworkspace=true") {
         complaints.push(format!("crate {name} lacks `[lints] workspace = true`"));
     }
     complaints
@@ -478,19 +358,14 @@ fn words_after(code: &str, prefix: &str) -> BTreeSet<String> {
 
 fn first_word(text: &str) -> String {
     let text = text.trim_start_matches(|c: char| c.is_whitespace() || c == '{');
-    text.chars()
-        .take_while(|c| c.is_alphanumeric() || *c == '_')
-        .collect()
+    text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
 }
 
 /// The room a file is in, and how deep its module is below the crate's root. `inner` is the path
 /// below `src`.
 fn room_of(inner: &Path) -> (String, usize) {
-    let mut parts: Vec<String> = inner
-        .with_extension("")
-        .iter()
-        .map(|part| part.to_string_lossy().into_owned())
-        .collect();
+    let mut parts: Vec<String> =
+        inner.with_extension("").iter().map(|part| part.to_string_lossy().into_owned()).collect();
     if parts.last().is_some_and(|last| last == "mod") {
         parts.pop();
     }
@@ -510,10 +385,7 @@ fn room_complaints(table: &[Row], inner: &Path, text: &str) -> Vec<String> {
         return Vec::new();
     }
     let Some(row) = table.iter().find(|row| row.room == room) else {
-        return vec![format!(
-            "{}: room {room} has no row in the table",
-            inner.display()
-        )];
+        return vec![format!("{}: room {room} has no row in the table", inner.display())];
     };
     let code = product_code(text);
     let rooms: BTreeSet<&str> = table.iter().map(|row| row.room).collect();
@@ -529,19 +401,12 @@ fn room_complaints(table: &[Row], inner: &Path, text: &str) -> Vec<String> {
 }
 
 fn foreign<'a>(code: &str, never: &'a [&'a str]) -> impl Iterator<Item = &'a str> {
-    never
-        .iter()
-        .copied()
-        .filter(move |krate| !words_after(code, &format!("{krate}::")).is_empty())
+    never.iter().copied().filter(move |krate| !words_after(code, &format!("{krate}::")).is_empty())
 }
 
 fn size_complaints(path: &Path, text: &str) -> Vec<String> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let max = if name == "lib.rs" || name == "main.rs" {
-        PORCH_MAX
-    } else {
-        FILE_MAX
-    };
+    let max = if name == "lib.rs" || name == "main.rs" { PORCH_MAX } else { FILE_MAX };
     let lines = text.lines().count();
     let long = lines > max;
     long.then(|| format!("{} has {lines} lines, more than {max}", path.display()))
@@ -557,9 +422,7 @@ fn porch_complaints(path: &Path, text: &str) -> Vec<String> {
         false => "#![forbid(unsafe_code)]",
     };
     let open = porch && !text.contains(word);
-    open.then(|| format!("{} lacks `{word}`", path.display()))
-        .into_iter()
-        .collect()
+    open.then(|| format!("{} lacks `{word}`", path.display())).into_iter().collect()
 }
 
 fn name_complaints(path: &Path) -> Vec<String> {
@@ -568,28 +431,18 @@ fn name_complaints(path: &Path) -> Vec<String> {
         EMPTY_NAMES.contains(&part.strip_suffix(".rs").unwrap_or(&part))
     };
     let bad = path.iter().any(empty);
-    bad.then(|| {
-        format!(
-            "{}: the name says nothing about its subject",
-            path.display()
-        )
-    })
-    .into_iter()
-    .collect()
+    bad.then(|| format!("{}: the name says nothing about its subject", path.display()))
+        .into_iter()
+        .collect()
 }
 
 /// The product stands on its own: nothing in it points to where it was made.
 fn mention_complaints(path: &Path, text: &str) -> Vec<String> {
     // Put together here, or this file would break its own rule.
-    let outside = [
-        ["..", "shared"].join("/"),
-        ["/work", "shared"].join("/"),
-        ["/work", "wt"].join("/"),
-    ];
+    let outside =
+        [["..", "shared"].join("/"), ["/work", "shared"].join("/"), ["/work", "wt"].join("/")];
     let found = outside.iter().filter(|word| text.contains(word.as_str()));
-    found
-        .map(|word| format!("{} mentions {word}", path.display()))
-        .collect()
+    found.map(|word| format!("{} mentions {word}", path.display())).collect()
 }
 
 /// What a merge leaves where it could not decide, and somebody overlooked.
@@ -597,42 +450,25 @@ fn marker_complaints(path: &Path, text: &str) -> Vec<String> {
     let markers = ["<".repeat(7), ">".repeat(7)];
     let left = |line: &&str| markers.iter().any(|marker| line.starts_with(marker));
     let found = text.lines().filter(left);
-    found
-        .map(|line| format!("{} has a conflict in it: {line}", path.display()))
-        .collect()
+    found.map(|line| format!("{} has a conflict in it: {line}", path.display())).collect()
 }
 
 // ---- the tree --------------------------------------------------------------------------------
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .parent()
-        .unwrap()
-        .to_owned()
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
 }
 
 /// Folders of the workspace's crates.
 fn members() -> Vec<PathBuf> {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
-    let list = manifest
-        .split("members = [")
-        .nth(1)
-        .unwrap()
-        .split(']')
-        .next()
-        .unwrap();
+    let list = manifest.split("members = [").nth(1).unwrap().split(']').next().unwrap();
     let names = list.split(',').map(|name| name.trim().trim_matches('"'));
-    names
-        .filter(|name| !name.is_empty())
-        .map(PathBuf::from)
-        .collect()
+    names.filter(|name| !name.is_empty()).map(PathBuf::from).collect()
 }
 
 fn package(manifest: &str) -> &str {
-    let line = manifest
-        .lines()
-        .find(|line| line.starts_with("name = "))
-        .unwrap();
+    let line = manifest.lines().find(|line| line.starts_with("name = ")).unwrap();
     line.trim_start_matches("name = ").trim_matches('"')
 }
 
@@ -663,11 +499,7 @@ fn is_rust(path: &Path) -> bool {
 fn sources(member: &Path) -> Vec<(PathBuf, PathBuf)> {
     let src = member.join("src");
     let inner = |path: PathBuf| (path.strip_prefix(&src).unwrap().to_owned(), path);
-    files(&src)
-        .into_iter()
-        .filter(|path| is_rust(path))
-        .map(inner)
-        .collect()
+    files(&src).into_iter().filter(|path| is_rust(path)).map(inner).collect()
 }
 
 fn is_test_file(path: &Path) -> bool {
@@ -709,16 +541,11 @@ fn every_room_imports_only_those_it_may() {
 #[test]
 fn every_row_is_about_a_room_that_exists() {
     for (member, table) in [("manager", MANAGER), ("worker", WORKER)] {
-        let there: BTreeSet<String> = sources(Path::new(member))
-            .iter()
-            .map(|(inner, _)| room_of(inner).0)
-            .collect();
+        let there: BTreeSet<String> =
+            sources(Path::new(member)).iter().map(|(inner, _)| room_of(inner).0).collect();
         for row in table {
             for room in row.imports.iter().chain([&row.room]) {
-                assert!(
-                    *room == "*" || there.contains(*room),
-                    "{member} has no room {room}"
-                );
+                assert!(*room == "*" || there.contains(*room), "{member} has no room {room}");
             }
         }
     }
@@ -751,23 +578,15 @@ fn every_source_file_fits_in_the_head_and_forbids_unsafe_code() {
 
 #[test]
 fn every_file_name_says_what_is_inside() {
-    let rust = files(Path::new(""))
-        .into_iter()
-        .filter(|path| is_rust(path));
-    assert_none(
-        &rust
-            .flat_map(|path| name_complaints(&path))
-            .collect::<Vec<_>>(),
-    );
+    let rust = files(Path::new("")).into_iter().filter(|path| is_rust(path));
+    assert_none(&rust.flat_map(|path| name_complaints(&path)).collect::<Vec<_>>());
 }
 
 #[test]
 fn no_file_points_outside_the_repository() {
     let all = files(Path::new(""));
     assert_none(
-        &all.iter()
-            .flat_map(|path| mention_complaints(path, &read(path)))
-            .collect::<Vec<_>>(),
+        &all.iter().flat_map(|path| mention_complaints(path, &read(path))).collect::<Vec<_>>(),
     );
 }
 
@@ -775,9 +594,7 @@ fn no_file_points_outside_the_repository() {
 fn no_file_has_a_conflict_in_it() {
     let all = files(Path::new(""));
     assert_none(
-        &all.iter()
-            .flat_map(|path| marker_complaints(path, &read(path)))
-            .collect::<Vec<_>>(),
+        &all.iter().flat_map(|path| marker_complaints(path, &read(path))).collect::<Vec<_>>(),
     );
 }
 
@@ -794,10 +611,7 @@ fn the_crate_rule_finds_a_forbidden_dependency_a_missing_row_and_missing_lints()
     );
     let kernel = format!("{LINTS}[dependencies]\nweft-proto = {{ path = \"x\" }}\n");
     assert_eq!(crate_complaints("weft-kernel", &kernel).len(), 1);
-    assert_eq!(
-        crate_complaints("weft-new", LINTS),
-        ["crate weft-new has no row in CRATES"]
-    );
+    assert_eq!(crate_complaints("weft-new", LINTS), ["crate weft-new has no row in CRATES"]);
     assert_eq!(crate_complaints("weft-pki", "").len(), 1);
     let tests = format!("{LINTS}[dev-dependencies]\nweft-rig.workspace = true\n");
     assert_eq!(crate_complaints("weft-worker", &tests), [] as [&str; 0]);
@@ -807,26 +621,14 @@ fn the_crate_rule_finds_a_forbidden_dependency_a_missing_row_and_missing_lints()
 fn the_room_rule_finds_neighbours_by_crate_by_super_and_in_groups() {
     let check = |path: &str, text: &str| room_complaints(MANAGER, Path::new(path), text).len();
     assert_eq!(
-        check(
-            "scheduler/spread.rs",
-            "use crate::store::View;\nuse crate::store::State;"
-        ),
+        check("scheduler/spread.rs", "use crate::store::View;\nuse crate::store::State;"),
         0
     );
-    assert_eq!(
-        check("scheduler/spread.rs", "use crate::orchestrator::Slot;"),
-        1
-    );
-    assert_eq!(
-        check("scheduler/spread.rs", "use super::super::allocator::Ipam;"),
-        1
-    );
+    assert_eq!(check("scheduler/spread.rs", "use crate::orchestrator::Slot;"), 1);
+    assert_eq!(check("scheduler/spread.rs", "use super::super::allocator::Ipam;"), 1);
     assert_eq!(check("scheduler/mod.rs", "use super::consensus::Node;"), 1);
     assert_eq!(check("scheduler.rs", "fn f() { crate::api::g() }"), 1);
-    assert_eq!(
-        check("scheduler.rs", "use crate::{store::View, consensus::Node};"),
-        1
-    );
+    assert_eq!(check("scheduler.rs", "use crate::{store::View, consensus::Node};"), 1);
     assert_eq!(check("allocator/ipam.rs", "use tonic::Status;"), 1);
     assert_eq!(check("surprise.rs", ""), 1);
 }
@@ -843,10 +645,7 @@ fn the_room_rule_reads_neither_comments_nor_tests() {
 fn the_agent_and_the_reconciler_do_not_know_each_other() {
     let check = |path: &str, text: &str| room_complaints(WORKER, Path::new(path), text).len();
     assert_eq!(check("agent/session.rs", "use crate::reconciler::Loop;"), 1);
-    assert_eq!(
-        check("reconciler/order.rs", "use crate::agent::Session;"),
-        1
-    );
+    assert_eq!(check("reconciler/order.rs", "use crate::agent::Session;"), 1);
     assert_eq!(check("agent/report.rs", "use weft_kernel::Netns;"), 1);
     assert_eq!(check("network/apply.rs", "use weft_kernel::Netns;"), 0);
 }
@@ -854,52 +653,28 @@ fn the_agent_and_the_reconciler_do_not_know_each_other() {
 #[test]
 fn the_kernel_rule_finds_a_cluster_crate() {
     assert_eq!(foreign("use weft_proto::NodeId;", KERNEL_NEVER).count(), 1);
-    assert_eq!(
-        foreign("use weft_proto_like::NodeId;", KERNEL_NEVER).count(),
-        0
-    );
+    assert_eq!(foreign("use weft_proto_like::NodeId;", KERNEL_NEVER).count(), 0);
 }
 
 #[test]
 fn the_size_rule_finds_long_files_and_long_porches() {
     let lines = |count: usize| "x\n".repeat(count);
-    assert_eq!(
-        size_complaints(Path::new("a/src/b.rs"), &lines(FILE_MAX)).len(),
-        0
-    );
-    assert_eq!(
-        size_complaints(Path::new("a/src/b.rs"), &lines(FILE_MAX + 1)).len(),
-        1
-    );
-    assert_eq!(
-        size_complaints(Path::new("a/src/lib.rs"), &lines(PORCH_MAX + 1)).len(),
-        1
-    );
+    assert_eq!(size_complaints(Path::new("a/src/b.rs"), &lines(FILE_MAX)).len(), 0);
+    assert_eq!(size_complaints(Path::new("a/src/b.rs"), &lines(FILE_MAX + 1)).len(), 1);
+    assert_eq!(size_complaints(Path::new("a/src/lib.rs"), &lines(PORCH_MAX + 1)).len(), 1);
 }
 
 #[test]
 fn the_porch_rule_finds_a_crate_that_would_allow_unsafe_code() {
-    assert_eq!(
-        porch_complaints(Path::new("a/src/lib.rs"), "//! Doc.").len(),
-        1
-    );
-    assert_eq!(
-        porch_complaints(Path::new("a/src/lib.rs"), "#![forbid(unsafe_code)]").len(),
-        0
-    );
+    assert_eq!(porch_complaints(Path::new("a/src/lib.rs"), "//! Doc.").len(), 1);
+    assert_eq!(porch_complaints(Path::new("a/src/lib.rs"), "#![forbid(unsafe_code)]").len(), 0);
 }
 
 #[test]
 fn the_name_rule_finds_files_and_folders_that_say_nothing() {
     assert_eq!(name_complaints(Path::new("worker/src/utils.rs")).len(), 1);
-    assert_eq!(
-        name_complaints(Path::new("worker/src/common/x.rs")).len(),
-        1
-    );
-    assert_eq!(
-        name_complaints(Path::new("worker/src/commonality.rs")).len(),
-        0
-    );
+    assert_eq!(name_complaints(Path::new("worker/src/common/x.rs")).len(), 1);
+    assert_eq!(name_complaints(Path::new("worker/src/commonality.rs")).len(), 0);
 }
 
 #[test]

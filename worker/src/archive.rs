@@ -5,15 +5,9 @@ mod pack;
 mod place;
 mod unpack;
 
-pub use pack::describe;
-pub use pack::pack;
-pub use place::BadDestination;
-pub use place::Existing;
-pub use place::Placement;
-pub use place::existing;
-pub use place::place;
-pub use unpack::Unpack;
-pub use unpack::unpack;
+pub use pack::{describe, pack};
+pub use place::{BadDestination, Existing, Placement, existing, place};
+pub use unpack::{Unpack, unpack};
 
 use std::io;
 

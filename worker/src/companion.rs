@@ -1,17 +1,12 @@
 //! Starts processes of this program that work beside the daemon, and outlive it.
 
-use crate::runtime::cgroup::Cgroups;
-use crate::runtime::cgroup::Group;
-use std::fs;
-use std::fs::DirBuilder;
-use std::fs::OpenOptions;
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::OpenOptionsExt;
+use crate::runtime::cgroup::{Cgroups, Group};
+use std::fs::{DirBuilder, OpenOptions};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::PathBuf;
 use std::process::Stdio;
-use tokio::process::Child;
-use tokio::process::Command;
+use std::{fs, io};
+use tokio::process::{Child, Command};
 use tokio::runtime::Handle;
 use tracing::warn;
 use weft_kernel::netns::Netns;
@@ -56,11 +51,7 @@ impl CompanionConfig {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}
         }
-        let stderr = OpenOptions::new()
-            .create_new(true)
-            .append(true)
-            .mode(0o600)
-            .open(stderr)?;
+        let stderr = OpenOptions::new().create_new(true).append(true).mode(0o600).open(stderr)?;
         let mut process = Command::new(&self.program);
         process
             .arg0(NAME)

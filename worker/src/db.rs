@@ -13,20 +13,15 @@ use crate::durable;
 use journal::Next;
 use parking_lot::Mutex;
 use prost::Message;
-use std::fs;
-use std::fs::DirBuilder;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 use tracing::warn;
 use weft_pki::LocalKey;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::Assignments;
+use weft_proto::assignment::{Assignment, Assignments};
 use weft_proto::convert::ConvertError;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
@@ -112,22 +107,14 @@ pub enum DbError {
 impl Db {
     /// Uses a file in `<state_dir>/agent`, which [`Db::save`] creates.
     pub fn new(state_dir: &Path) -> Self {
-        Db {
-            dir: state_dir.join("agent"),
-            key: None,
-            writer: Arc::default(),
-        }
+        Db { dir: state_dir.join("agent"), key: None, writer: Arc::default() }
     }
 
     /// Seals what it writes with `key`.
     #[must_use]
     pub fn sealed_with(self, key: Option<LocalKey>) -> Self {
         let writer = Arc::default();
-        Db {
-            key,
-            writer,
-            ..self
-        }
+        Db { key, writer, ..self }
     }
 
     fn file(&self) -> PathBuf {
@@ -205,10 +192,7 @@ impl Db {
     /// Replaces the file with a new one.
     fn begin(&self, desired: Arc<Desired>) -> io::Result<Writer> {
         // For the owner's eyes only: environments of tasks may hold passwords.
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&self.dir)?;
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
         let key = self.key.as_ref();
         let magic = if key.is_some() { SEALED } else { PLAIN };
         let snapshot = journal::frame(key, &magic, &encode(desired.to_snapshot()))?;
@@ -226,10 +210,9 @@ impl Db {
     pub fn remove(&self) -> Result<(), DbError> {
         *self.writer.lock() = None;
         match fs::remove_dir_all(&self.dir) {
-            Err(source) if source.kind() != io::ErrorKind::NotFound => Err(DbError::Remove {
-                path: self.dir.clone(),
-                source,
-            }),
+            Err(source) if source.kind() != io::ErrorKind::NotFound => {
+                Err(DbError::Remove { path: self.dir.clone(), source })
+            }
             Ok(()) | Err(_) => Ok(()),
         }
     }

@@ -1,21 +1,15 @@
 //! Collects the node description: resources, platform and addresses.
 
 use ipnet::Ipv4Net;
-use nix::ifaddrs::InterfaceAddress;
-use nix::ifaddrs::getifaddrs;
-use nix::sys::socket::SockaddrIn;
-use nix::sys::socket::SockaddrStorage;
+use nix::ifaddrs::{InterfaceAddress, getifaddrs};
+use nix::sys::socket::{SockaddrIn, SockaddrStorage};
 use std::collections::BTreeSet;
-use std::fs;
 use std::net::Ipv6Addr;
 use std::path::Path;
-use std::thread;
+use std::{fs, thread};
 use weft_proto::ipv6::MESH;
-use weft_proto::object::Feature;
-use weft_proto::object::NodeDescription;
-use weft_proto::spec::GenericResources;
-use weft_proto::spec::Resources;
-use weft_proto::spec::Runtime;
+use weft_proto::object::{Feature, NodeDescription};
+use weft_proto::spec::{GenericResources, Resources, Runtime};
 
 /// Nano-CPUs in one CPU.
 const NANO: u64 = 1_000_000_000;
@@ -89,9 +83,7 @@ fn global(listed: &str) -> Vec<Ipv6Addr> {
 
 /// Parses the total memory in bytes from `/proc/meminfo`. Pure.
 fn memory(meminfo: &str) -> Option<u64> {
-    let line = meminfo
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kib.checked_mul(1024)
 }

@@ -1,34 +1,17 @@
 //! Defines the desired state of this node: plain data, assigned by managers, applied by the
 //! reconciler.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::SecretOrConfigId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Assignments;
-use weft_proto::assignment::EndpointRecord;
-use weft_proto::assignment::HttpRouterRecord;
-use weft_proto::assignment::HttpServiceRecord;
-use weft_proto::assignment::NetworkRecord;
-use weft_proto::assignment::PeerRecord;
-use weft_proto::assignment::PublishedRecord;
-use weft_proto::assignment::SecretOrConfigRecord;
-use weft_proto::assignment::ServiceRecord;
-use weft_proto::object::Data;
-use weft_proto::object::Task;
-use weft_proto::spec::FileRef;
-use weft_proto::spec::ImageRef;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_routes::Action;
-use weft_routes::Route;
+use weft_proto::assignment::{
+    Assignment, AssignmentKey, Assignments, EndpointRecord, HttpRouterRecord, HttpServiceRecord,
+    NetworkRecord, PeerRecord, PublishedRecord, SecretOrConfigRecord, ServiceRecord,
+};
+use weft_proto::object::{Data, Task};
+use weft_proto::spec::{FileRef, ImageRef, Protocol, SecretOrConfigKind};
+use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
+use weft_routes::{Action, Route};
 
 /// The desired state of this node: the part of the cluster's state that its tasks need, at one
 /// revision.
@@ -63,11 +46,7 @@ impl Desired {
     /// Applies a snapshot or delta from a manager, and returns the new state.
     #[must_use]
     pub fn after(&self, step: Assignments) -> Desired {
-        let mut next = if step.snapshot {
-            Desired::default()
-        } else {
-            self.clone()
-        };
+        let mut next = if step.snapshot { Desired::default() } else { self.clone() };
         next.apply(step);
         next
     }
@@ -120,11 +99,7 @@ impl Desired {
                 true => &one.status,
                 false => &other.status,
             };
-            let other = Task {
-                meta: one.meta,
-                status: status.clone(),
-                ..other.clone()
-            };
+            let other = Task { meta: one.meta, status: status.clone(), ..other.clone() };
             *one == other
         };
         self.tasks.keys().eq(other.tasks.keys())
@@ -148,10 +123,7 @@ impl Desired {
 
     /// Converts the state into a snapshot message.
     pub fn to_snapshot(&self) -> Assignments {
-        Assignments {
-            snapshot: true,
-            ..self.delta_since(&Desired::default())
-        }
+        Assignments { snapshot: true, ..self.delta_since(&Desired::default()) }
     }
 
     /// Computes the delta that leads from `earlier` to this state.
@@ -202,8 +174,7 @@ impl Desired {
 
     /// Returns the data of a secret or config, if a manager has sent it.
     pub fn secret_or_config(&self, file: &FileRef) -> Option<&SecretOrConfigRecord> {
-        self.secrets_and_configs
-            .get(&(file.secret_or_config, file.version))
+        self.secrets_and_configs.get(&(file.secret_or_config, file.version))
     }
 
     /// Returns the cluster's login at the registry of an image, if a manager has sent one.
@@ -211,9 +182,7 @@ impl Desired {
         let name = image.login_secret()?;
         let logins = { self.secrets_and_configs.values() }
             .filter(|record| record.kind == SecretOrConfigKind::Secret && record.name == name);
-        logins
-            .max_by_key(|record| record.version)
-            .map(|record| &record.data)
+        logins.max_by_key(|record| record.version).map(|record| &record.data)
     }
 
     /// Lists the container-side ports of a task that are published, or that HTTP routes lead to.
@@ -234,25 +203,21 @@ impl Desired {
             Assignment::Task(task) => _ = self.tasks.insert(task.id, *task),
             Assignment::Network(network) => _ = self.networks.insert(network.id, network),
             Assignment::Endpoint(endpoint) => {
-                self.endpoints
-                    .insert((endpoint.network, endpoint.task), endpoint);
+                self.endpoints.insert((endpoint.network, endpoint.task), endpoint);
             }
             Assignment::Service(service) => {
-                self.services
-                    .insert((service.network, service.service), service);
+                self.services.insert((service.network, service.service), service);
             }
             Assignment::Published(port) => {
                 self.published.insert((port.protocol, port.port), port);
             }
             Assignment::Peer(peer) => _ = self.peers.insert(peer.node, peer),
             Assignment::SecretOrConfig(record) => {
-                self.secrets_and_configs
-                    .insert((record.id, record.version), record);
+                self.secrets_and_configs.insert((record.id, record.version), record);
             }
             Assignment::HttpRouter(router) => self.http_router = Some(router),
             Assignment::HttpService(service) => {
-                self.http_services
-                    .insert(service.service, Arc::new(service));
+                self.http_services.insert(service.service, Arc::new(service));
             }
             // Keys are never stored here, where they would be saved: see `keys`.
             Assignment::Tunnel(_) | Assignment::Epochs(_) => {}
@@ -297,9 +262,7 @@ pub(crate) fn compare<K: Ord, V: Clone + PartialEq>(
     now: &BTreeMap<K, V>,
     assignment: impl Fn(V) -> Assignment,
 ) {
-    let changed = now
-        .iter()
-        .filter(|(key, value)| earlier.get(key) != Some(value));
+    let changed = now.iter().filter(|(key, value)| earlier.get(key) != Some(value));
     let changed = changed.map(|(_, value)| assignment(value.clone()));
     delta.upserts.extend(changed);
     let gone = earlier.iter().filter(|(key, _)| !now.contains_key(key));
@@ -310,14 +273,9 @@ pub(crate) fn compare<K: Ord, V: Clone + PartialEq>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::desired;
-    use crate::fixture::routed;
-    use crate::fixture::status;
-    use crate::fixture::task;
-    use weft_proto::spec::HostPort;
-    use weft_proto::spec::TaskSpec;
-    use weft_proto::task_state::DesiredState;
-    use weft_proto::task_state::TaskState;
+    use crate::fixture::{desired, routed, status, task};
+    use weft_proto::spec::{HostPort, TaskSpec};
+    use weft_proto::task_state::{DesiredState, TaskState};
 
     fn network(n: u32) -> Assignment {
         Assignment::Network(NetworkRecord {
@@ -332,13 +290,7 @@ mod tests {
     }
 
     fn step(revision: u64, snapshot: bool, upserts: Vec<Assignment>) -> Assignments {
-        Assignments {
-            revision,
-            snapshot,
-            upserts,
-            removals: Vec::new(),
-            managers: Vec::new(),
-        }
+        Assignments { revision, snapshot, upserts, removals: Vec::new(), managers: Vec::new() }
     }
 
     #[test]
@@ -391,23 +343,14 @@ mod tests {
     fn a_task_that_moves_on_changes_no_network_unless_it_has_a_port_on_the_node() {
         let same = |change: fn(&mut Task), ports: Vec<HostPort>| {
             let mut before = task(1);
-            before.spec = TaskSpec {
-                host_ports: ports,
-                ..TaskSpec::of(["true"])
-            }
-            .into();
+            before.spec = TaskSpec { host_ports: ports, ..TaskSpec::of(["true"]) }.into();
             let mut after = before.clone();
             after.meta.version += 1;
             change(&mut after);
             let [before, after] = [before, after].map(|task| desired(1, [task]));
             after.has_same_networks(&before)
         };
-        let port = HostPort {
-            protocol: Protocol::Tcp,
-            published: 80,
-            target: 80,
-            address: None,
-        };
+        let port = HostPort { protocol: Protocol::Tcp, published: 80, target: 80, address: None };
         let runs = |task: &mut Task| task.status = status(TaskState::Running);
         assert!(same(runs, vec![]));
         assert!(!same(runs, vec![port]));

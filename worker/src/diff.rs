@@ -17,9 +17,7 @@ pub fn diff<K: Ord + Copy, V: PartialEq + Copy>(
     found: &BTreeMap<K, V>,
 ) -> Diff<K, V> {
     let removed = found.keys().filter(|key| !wanted.contains_key(key));
-    let changed = wanted
-        .iter()
-        .filter(|(key, value)| found.get(key) != Some(value));
+    let changed = wanted.iter().filter(|(key, value)| found.get(key) != Some(value));
     Diff {
         removed: removed.copied().collect(),
         changed: changed.map(|(key, value)| (*key, *value)).collect(),
@@ -33,10 +31,7 @@ mod tests {
     #[test]
     fn only_entries_that_differ_are_touched() {
         let map = |pairs: &[(u8, u8)]| -> BTreeMap<u8, u8> { pairs.iter().copied().collect() };
-        let diff = diff(
-            &map(&[(1, 1), (2, 2), (3, 3)]),
-            &map(&[(2, 2), (3, 9), (4, 4)]),
-        );
+        let diff = diff(&map(&[(1, 1), (2, 2), (3, 3)]), &map(&[(2, 2), (3, 9), (4, 4)]));
         assert_eq!(diff.removed, [4]);
         assert_eq!(diff.changed, [(1, 1), (3, 3)]);
     }

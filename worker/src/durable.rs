@@ -1,14 +1,11 @@
 //! Replaces files atomically and durably (write, fsync, rename), so that a crash or power failure
 //! leaves the old or the new content.
 
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// Replaces the content of a file atomically, and returns once it is on disk (fsync). The file is
 /// readable by its owner only. Uses `<path>.new` as a temporary file, so only one writer may run at
@@ -48,20 +45,15 @@ pub fn replace_volatile(path: &Path, bytes: &[u8]) -> io::Result<()> {
 fn write_new(path: &Path, bytes: &[u8]) -> io::Result<(File, PathBuf)> {
     let mut fresh = path.as_os_str().to_owned();
     fresh.push(".new");
-    let mut file = OpenOptions::new()
-        .create(true)
-        .write(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&fresh)?;
+    let mut file =
+        OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(&fresh)?;
     file.write_all(bytes)?;
     Ok((file, fresh.into()))
 }
 
 /// Syncs the directory of a file, since it contains the name.
 fn sync_parent(path: &Path) -> io::Result<()> {
-    path.parent()
-        .map_or(Ok(()), |dir| File::open(dir)?.sync_all())
+    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
 }
 
 #[cfg(test)]

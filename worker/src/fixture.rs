@@ -4,19 +4,13 @@ use crate::desired::Desired;
 use crate::task::NodeFacts;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::assignment::HttpRouterRecord;
-use weft_proto::assignment::HttpServiceRecord;
+use weft_proto::assignment::{HttpRouterRecord, HttpServiceRecord};
 use weft_proto::key::TunnelKey;
-use weft_proto::object::Meta;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
+use weft_proto::object::{Meta, Task, TaskStatus};
 use weft_proto::spec::TaskSpec;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, ServiceId, TaskId};
 
 pub(crate) fn task_id(n: u32) -> TaskId {
     TaskId::from_entropy(n.into())
@@ -89,9 +83,7 @@ pub(crate) fn routed(revision: u64, host: &str) -> Desired {
         backends: Vec::new(),
         secrets: Vec::new(),
     };
-    state
-        .http_services
-        .insert(service.service, Arc::new(service));
+    state.http_services.insert(service.service, Arc::new(service));
     state
 }
 

@@ -4,20 +4,12 @@
 //! by whoever polls it. Here both are compiled once, instead of in each program that runs a worker.
 
 use crate::companion::CompanionConfig;
-use crate::dataplane;
-use crate::dataplane::DataPlane;
-use crate::dataplane::DataPlaneConfig;
+use crate::dataplane::{DataPlane, DataPlaneConfig};
 use crate::dns::NamesOfTasks;
-use crate::dns_standby;
-use crate::http_router;
-use crate::ingress;
-use crate::ingress::Ingress;
-use crate::ingress::IngressConfig;
-use crate::run::RunError;
-use crate::run::WorkerConfig;
-use crate::run::clear;
-use crate::run::run;
+use crate::ingress::{Ingress, IngressConfig};
+use crate::run::{RunError, WorkerConfig, clear, run};
 use crate::runtime::Runtime;
+use crate::{dataplane, dns_standby, http_router, ingress};
 use async_recursion::async_recursion as boxed;
 use std::path::Path;
 use std::sync::Arc;

@@ -6,25 +6,12 @@ pub mod lb_table;
 mod maglev;
 mod table_sync;
 
-pub use table_sync::TableChange;
-pub use table_sync::TableSync;
-pub use table_sync::installed;
-pub use table_sync::invalidate;
-pub use table_sync::replace_elements;
+pub use table_sync::{TableChange, TableSync, installed, invalidate, replace_elements};
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::hash::DefaultHasher;
-use std::hash::Hash;
-use std::hash::Hasher;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::Element;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Set;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{Batch, Chain, Element, Expr, Set, Table, Value};
 
 /// Prefix of the empty chain whose name carries the fingerprint of the table's rules.
 const FINGERPRINT_PREFIX: &str = "made_";
@@ -130,19 +117,15 @@ impl Ruleset {
         let mut batch = Batch::new();
         for (set, wanted) in &self.contents {
             let found = found.get(set).unwrap_or(&none);
-            let retained = |key: &[Value]| {
-                key.first()
-                    .is_some_and(|first| self.retained.contains(first))
-            };
+            let retained =
+                |key: &[Value]| key.first().is_some_and(|first| self.retained.contains(first));
             let stale: Vec<_> = found
                 .iter()
                 .filter(|(key, data)| wanted.get(*key) != Some(data) && !retained(key))
                 .map(|(key, _)| Element::key(key.clone()))
                 .collect();
             batch.delete_elements(&self.table, set, stale);
-            let missing = wanted
-                .iter()
-                .filter(|(key, data)| found.get(*key) != Some(data));
+            let missing = wanted.iter().filter(|(key, data)| found.get(*key) != Some(data));
             batch.add_elements(&self.table, set, pairs(missing));
         }
         batch
@@ -150,17 +133,13 @@ impl Ruleset {
 }
 
 fn pairs<'a>(elements: impl Iterator<Item = (&'a Vec<Value>, &'a Vec<Value>)>) -> Vec<Element> {
-    elements
-        .map(|(key, data)| Element::pair(key.clone(), data.clone()))
-        .collect()
+    elements.map(|(key, data)| Element::pair(key.clone(), data.clone())).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_kernel::nft::Family;
-    use weft_kernel::nft::Field;
-    use weft_kernel::nft::Step;
+    use weft_kernel::nft::{Family, Field, Step};
 
     fn ports(of: &[(u16, u32)]) -> Ruleset {
         let mut ruleset = Ruleset::new(Table::new(Family::Inet, "weft"));
@@ -173,15 +152,9 @@ mod tests {
 
     #[test]
     fn only_what_differs_is_changed_and_removed_first() {
-        let (old, new) = (
-            ports(&[(1, 1), (2, 2), (3, 3)]),
-            ports(&[(2, 2), (3, 4), (5, 5)]),
-        );
+        let (old, new) = (ports(&[(1, 1), (2, 2), (3, 3)]), ports(&[(2, 2), (3, 4), (5, 5)]));
         let batch = new.diff(&old.contents);
-        let [
-            Step::DeleteElements(_, _, gone),
-            Step::AddElements(_, _, added),
-        ] = batch.steps()
+        let [Step::DeleteElements(_, _, gone), Step::AddElements(_, _, added)] = batch.steps()
         else {
             panic!("{batch:?}");
         };

@@ -1,68 +1,40 @@
 //! Composes the worker: builds its parts, connects them by channels, and shuts them down.
 
-use crate::agent::Agent;
-use crate::agent::CertificateValidity;
-use crate::agent::Dial;
-use crate::agent::Hello;
-use crate::agent::Managers;
-use crate::agent::Membership;
-use crate::agent::Outbox;
-use crate::agent::Renewal;
-use crate::agent::keep_outbox;
-use crate::agent::persist_assignments;
+use crate::agent::{
+    Agent, CertificateValidity, Dial, Hello, Managers, Membership, Outbox, Renewal, keep_outbox,
+    persist_assignments,
+};
 use crate::companion::CompanionConfig;
 use crate::dataplane::Network;
 use crate::db::Db;
 use crate::desired::Desired;
 use crate::dns::NodeResolvers;
-use crate::health;
-use crate::health::Health;
-use crate::health::MetricsPage;
-use crate::http_router;
+use crate::health::{Health, MetricsPage};
 use crate::keys::KeyTable;
-use crate::metrics::AgentMetrics;
-use crate::metrics::TaskMetrics;
-use crate::metrics::TrafficMetrics;
+use crate::metrics::{AgentMetrics, TaskMetrics, TrafficMetrics};
 use crate::peers::PeerHealth;
-use crate::reconciler;
-use crate::reconciler::DRAIN_TIMEOUT;
-use crate::reconciler::LISTEN_TIMEOUT;
-use crate::reconciler::MachineStop;
-use crate::reconciler::NETWORK_TIMEOUT;
-use crate::reconciler::Reconciler;
-use crate::reconciler::ReconcilerConfig;
-use crate::reconciler::RoundCounts;
+use crate::reconciler::{
+    DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,
+    RoundCounts,
+};
 use crate::runtime::Runtime;
-use crate::runtime::engine::ImageLink;
-use crate::runtime::engine::ImageSupport;
+use crate::runtime::engine::{ImageLink, ImageSupport};
 use crate::task::NodeFacts;
 use crate::trace::KernelTracer;
-use crate::volumes::VolumeKeeper;
-use crate::volumes::VolumeLink;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
+use crate::volumes::{VolumeKeeper, VolumeLink};
+use crate::{health, http_router, reconciler};
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio::sync::Notify;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
-use tokio::task::JoinError;
-use tokio::task::JoinSet;
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
-use tracing::error;
-use tracing::info;
-use weft_pki::Expect;
-use weft_pki::Keystore;
-use weft_pki::LiveCredentials;
-use weft_pki::LocalKey;
+use tracing::{error, info};
 use weft_pki::tunnel::TunnelSecret;
+use weft_pki::{Expect, Keystore, LiveCredentials, LocalKey};
 use weft_proto::NodeId;
-use weft_proto::metrics::OpenCount;
-use weft_proto::metrics::Registration;
-use weft_proto::metrics::Registry;
-use weft_proto::object::NodeDescription;
-use weft_proto::object::VipBackend;
+use weft_proto::metrics::{OpenCount, Registration, Registry};
+use weft_proto::object::{NodeDescription, VipBackend};
 use weft_proto::time::Clock;
 
 /// Capacity of the channel for status reports from the reconciler.
@@ -176,10 +148,8 @@ pub async fn run(
     let _metrics = register_metrics(&config, &runtime, state, &counts, &sessions);
     let page = MetricsPage::new(config.metrics.clone());
     for (addr, metrics) in health::listeners(config.health_addr, config.metrics_addr) {
-        let health = Health {
-            applied: applied_rx.clone(),
-            membership: config.membership.subscribe(),
-        };
+        let health =
+            Health { applied: applied_rx.clone(), membership: config.membership.subscribe() };
         let page = metrics.then(|| page.clone());
         let served = health::serve(addr, health, page, end.clone());
         spawn(&mut parts, "health page", served);
@@ -361,10 +331,7 @@ fn line(
         tracer: Arc::new(KernelTracer {
             run_dir: config.run_dir.clone(),
             me: config.me,
-            vip_backend: config
-                .description
-                .vip_backend
-                .unwrap_or(VipBackend::Nftables),
+            vip_backend: config.description.vip_backend.unwrap_or(VipBackend::Nftables),
             runtime: Arc::clone(runtime),
         }),
         clock: Arc::clone(&config.clock),
@@ -392,12 +359,7 @@ pub async fn clear(
     network: &mut impl Network,
 ) -> Vec<String> {
     let mut problems = reconciler::clear(runtime, network).await;
-    problems.extend(
-        Db::new(state_dir)
-            .remove()
-            .err()
-            .map(|error| error.to_string()),
-    );
+    problems.extend(Db::new(state_dir).remove().err().map(|error| error.to_string()));
     problems
 }
 

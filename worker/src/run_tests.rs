@@ -1,23 +1,15 @@
 use super::*;
 use crate::agent::fake_manager::FakeManager;
 use crate::dataplane::ReconcileOutcome;
-use crate::fixture::desired;
-use crate::fixture::node_id;
-use crate::fixture::task;
-use crate::fixture::task_id;
+use crate::fixture::{desired, node_id, task, task_id};
 use crate::runtime::TaskObservation;
 use crate::runtime::fake::FakeRuntime;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use weft_pki::Credentials;
-use weft_pki::NodeIdentity;
-use weft_pki::PrivateKey;
-use weft_pki::Root;
-use weft_proto::ClusterId;
-use weft_proto::Role;
-use weft_proto::TaskId;
+use weft_pki::{Credentials, NodeIdentity, PrivateKey, Root};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::SystemClock;
+use weft_proto::{ClusterId, Role, TaskId};
 
 #[derive(Debug)]
 struct AnyNetwork;
@@ -25,10 +17,7 @@ struct AnyNetwork;
 impl Network for AnyNetwork {
     async fn reconcile(&mut self, _: &Desired, active: &BTreeSet<TaskId>) -> ReconcileOutcome {
         let tasks = active.iter().map(|id| (*id, Ok("/ns".into()))).collect();
-        ReconcileOutcome {
-            tasks,
-            problems: Vec::new(),
-        }
+        ReconcileOutcome { tasks, problems: Vec::new() }
     }
 
     async fn clear(&mut self) -> Vec<String> {
@@ -39,11 +28,7 @@ impl Network for AnyNetwork {
 fn live(root: &Root, role: Role, node: NodeId) -> Arc<LiveCredentials> {
     let key = PrivateKey::generate().unwrap();
     let request = weft_pki::certificate_request(&key).unwrap();
-    let identity = NodeIdentity {
-        cluster: root.cert().cluster(),
-        role,
-        node,
-    };
+    let identity = NodeIdentity { cluster: root.cert().cluster(), role, node };
     let day = Duration::from_secs(24 * 3600);
     let chain = weft_pki::issue(root, &request, &identity, SystemClock.now(), day).unwrap();
     let credentials = Credentials::new(key, chain, root.cert().clone()).unwrap();
@@ -116,10 +101,7 @@ async fn a_node_without_managers_runs_its_last_assignments_and_keeps_them_when_i
     assert!(runs(&runtime, 1), "an orderly end leaves tasks alone");
     assert_eq!(Db::new(&state_dir).load().unwrap(), Some(last));
 
-    assert_eq!(
-        clear(&state_dir, runtime.clone(), &mut AnyNetwork).await,
-        [""; 0]
-    );
+    assert_eq!(clear(&state_dir, runtime.clone(), &mut AnyNetwork).await, [""; 0]);
     assert!(runtime.observe().is_empty());
     assert_eq!(Db::new(&state_dir).load().unwrap(), None);
 }
@@ -131,9 +113,7 @@ async fn a_worker_without_credentials_runs_its_last_assignments_and_speaks_to_no
     let mut config = config(dir.path(), &root(), vec![listener.local_addr().unwrap()]);
     config.credentials = None;
     let last = desired(7, [task(1)]);
-    Db::new(&config.state_dir)
-        .save(last.clone().into())
-        .unwrap();
+    Db::new(&config.state_dir).save(last.clone().into()).unwrap();
     let runtime = Arc::new(FakeRuntime::new());
     let stop = CancellationToken::new();
     let running = tokio::spawn(run(config, runtime.clone(), AnyNetwork, None, stop.clone()));

@@ -2,8 +2,7 @@
 
 use clap::Args;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use weft_proto::wire;
 
 /// Consistency options of a list command.
@@ -85,19 +84,12 @@ mod tests {
     use super::*;
 
     fn shown(revision: u64) -> wire::Shown {
-        wire::Shown {
-            revision,
-            node_id: "id".to_owned(),
-            hostname: "n2".to_owned(),
-        }
+        wire::Shown { revision, node_id: "id".to_owned(), hostname: "n2".to_owned() }
     }
 
     #[test]
     fn a_command_never_reads_back_in_time_and_says_once_what_it_shows() {
-        let reading = StaleReads::new(ReadArgs {
-            stale: true,
-            min_revision: 7,
-        });
+        let reading = StaleReads::new(ReadArgs { stale: true, min_revision: 7 });
         assert_eq!(reading.options().unwrap().min_revision, 7);
         let note = reading.note(&shown(7)).unwrap();
         assert!(note.contains("revision 7 from n2"), "{note}");

@@ -1,15 +1,13 @@
 //! `weft audit`.
 
-use crate::client::Client;
-use crate::client::RequestError;
+use crate::client::{Client, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::output;
 use crate::command::output::Format;
 use crate::command::value::time_point;
 use crate::command::value::time_point::TimePoint;
-use crate::render::audit as render;
 use crate::render::audit::AuditRow;
-use crate::render::json;
+use crate::render::{audit as render, json};
 use clap::Args;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -20,22 +18,15 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Options of `weft audit`.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "The cluster keeps the last 10000 changes.\nExample: weft audit --since \
-                        24h --actor user/alice"
-)]
+#[command(after_help = "The cluster keeps the last 10000 changes.\nExample: weft audit --since \
+                        24h --actor user/alice")]
 pub(crate) struct AuditArgs {
     /// Only show changes since a relative time (e.g. 90m, 24h or 7d), a time such as
     /// 2026-12-21T16:00:00Z, or a Unix timestamp in seconds
     #[arg(long, value_name = "TIME", value_parser = time_point::parse)]
     since: Option<TimePoint>,
     /// Only show changes by actors whose identity contains TEXT, e.g. user/alice, local or worker
-    #[arg(
-        long,
-        value_name = "TEXT",
-        default_value = "",
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     actor: String,
     /// Number of most recent changes to show; 0: all
     #[arg(long, value_name = "COUNT", default_value_t = 100)]

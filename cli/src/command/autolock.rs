@@ -1,25 +1,16 @@
 //! `weft cluster unlock` and `unlock-key`, and `cluster update --autolock`.
 
 use crate::client::RequestError;
-use crate::command::Interrupted;
 use crate::command::cli_context::CliContext;
-use crate::command::output;
-use crate::render;
-use crate::text_file;
-use anyhow::Context as _;
-use anyhow::bail;
+use crate::command::{Interrupted, output};
+use crate::{render, text_file};
+use anyhow::{Context as _, bail};
 use clap::Args;
 use nix::sys::termios;
-use nix::sys::termios::LocalFlags;
-use nix::sys::termios::SetArg;
-use nix::sys::termios::Termios;
+use nix::sys::termios::{LocalFlags, SetArg, Termios};
 use std::io;
-use std::io::BufRead;
-use std::io::IsTerminal;
-use std::io::Read;
-use std::io::Stdin;
-use std::path::Path;
-use std::path::PathBuf;
+use std::io::{BufRead, IsTerminal, Read, Stdin};
+use std::path::{Path, PathBuf};
 use weft_pki::UnlockKey;
 use weft_proto::wire;
 use zeroize::Zeroizing;
@@ -85,18 +76,14 @@ pub(super) async fn unlock(context: &CliContext, args: &UnlockArgs) -> anyhow::R
     let key = read_key(args.key_file.as_deref())?;
     // A mistyped key is detected here, and never sent.
     let key = UnlockKey::parse(&key)?;
-    let request = wire::UnlockRequest {
-        unlock_key: key.reveal().as_str().to_owned(),
-    };
+    let request = wire::UnlockRequest { unlock_key: key.reveal().as_str().to_owned() };
     let answer = client.local().unlock(request).await;
     answer.map_err(RequestError::from)?;
     output::text("This manager is unlocked and back in the cluster.")
 }
 
 pub(super) async fn unlock_key(context: &CliContext, args: &UnlockKeyArgs) -> anyhow::Result<()> {
-    let request = wire::GetUnlockKeyRequest {
-        rotate: args.rotate,
-    };
+    let request = wire::GetUnlockKeyRequest { rotate: args.rotate };
     let client = context.connect().await?;
     let answer = client.control().get_unlock_key(request).await;
     let answer = answer.map_err(RequestError::from)?.into_inner();
@@ -180,9 +167,7 @@ impl<'a> HiddenInput<'a> {
     fn begin(terminal: &'a Stdin) -> nix::Result<Self> {
         let before = termios::tcgetattr(terminal)?;
         let mut quiet = before.clone();
-        quiet
-            .local_flags
-            .remove(LocalFlags::ECHO | LocalFlags::ICANON | LocalFlags::ISIG);
+        quiet.local_flags.remove(LocalFlags::ECHO | LocalFlags::ICANON | LocalFlags::ISIG);
         termios::tcsetattr(terminal, SetArg::TCSAFLUSH, &quiet)?;
         Ok(HiddenInput { terminal, before })
     }

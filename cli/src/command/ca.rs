@@ -1,21 +1,17 @@
 //! `weft cluster ca`.
 
-use crate::client::Client;
-use crate::client::Control;
+use crate::client::{Client, Control};
 use crate::command::cli_context::CliContext;
-use crate::command::output;
 use crate::command::output::Format;
-use crate::command::user;
 use crate::command::value::duration;
+use crate::command::{output, user};
 use crate::render::ca as render;
 use crate::text_file;
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use zeroize::Zeroizing;
@@ -106,11 +102,7 @@ fn shut_out<'a>(users: &'a [wire::User], root: &[u8], now: Timestamp) -> Vec<&'a
         let of_it = user.issuer_sha256 == root || user.issuer_sha256.is_empty();
         !root.is_empty() && of_it && user.expires_ms > now.as_millis()
     };
-    users
-        .iter()
-        .filter(of_root)
-        .map(|user| user.name.as_str())
-        .collect()
+    users.iter().filter(of_root).map(|user| user.name.as_str()).collect()
 }
 
 /// Renews the certificate of the context in use, so that it is of the new root.

@@ -3,19 +3,14 @@
 use crate::client::Client;
 use crate::command::service::progress_reporter::ProgressScreen;
 use crate::config::ConnectionOptions;
-use crate::contexts::Bundle;
-use crate::contexts::ContextError;
-use crate::contexts::Contexts;
-use crate::contexts::LOCAL;
+use crate::contexts::{Bundle, ContextError, Contexts, LOCAL};
 use crate::render::time;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::Name;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
-use weft_proto::time::Timestamp;
+use weft_proto::time::{Clock, SystemClock, Timestamp};
 
 /// Connection options, clock and terminal of one invocation.
 #[derive(Clone, Debug)]
@@ -31,9 +26,7 @@ impl CliContext {
         CliContext {
             place,
             clock: Arc::new(SystemClock),
-            terminal: std::io::stderr()
-                .is_terminal()
-                .then(ProgressScreen::default),
+            terminal: std::io::stderr().is_terminal().then(ProgressScreen::default),
         }
     }
 

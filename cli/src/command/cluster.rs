@@ -1,39 +1,26 @@
 //! `weft cluster`.
 
-use crate::client::Client;
-use crate::client::RequestError;
-use crate::command::autolock;
-use crate::command::autolock::UnlockArgs;
-use crate::command::autolock::UnlockKeyArgs;
-use crate::command::ca;
+use crate::client::{Client, RequestError};
+use crate::command::autolock::{UnlockArgs, UnlockKeyArgs};
 use crate::command::ca::CaArgs;
 use crate::command::cli_context::CliContext;
-use crate::command::cluster_import;
 use crate::command::cluster_import::ImportArgs;
-use crate::command::cluster_update;
 use crate::command::cluster_update::UpdateArgs;
-use crate::command::join_token;
 use crate::command::join_token::JoinTokenArgs;
-use crate::command::keys;
 use crate::command::keys::KeysArgs;
 use crate::command::node::Availability;
-use crate::command::output;
 use crate::command::output::Format;
-use crate::command::recovery;
-use crate::command::recovery::BackupArgs;
-use crate::command::recovery::RestoreArgs;
-use crate::command::recovery::UpdateAddrArgs;
-use crate::render;
-use crate::text_file;
-use anyhow::Context;
-use anyhow::ensure;
-use clap::Args;
-use clap::Subcommand;
+use crate::command::recovery::{BackupArgs, RestoreArgs, UpdateAddrArgs};
+use crate::command::{
+    autolock, ca, cluster_import, cluster_update, join_token, keys, output, recovery,
+};
+use crate::{render, text_file};
+use anyhow::{Context, ensure};
+use clap::{Args, Subcommand};
 use ipnet::IpNet;
 use std::io;
 use std::io::Read;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::sleep;
 use weft_proto::wire;
@@ -84,12 +71,7 @@ pub(crate) enum ClusterCommand {
 pub(super) struct AddressArgs {
     /// Address advertised to other nodes: IP[:PORT] or INTERFACE[:PORT], port 2377 unless given
     /// [default: this node's only address]
-    #[arg(
-        long,
-        value_name = "ADDR",
-        default_value = "",
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     pub(super) advertise_addr: String,
     /// Address for data path traffic between nodes: IP [default: the advertised address]
     #[arg(long, value_name = "IP", default_value = "", hide_default_value = true)]
@@ -243,11 +225,7 @@ fn read_token(given: Option<String>, file: Option<&Path>) -> anyhow::Result<Stri
         text_file::read(file).with_context(|| format!("cannot read {}", file.display()))?
     };
     let token = text.trim();
-    ensure!(
-        !token.is_empty(),
-        "there is no join token in {}",
-        file.display()
-    );
+    ensure!(!token.is_empty(), "there is no join token in {}", file.display());
     Ok(token.to_owned())
 }
 
@@ -306,11 +284,7 @@ async fn remote_info(client: &Client, args: &InfoArgs) -> anyhow::Result<()> {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         cluster_id: cluster.id.clone(),
         leader_node_id: cluster.leader_node_id.clone(),
-        manager_addrs: cluster
-            .members
-            .iter()
-            .map(|member| member.addr.clone())
-            .collect(),
+        manager_addrs: cluster.members.iter().map(|member| member.addr.clone()).collect(),
         ..wire::InfoResponse::default()
     };
     let info = render::cluster::info(local, Some(cluster));
@@ -325,15 +299,10 @@ async fn state(
     client: &Client,
 ) -> Result<(wire::GetClusterResponse, Option<String>), RequestError> {
     let ask = async |stale| {
-        let read = Some(wire::ReadOptions {
-            stale,
-            min_revision: 0,
-        });
+        let read = Some(wire::ReadOptions { stale, min_revision: 0 });
         let request = wire::GetClusterRequest { read };
         let answer = client.control().get_cluster(request).await;
-        answer
-            .map(tonic::Response::into_inner)
-            .map_err(RequestError::from)
+        answer.map(tonic::Response::into_inner).map_err(RequestError::from)
     };
     match ask(false).await {
         Ok(cluster) => Ok((cluster, None)),
@@ -387,10 +356,7 @@ mod tests {
             };
             init_request(args).availability()
         };
-        assert_eq!(
-            availability(&["--availability", "drain"]),
-            wire::Availability::Drain
-        );
+        assert_eq!(availability(&["--availability", "drain"]), wire::Availability::Drain);
         assert_eq!(availability(&[]), wire::Availability::Unspecified);
     }
 
@@ -402,9 +368,6 @@ mod tests {
         assert_eq!(read_token(None, Some(&file)).unwrap(), "WFTKN_1_w");
         std::fs::write(&file, "\n").unwrap();
         let refused = read_token(None, Some(&file)).unwrap_err().to_string();
-        assert!(
-            refused.starts_with("there is no join token in"),
-            "{refused}"
-        );
+        assert!(refused.starts_with("there is no join token in"), "{refused}");
     }
 }

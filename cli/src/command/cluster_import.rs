@@ -6,10 +6,7 @@ use crate::render::table::table;
 use anyhow::ensure;
 use clap::Args;
 use std::path::PathBuf;
-use weft_docker::Cluster;
-use weft_docker::ImportOptions;
-use weft_docker::Imported;
-use weft_docker::Outcome;
+use weft_docker::{Cluster, ImportOptions, Imported, Outcome};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -58,16 +55,10 @@ fn socket(text: &str) -> Result<PathBuf, String> {
 pub(super) async fn run(context: &CliContext, args: ImportArgs) -> anyhow::Result<()> {
     let channel = context.connect().await?.channel();
     let cluster = Cluster::remote(channel, context.clock());
-    let options = ImportOptions {
-        only: args.only,
-        stopped: args.stopped,
-        dry_run: args.dry_run,
-    };
+    let options = ImportOptions { only: args.only, stopped: args.stopped, dry_run: args.dry_run };
     let done = weft_docker::import_swarm(&args.docker_host, &cluster, &options).await?;
     output::text(&rendered(&done, args.dry_run))?;
-    let commands: Vec<&str> = { done.iter() }
-        .filter_map(|done| done.command.as_deref())
-        .collect();
+    let commands: Vec<&str> = { done.iter() }.filter_map(|done| done.command.as_deref()).collect();
     if !commands.is_empty() {
         eprintln!(
             "\nCreate the secrets from files with their data, and import again:\n  {}",
@@ -76,10 +67,7 @@ pub(super) async fn run(context: &CliContext, args: ImportArgs) -> anyhow::Resul
     }
     let missing = done.iter().filter(|done| is_missing(done.outcome)).count();
     let all = done.len();
-    ensure!(
-        missing == 0,
-        "{missing} of {all} objects could not be imported"
-    );
+    ensure!(missing == 0, "{missing} of {all} objects could not be imported");
     Ok(())
 }
 

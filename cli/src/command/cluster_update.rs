@@ -1,8 +1,6 @@
 //! `weft cluster update`.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::client::RequestError;
+use crate::client::{Client, Control, RequestError};
 use crate::command::autolock::AutolockArgs;
 use crate::command::cli_context::CliContext;
 use crate::command::output;
@@ -141,10 +139,7 @@ async fn update(
     client: &Client,
     request: wire::UpdateClusterRequest,
 ) -> anyhow::Result<()> {
-    let request = wire::UpdateClusterRequest {
-        request_id: context.request_id(),
-        ..request
-    };
+    let request = wire::UpdateClusterRequest { request_id: context.request_id(), ..request };
     let update = |mut control: Control| {
         let request = request.clone();
         async move { control.update_cluster(request).await }

@@ -1,8 +1,7 @@
 //! `weft completion`.
 
 use crate::config::Cli;
-use clap::Args;
-use clap::CommandFactory;
+use clap::{Args, CommandFactory};
 use clap_complete::Shell;
 
 /// Options of `weft completion`.

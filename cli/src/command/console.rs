@@ -4,22 +4,17 @@ use crate::command::cli_context::CliContext;
 use anyhow::Context as _;
 use clap::Args;
 use futures::FutureExt;
-use std::fs;
-use std::io;
-use std::io::IsTerminal;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::io::AsyncBufReadExt;
-use tokio::io::BufReader;
+use std::{fs, io};
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
-use weft_console::Cluster;
-use weft_console::Console;
-use weft_console::Site;
+use weft_console::{Cluster, Console, Site};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -34,12 +29,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ConsoleArgs {
     /// Port on the loopback address of this machine [default: any that is free]
-    #[arg(
-        long,
-        value_name = "PORT",
-        default_value_t = 0,
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
     port: u16,
     /// Also open the page in the browser of this machine
     #[arg(long)]
@@ -51,10 +41,7 @@ pub(super) async fn run(context: &CliContext, args: &ConsoleArgs) -> anyhow::Res
     // Whoever cannot reach the cluster hears of it here, and not from a page.
     context.connect().await?;
     let listener = listen(args.port).await?;
-    let port = listener
-        .local_addr()
-        .context("cannot read the port of the page")?
-        .port();
+    let port = listener.local_addr().context("cannot read the port of the page")?.port();
     let console = Console::new(Site::loopback(port), context.clock(), rand::random);
     let person = person(context)?;
     let invite = || format!("http://127.0.0.1:{port}{}", console.invite(person.clone()));
@@ -95,9 +82,7 @@ fn person(context: &CliContext) -> anyhow::Result<Cluster> {
         let context = context.clone();
         let connecting = async move {
             let client = context.connect().await;
-            client
-                .map(|client| client.channel())
-                .map_err(|error| format!("{error:#}"))
+            client.map(|client| client.channel()).map_err(|error| format!("{error:#}"))
         };
         connecting.boxed()
     };

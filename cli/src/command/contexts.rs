@@ -1,18 +1,14 @@
 //! `weft context`.
 
 use crate::command::cli_context::CliContext;
-use crate::command::each;
-use crate::command::output;
 use crate::command::output::FormatArgs;
 use crate::command::row_format::ShownFields;
+use crate::command::{each, output};
 use crate::contexts;
-use crate::contexts::Bundle;
-use crate::contexts::Contexts;
-use crate::contexts::LOCAL;
+use crate::contexts::{Bundle, Contexts, LOCAL};
 use crate::render::user as render;
 use crate::render::user::ContextRow;
-use clap::Args;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use weft_proto::Name;

@@ -2,10 +2,8 @@
 
 use crate::command::cli_context::CliContext;
 use crate::command::exec::plain;
-use crate::task_stream::StreamError;
-use crate::task_stream::TaskStream;
-use anyhow::Context as _;
-use anyhow::bail;
+use crate::task_stream::{StreamError, TaskStream};
+use anyhow::{Context as _, bail};
 use clap::Args;
 use std::convert::Infallible;
 use std::io;
@@ -15,9 +13,7 @@ use std::str::FromStr;
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use weft_proto::access::AccessOrder;
-use weft_proto::access::CopySource;
-use weft_proto::access::SourceKind;
+use weft_proto::access::{AccessOrder, CopySource, SourceKind};
 use weft_proto::wire::AccessEnded;
 use weft_worker::archive;
 use weft_worker::archive::Unpack;
@@ -67,10 +63,9 @@ impl FromStr for Place {
         }
         let local = text.starts_with(['/', '.']);
         Ok(match text.split_once(':').filter(|_| !local) {
-            Some((target, path)) if !target.is_empty() && !target.contains('/') => Place::Task {
-                target: target.to_owned(),
-                path: path.to_owned(),
-            },
+            Some((target, path)) if !target.is_empty() && !target.contains('/') => {
+                Place::Task { target: target.to_owned(), path: path.to_owned() }
+            }
             Some(_) | None => Place::Local(text.to_owned()),
         })
     }
@@ -87,31 +82,20 @@ pub(super) async fn run(context: &CliContext, args: CpArgs) -> anyhow::Result<()
             let prefix = last_part(&path).to_owned();
             let stream = open(context, &target, &AccessOrder::ReadFiles { path, prefix }).await?;
             let (_events, queue) = mpsc::channel(1);
-            let passed = stream.pass_on(
-                tokio::io::empty(),
-                tokio::io::stdout(),
-                tokio::io::sink(),
-                queue,
-            );
+            let passed =
+                stream.pass_on(tokio::io::empty(), tokio::io::stdout(), tokio::io::sink(), queue);
             success(passed.await.map_err(plain)?)
         }
         (Place::Task { target, path }, Place::Local(to)) => {
             read_files(context, &target, path, &to, args.archive).await
         }
         (Place::Stream, Place::Task { target, path }) => {
-            let source = CopySource {
-                kind: SourceKind::Contents,
-                name: String::new(),
-            };
+            let source = CopySource { kind: SourceKind::Contents, name: String::new() };
             let order = write_order(path, source, args.archive);
             let stream = open(context, &target, &order).await?;
             let (_events, queue) = mpsc::channel(1);
-            let passed = stream.pass_on(
-                tokio::io::stdin(),
-                tokio::io::sink(),
-                tokio::io::sink(),
-                queue,
-            );
+            let passed =
+                stream.pass_on(tokio::io::stdin(), tokio::io::sink(), tokio::io::sink(), queue);
             success(passed.await.map_err(plain)?)
         }
         (Place::Local(from), Place::Task { target, path }) => {
@@ -130,11 +114,7 @@ pub(super) async fn run(context: &CliContext, args: CpArgs) -> anyhow::Result<()
 fn last_part(path: &str) -> &str {
     let path = path.trim_end_matches("/.").trim_end_matches('/');
     let last = path.rsplit('/').next().unwrap_or_default();
-    if [".", ".."].contains(&last) {
-        ""
-    } else {
-        last
-    }
+    if [".", ".."].contains(&last) { "" } else { last }
 }
 
 async fn open(
@@ -143,9 +123,7 @@ async fn open(
     order: &AccessOrder,
 ) -> anyhow::Result<TaskStream> {
     let client = context.connect().await?;
-    TaskStream::open(&client, target, order)
-        .await
-        .map_err(plain)
+    TaskStream::open(&client, target, order).await.map_err(plain)
 }
 
 fn success(ended: AccessEnded) -> anyhow::Result<()> {
@@ -156,11 +134,7 @@ fn success(ended: AccessEnded) -> anyhow::Result<()> {
 }
 
 fn write_order(path: String, source: CopySource, owners: bool) -> AccessOrder {
-    AccessOrder::WriteFiles {
-        path,
-        source,
-        owners,
-    }
+    AccessOrder::WriteFiles { path, source, owners }
 }
 
 /// Copies from a task to this machine.
@@ -171,20 +145,14 @@ async fn read_files(
     to: &str,
     owners: bool,
 ) -> anyhow::Result<()> {
-    let order = AccessOrder::ReadFiles {
-        path,
-        prefix: String::new(),
-    };
+    let order = AccessOrder::ReadFiles { path, prefix: String::new() };
     let mut stream = open(context, target, &order).await?;
     let source = stream.begun.source.take();
     let source = source.context("the task's node does not say what it sends")?;
     let placement = archive::place(to, archive::existing(Path::new(to)), &source.try_into()?)?;
     let (reader, writer) = io::pipe().context("cannot make a pipe")?;
     let output = pipe::Sender::from_owned_fd(writer.into()).context("cannot make a pipe")?;
-    let options = Unpack {
-        owners,
-        special_modes: false,
-    };
+    let options = Unpack { owners, special_modes: false };
     let unpacking =
         tokio::task::spawn_blocking(move || archive::unpack(reader, &placement, options));
     let (_events, queue) = mpsc::channel(1);
@@ -220,10 +188,7 @@ async fn outcome(
 ) -> anyhow::Result<()> {
     let here = here.await.map_err(io::Error::other).and_then(|done| done);
     let followed = |error: &io::Error| {
-        matches!(
-            error.kind(),
-            io::ErrorKind::BrokenPipe | io::ErrorKind::UnexpectedEof
-        )
+        matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::UnexpectedEof)
     };
     if let Err(error) = &here
         && !followed(error)

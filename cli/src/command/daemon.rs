@@ -3,16 +3,11 @@
 use crate::command::value::duration;
 use crate::command::value::generic::GenericResource;
 use crate::config;
-use crate::daemon::DaemonConfig;
-use crate::daemon::DockerPort;
-use crate::daemon::Paths;
-use crate::daemon::ServiceManager;
-use anyhow::Context;
-use anyhow::ensure;
+use crate::daemon::{DaemonConfig, DockerPort, Paths, ServiceManager};
+use anyhow::{Context, ensure};
 use clap::Args;
 use std::fmt;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -20,8 +15,7 @@ use weft_kernel::netns::Netns;
 use weft_proto::defaults;
 use weft_worker::dataplane::VipChoice;
 use weft_worker::encryption::WireguardChoice;
-use weft_worker::runtime::engine::EngineChoice;
-use weft_worker::runtime::engine::ImageLimits;
+use weft_worker::runtime::engine::{EngineChoice, ImageLimits};
 
 /// Options of `weft daemon`.
 #[derive(Debug, Args)]
@@ -54,11 +48,7 @@ pub(crate) struct DaemonArgs {
     pub(crate) vip_backend: VipChoice,
     /// WireGuard implementation for encrypted networks: kernel, userspace, auto (the kernel's if it
     /// works), or none (no encrypted networks on this node)
-    #[arg(
-        long,
-        value_name = "auto|kernel|userspace|none",
-        default_value = "auto"
-    )]
+    #[arg(long, value_name = "auto|kernel|userspace|none", default_value = "auto")]
     pub(crate) wireguard: WireguardChoice,
     /// Container engine for services with an image: the path of its socket, auto (Docker, or else
     /// Podman), or none
@@ -108,11 +98,7 @@ impl ImageArgs {
             "invalid thresholds for old images, {low} and {high} percent: expected the low one below the high \
              one, and none above 100"
         );
-        Ok(ImageLimits {
-            max_age: self.image_gc_max_age,
-            high,
-            low,
-        })
+        Ok(ImageLimits { max_age: self.image_gc_max_age, high, low })
     }
 }
 
@@ -144,10 +130,7 @@ impl FromStr for HealthAddr {
             return Ok(HealthAddr(None));
         }
         let addr = text.parse().map_err(|_| {
-            format!(
-                "expected IP:PORT, e.g. 0.0.0.0:{}, or {OFF}",
-                defaults::HEALTH_PORT
-            )
+            format!("expected IP:PORT, e.g. 0.0.0.0:{}, or {OFF}", defaults::HEALTH_PORT)
         })?;
         Ok(HealthAddr(Some(addr)))
     }
@@ -182,33 +165,23 @@ pub(crate) async fn run(args: DaemonArgs) -> anyhow::Result<()> {
     };
     let host = Netns::current().context("cannot open this node's network namespace")?;
     crate::daemon::run(DaemonConfig {
-        paths: Paths {
-            state_dir: args.state_dir,
-            run_dir: args.run_dir,
-        },
+        paths: Paths { state_dir: args.state_dir, run_dir: args.run_dir },
         hostname,
         generic: args
             .generic_resource
             .into_iter()
             .map(|resource| (resource.name.to_string(), resource.count))
             .collect(),
-        cgroup_parent: args
-            .cgroup_parent
-            .unwrap_or_else(|| CGROUP_PARENT.to_owned()),
+        cgroup_parent: args.cgroup_parent.unwrap_or_else(|| CGROUP_PARENT.to_owned()),
         advertise_addr: args.advertise_addr,
         health_addr: args.health_addr.0,
         metrics_addr: args.metrics_addr.unwrap_or(args.health_addr).0,
         vip_backend: args.vip_backend.decide(&host)?,
         wireguard: args.wireguard,
-        service_manager: ServiceManager {
-            socket: config::notify_socket(),
-        },
+        service_manager: ServiceManager { socket: config::notify_socket() },
         container_engine: args.container_engine,
         image_limits: args.images.limits()?,
-        docker_port: args.docker_addr.map(|addr| DockerPort {
-            addr,
-            names: args.docker_name,
-        }),
+        docker_port: args.docker_addr.map(|addr| DockerPort { addr, names: args.docker_name }),
     })
     .await
 }

@@ -4,11 +4,9 @@ use anyhow::Context as _;
 use clap::Subcommand;
 use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
-use std::process::ExitCode;
-use std::process::ExitStatus;
+use std::process::{ExitCode, ExitStatus};
 use weft_rig::demo;
-use weft_rig::demo::DemoError;
-use weft_rig::demo::Progress;
+use weft_rig::demo::{DemoError, Progress};
 use weft_rig::layout::Layout;
 
 /// Subcommands of `weft demo`.

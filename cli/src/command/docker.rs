@@ -1,28 +1,20 @@
 //! `weft docker`.
 
 use crate::command::cli_context::CliContext;
-use anyhow::Context;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context, bail, ensure};
 use clap::Args;
 use std::ffi::OsString;
 use std::fs::DirBuilder;
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt};
 use std::os::unix::process::ExitStatusExt;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::ExitCode;
-use std::process::ExitStatus;
-use tokio::net::UnixListener;
-use tokio::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::{ExitCode, ExitStatus};
+use tokio::net::{UnixListener, UnixStream};
 use tokio::process::Command;
-use tokio::signal::unix::SignalKind;
-use tokio::signal::unix::signal;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
-use weft_docker::Cluster;
-use weft_docker::Engine;
+use weft_docker::{Cluster, Engine};
 use weft_proto::defaults::DOCKER_SOCKET_NAME;
 
 /// Options of `weft docker`.
@@ -74,10 +66,7 @@ async fn listen(context: &CliContext, path: &Path) -> anyhow::Result<ExitCode> {
     let _removed_at_the_end = SocketFile(path.to_owned());
     // Docker's tools want the whole path.
     let whole = std::path::absolute(path).context("cannot find the current directory")?;
-    eprintln!(
-        "Serving Docker's API: export DOCKER_HOST=unix://{}",
-        whole.display()
-    );
+    eprintln!("Serving Docker's API: export DOCKER_HOST=unix://{}", whole.display());
     tokio::select! {
         served = serving => served?,
         _ = interrupt.recv() => {}
@@ -187,17 +176,7 @@ mod tests {
 
     #[test]
     fn dockers_own_options_reach_it_as_they_are() {
-        let line = [
-            "weft",
-            "--context",
-            "prod",
-            "docker",
-            "service",
-            "ls",
-            "-q",
-            "--format",
-            "x",
-        ];
+        let line = ["weft", "--context", "prod", "docker", "service", "ls", "-q", "--format", "x"];
         let cli = Cli::try_parse_from(line).unwrap();
         let crate::command::Command::Docker(args) = cli.command else {
             panic!("{:?}", cli.command);
@@ -216,10 +195,7 @@ mod tests {
         for path in [&left, &served, &file] {
             remove_stale(path).await;
         }
-        assert_eq!(
-            [left, served, file].map(|path| path.exists()),
-            [false, true, true]
-        );
+        assert_eq!([left, served, file].map(|path| path.exists()), [false, true, true]);
     }
 
     #[test]

@@ -1,17 +1,14 @@
 //! Reads the login that this machine's user has at an image registry, as `docker login` and
 //! `podman login` keep it.
 
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Command;
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use zeroize::Zeroizing;
 
 /// User name of helpers that keep a token instead of a password.
@@ -146,9 +143,7 @@ fn ask_helper(name: &str, key: &str) -> anyhow::Result<Option<Kept>> {
         bail!("{program} fails: {}", said.trim());
     }
     let kept = serde_json::from_slice(&said);
-    Ok(Some(
-        kept.with_context(|| format!("{program} gives no login"))?,
-    ))
+    Ok(Some(kept.with_context(|| format!("{program} gives no login"))?))
 }
 
 #[cfg(test)]
@@ -159,10 +154,7 @@ mod tests {
         let file = serde_json::from_str(file).unwrap();
         let ask = |helper: &str, key: &str| {
             let has = helper == "pass" && key == "r.example";
-            Ok(has.then(|| Kept {
-                username: TOKEN_USER.to_owned(),
-                secret: "t".to_owned(),
-            }))
+            Ok(has.then(|| Kept { username: TOKEN_USER.to_owned(), secret: "t".to_owned() }))
         };
         let login = login(file, registry, ask).unwrap()?;
         Some(serde_json::from_slice(&login).unwrap())

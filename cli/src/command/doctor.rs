@@ -3,15 +3,13 @@
 use crate::command::cli_context::CliContext;
 use crate::command::output;
 use crate::command::output::Format;
-use crate::doctor::NodeFacts;
-use crate::doctor::run_checks;
+use crate::doctor::{NodeFacts, run_checks};
 use crate::render::finding::lines;
 use anyhow::bail;
 use clap::Args;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use weft_proto::finding::Findings;
-use weft_proto::finding::Grade;
+use weft_proto::finding::{Findings, Grade};
 
 /// Options of `weft doctor`.
 #[derive(Debug, Args)]
@@ -48,21 +46,14 @@ pub(super) async fn run(context: &CliContext, args: DoctorArgs) -> anyhow::Resul
 /// Summarizes the number of problems and warnings.
 fn summary(verdict: &Findings) -> String {
     let count = |grade: Grade, one: &str| {
-        let count = verdict
-            .0
-            .iter()
-            .filter(|found| found.grade == grade)
-            .count();
+        let count = verdict.0.iter().filter(|found| found.grade == grade).count();
         match count {
             0 => None,
             1 => Some(format!("1 {one}")),
             count => Some(format!("{count} {one}s")),
         }
     };
-    let counts = [
-        count(Grade::Problem, "problem"),
-        count(Grade::Warning, "warning"),
-    ];
+    let counts = [count(Grade::Problem, "problem"), count(Grade::Warning, "warning")];
     let counts: Vec<String> = counts.into_iter().flatten().collect();
     match counts.is_empty() {
         true => "No problems found.".to_owned(),
@@ -81,9 +72,7 @@ mod tests {
         assert_eq!(summary(&verdict), "No problems found.");
         verdict.0.push(Finding::problem("b", "", ""));
         assert_eq!(summary(&verdict), "1 problem.");
-        verdict
-            .0
-            .extend([Finding::warning("c", "", ""), Finding::warning("d", "", "")]);
+        verdict.0.extend([Finding::warning("c", "", ""), Finding::warning("d", "", "")]);
         assert_eq!(summary(&verdict), "1 problem, 2 warnings.");
     }
 }

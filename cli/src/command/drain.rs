@@ -1,24 +1,18 @@
 //! `weft node drain`, and waiting until drained nodes can be rebooted.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::client::RequestError;
+use crate::client::{Client, Control, RequestError};
 use crate::command::cli_context::CliContext;
-use crate::command::each::both;
-use crate::command::each::each;
-use crate::command::node;
-use crate::command::output;
+use crate::command::each::{both, each};
 use crate::command::value::duration;
+use crate::command::{node, output};
 use crate::render::node::Managers;
 use crate::render::time::span;
 use anyhow::bail;
 use clap::Args;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use weft_proto::object::Node;
-use weft_proto::object::Task;
+use tokio::time::{Instant, sleep};
+use weft_proto::object::{Node, Task};
 use weft_proto::wire;
 
 /// Polling interval.
@@ -144,9 +138,8 @@ pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> an
 }
 
 fn names(nodes: &[Node]) -> String {
-    let names: Vec<&str> = { nodes.iter() }
-        .map(|node| node.description.hostname.as_str())
-        .collect();
+    let names: Vec<&str> =
+        { nodes.iter() }.map(|node| node.description.hostname.as_str()).collect();
     names.join(" ")
 }
 
@@ -184,11 +177,7 @@ fn left(host: &str, tasks: &[Task]) -> String {
         more => format!(" and {more} more"),
     };
     let noun = if tasks.len() == 1 { "task" } else { "tasks" };
-    format!(
-        "{host}: {} {noun} left: {}{more}",
-        tasks.len(),
-        shown.join(", ")
-    )
+    format!("{host}: {} {noun} left: {}{more}", tasks.len(), shown.join(", "))
 }
 
 /// Checks whether the cluster can be changed while these nodes are away. One with fewer than three managers
@@ -233,11 +222,8 @@ pub(super) fn passes(error: &anyhow::Error) -> bool {
 
 /// Fetches the tasks on a node that have not ended.
 async fn tasks(client: &Client, node: &Node) -> anyhow::Result<Vec<Task>> {
-    let request = wire::ListTasksRequest {
-        service: String::new(),
-        node: node.id.to_string(),
-        read: None,
-    };
+    let request =
+        wire::ListTasksRequest { service: String::new(), node: node.id.to_string(), read: None };
     let answer = client.control().list_tasks(request).await;
     let answer = answer.map_err(RequestError::from)?.into_inner();
     let tasks: Result<Vec<Task>, _> = answer.tasks.into_iter().map(Task::try_from).collect();
@@ -268,10 +254,7 @@ mod tests {
         let mut first = task(1);
         first.status.message = "serves until another one runs".to_owned();
         let one = left("n4", &[first.clone()]);
-        assert_eq!(
-            one,
-            "n4: 1 task left: web.1 (serves until another one runs)"
-        );
+        assert_eq!(one, "n4: 1 task left: web.1 (serves until another one runs)");
         let all = left("n4", &[first, task(2), task(3), task(4)]);
         assert!(all.ends_with("web.2, web.3 and 1 more"), "{all}");
     }
@@ -279,18 +262,13 @@ mod tests {
     /// What keeps the first `going` managers from being rebooted.
     fn without(going: u32, reachable: &[bool]) -> Obstacle {
         let id = |number: u32| weft_proto::NodeId::from_entropy(u128::from(number)).to_string();
-        let members = (0..)
-            .zip(reachable)
-            .map(|(number, reachable)| wire::ManagerMember {
-                node_id: id(number),
-                voter: true,
-                reachable: *reachable,
-                ..wire::ManagerMember::default()
-            });
-        let managers = Managers {
-            leader: id(0),
-            members: members.collect(),
-        };
+        let members = (0..).zip(reachable).map(|(number, reachable)| wire::ManagerMember {
+            node_id: id(number),
+            voter: true,
+            reachable: *reachable,
+            ..wire::ManagerMember::default()
+        });
+        let managers = Managers { leader: id(0), members: members.collect() };
         let nodes: Vec<Node> = (0..going).map(|number| node(&id(number))).collect();
         quorum(&managers, &nodes)
     }

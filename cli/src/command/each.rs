@@ -1,8 +1,7 @@
 //! Runs a command for several objects: it does what it can, and tells the failures at the end.
 
 use crate::client::RequestError;
-use crate::command::Interrupted;
-use crate::command::message;
+use crate::command::{Interrupted, message};
 use std::io;
 
 /// Failures of a command about several objects.
@@ -77,10 +76,7 @@ mod tests {
             }
         });
         let error = result.await.err();
-        (
-            done,
-            error.map_or_else(String::new, |error| error.to_string()),
-        )
+        (done, error.map_or_else(String::new, |error| error.to_string()))
     }
 
     #[tokio::test]
@@ -94,10 +90,8 @@ mod tests {
 
     #[tokio::test]
     async fn nothing_is_tried_again_and_again_without_a_leader() {
-        let failures = [
-            ("b", Status::not_found("there is no b")),
-            ("c", Status::unavailable("no leader")),
-        ];
+        let failures =
+            [("b", Status::not_found("there is no b")), ("c", Status::unavailable("no leader"))];
         let (done, told) = tried(&failures).await;
         assert_eq!(done, ["a"]);
         assert_eq!(told, "there is no b\nweft: no leader");

@@ -2,16 +2,13 @@
 
 mod watch_state;
 
-use self::watch_state::WatchState;
-use self::watch_state::WatchUpdate;
-use crate::client::Client;
-use crate::client::RequestError;
+use self::watch_state::{WatchState, WatchUpdate};
+use crate::client::{Client, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::output;
 use crate::command::output::Format;
-use crate::render::event;
 use crate::render::event::EventRow;
-use crate::render::json;
+use crate::render::{event, json};
 use clap::Args;
 use std::str::FromStr;
 use std::time::Duration;
@@ -109,10 +106,7 @@ fn matches_filters(filters: &[Filter], row: &EventRow) -> bool {
     let named = |name: &str| {
         row.name == name
             || row.id == name
-            || row
-                .name
-                .strip_prefix(name)
-                .is_some_and(|rest| rest.starts_with('.'))
+            || row.name.strip_prefix(name).is_some_and(|rest| rest.starts_with('.'))
     };
     any(&|filter| match filter {
         Filter::Name(name) => Some(named(name)),
@@ -186,10 +180,7 @@ async fn stream(client: &Client, args: &EventsArgs, state: &mut WatchState) -> a
     let events = client.control().watch(request).await;
     let mut events = events.map_err(RequestError::from)?.into_inner();
     loop {
-        if args
-            .until
-            .is_some_and(|until| state.seen_revision() >= until)
-        {
+        if args.until.is_some_and(|until| state.seen_revision() >= until) {
             return Ok(());
         }
         let Some(event) = events.message().await.map_err(RequestError::from)? else {

@@ -1,25 +1,19 @@
 //! `weft exec`.
 
-use crate::command::Interrupted;
 use crate::command::cli_context::CliContext;
-use crate::command::report;
 use crate::command::value::env;
-use crate::config;
-use crate::task_stream::StreamError;
-use crate::task_stream::TaskStream;
-use crate::terminal;
+use crate::command::{Interrupted, report};
+use crate::task_stream::{StreamError, TaskStream};
 use crate::terminal::RawTerminal;
+use crate::{config, terminal};
 use clap::Args;
 use std::io;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 use tokio::io::AsyncRead;
-use tokio::signal::unix::Signal;
-use tokio::signal::unix::SignalKind;
-use tokio::signal::unix::signal;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
-use weft_proto::access::AccessOrder;
-use weft_proto::access::ExecOrder;
+use weft_proto::access::{AccessOrder, ExecOrder};
 use weft_proto::wire::AccessEnded;
 use weft_proto::wire::access_frame::Kind;
 

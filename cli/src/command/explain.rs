@@ -2,15 +2,13 @@
 
 use crate::client::RequestError;
 use crate::command::cli_context::CliContext;
-use crate::command::output;
 use crate::command::output::Format;
-use crate::command::route;
+use crate::command::{output, route};
 use crate::render::explain as render;
 use anyhow::anyhow;
 use clap::Args;
 use std::fmt;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::process::ExitCode;
 use std::str::FromStr;
 use weft_proto::wire;
@@ -67,10 +65,7 @@ impl FromStr for Destination {
         if name.is_empty() {
             return Err("expected NAME or NAME:PORT".to_owned());
         }
-        Ok(Destination {
-            name: name.to_owned(),
-            port: port.transpose()?,
-        })
+        Ok(Destination { name: name.to_owned(), port: port.transpose()? })
     }
 }
 
@@ -90,20 +85,14 @@ fn parse_published_port(text: &str) -> Result<wire::ExplainPortRequest, String> 
         Some((to, "udp")) => (to, wire::Protocol::Udp),
         Some((to, "sctp")) => (to, wire::Protocol::Sctp),
         Some((_, other)) => {
-            return Err(format!(
-                "unknown protocol {other:?}, expected tcp, udp or sctp"
-            ));
+            return Err(format!("unknown protocol {other:?}, expected tcp, udp or sctp"));
         }
     };
     let Destination { name, port } = to.parse()?;
     let port = port.ok_or(
         "expected NODE:PORT, or a task and its destination, e.g. weft explain web.1 db:5432",
     )?;
-    Ok(wire::ExplainPortRequest {
-        node: name,
-        protocol: protocol.into(),
-        port: port.into(),
-    })
+    Ok(wire::ExplainPortRequest { node: name, protocol: protocol.into(), port: port.into() })
 }
 
 pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Result<ExitCode> {
@@ -160,12 +149,7 @@ mod tests {
             ("n1:8080/tcp", "n1", 8080, wire::Protocol::Tcp),
             ("n1:9899/sctp", "n1", 9899, wire::Protocol::Sctp),
             ("192.0.2.1:53/udp", "192.0.2.1", 53, wire::Protocol::Udp),
-            (
-                "[2001:db8::1]:53/udp",
-                "2001:db8::1",
-                53,
-                wire::Protocol::Udp,
-            ),
+            ("[2001:db8::1]:53/udp", "2001:db8::1", 53, wire::Protocol::Udp),
         ] {
             let asked = parse_published_port(text).unwrap();
             assert_eq!((asked.node.as_str(), asked.port), (node, port), "{text}");

@@ -15,10 +15,7 @@ impl FromStr for Filter {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
-        Ok(Filter {
-            key: key.trim().to_owned(),
-            value: value.trim().to_owned(),
-        })
+        Ok(Filter { key: key.trim().to_owned(), value: value.trim().to_owned() })
     }
 }
 
@@ -60,16 +57,10 @@ pub(super) fn check(filters: &[Filter], keys: &[FilterKey]) -> Result<(), String
     for Filter { key, value } in filters {
         let Some((_, values)) = keys.iter().find(|(known, _)| known == key) else {
             let keys: Vec<&str> = keys.iter().map(|(key, _)| *key).collect();
-            return Err(format!(
-                "unknown filter {key:?}: expected {}",
-                keys.join(", ")
-            ));
+            return Err(format!("unknown filter {key:?}: expected {}", keys.join(", ")));
         };
         if !values.is_empty() && !values.contains(&value.as_str()) {
-            return Err(format!(
-                "invalid filter {key}={value}: expected {}",
-                values.join(", ")
-            ));
+            return Err(format!("invalid filter {key}={value}: expected {}", values.join(", ")));
         }
     }
     Ok(())

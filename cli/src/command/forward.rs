@@ -3,17 +3,14 @@
 use crate::client::Client;
 use crate::command::cli_context::CliContext;
 use crate::command::exec::plain;
-use crate::task_stream::StreamError;
-use crate::task_stream::TaskStream;
+use crate::task_stream::{StreamError, TaskStream};
 use anyhow::Context as _;
 use clap::Args;
 use std::io;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use weft_proto::access::AccessOrder;
@@ -82,9 +79,7 @@ pub(super) async fn run(context: &CliContext, args: ForwardArgs) -> anyhow::Resu
     let mut stream = stream.map_err(plain)?;
     let mut serving = JoinSet::new();
     for (listener, inside) in listeners {
-        let local = listener
-            .local_addr()
-            .context("cannot read the port of this machine")?;
+        let local = listener.local_addr().context("cannot read the port of this machine")?;
         println!("{local} -> {}:{inside}", stream.begun.task_name);
         let (client, ticket) = (client.clone(), stream.begun.ticket.clone());
         serving.spawn(serve(listener, inside, client, ticket));
@@ -115,10 +110,7 @@ async fn serve(listener: TcpListener, port: u16, client: Client, ticket: String)
         while open.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((connection, _)) => {
-                let order = AccessOrder::Connect {
-                    port,
-                    ticket: ticket.clone(),
-                };
+                let order = AccessOrder::Connect { port, ticket: ticket.clone() };
                 open.spawn(forward(connection, client.clone(), order));
             }
             Err(error) => {
@@ -160,10 +152,7 @@ mod tests {
         assert_eq!(port(":80"), pair(0, 80));
         assert_eq!(port("0:80"), pair(0, 80));
         for wrong in ["0", "80:0", "x", "1:2:3", "70000", ""] {
-            assert!(
-                port(wrong).unwrap_err().contains("expected PORT"),
-                "{wrong}"
-            );
+            assert!(port(wrong).unwrap_err().contains("expected PORT"), "{wrong}");
         }
     }
 }

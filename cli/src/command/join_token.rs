@@ -1,7 +1,6 @@
 //! `weft cluster join-token`.
 
-use crate::client::Control;
-use crate::client::RequestError;
+use crate::client::{Control, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::each::each;
 use crate::command::output;
@@ -12,11 +11,9 @@ use crate::command::value::label::Label;
 use crate::render;
 use crate::render::join_token::TokenRow;
 use anyhow::bail;
-use clap::Args;
-use clap::Subcommand;
-use weft_proto::Role;
+use clap::{Args, Subcommand};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{Role, wire};
 
 /// Options of `weft cluster join-token`.
 #[derive(Debug, Args)]
@@ -71,12 +68,7 @@ struct TokenLimits {
     #[arg(long)]
     approve: bool,
     /// Name of the token
-    #[arg(
-        long,
-        value_name = "TEXT",
-        default_value = "",
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     name: String,
 }
 
@@ -217,9 +209,7 @@ async fn ls(context: &CliContext, args: &LsArgs) -> anyhow::Result<()> {
     let answer = answer.map_err(RequestError::from)?.into_inner();
     let now = Timestamp::from_millis(answer.now_ms);
     let tokens = answer.tokens.into_iter();
-    let rows: Vec<TokenRow> = tokens
-        .map(|token| render::join_token::row(token, now))
-        .collect();
+    let rows: Vec<TokenRow> = tokens.map(|token| render::join_token::row(token, now)).collect();
     if args.quiet && !args.output.is_json() {
         return output::lines(&rows.iter().map(|row| &row.id).collect::<Vec<_>>());
     }

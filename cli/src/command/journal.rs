@@ -5,15 +5,9 @@ use std::fmt;
 use std::fs::File;
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
-use tracing::Event;
-use tracing::Level;
-use tracing::Subscriber;
-use tracing_subscriber::fmt::FmtContext;
-use tracing_subscriber::fmt::FormatEvent;
-use tracing_subscriber::fmt::FormatFields;
-use tracing_subscriber::fmt::format::Format;
-use tracing_subscriber::fmt::format::Full;
-use tracing_subscriber::fmt::format::Writer;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::fmt::format::{Format, Full, Writer};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
 /// Reports whether standard error leads to the journal. `stream` is the variable `JOURNAL_STREAM`,
@@ -47,10 +41,8 @@ where
     ) -> fmt::Result {
         let priority = priority(*event.metadata().level());
         let mut text = String::new();
-        self.0
-            .format_event(context, Writer::new(&mut text), event)?;
-        text.lines()
-            .try_for_each(|line| writeln!(writer, "<{priority}>{line}"))
+        self.0.format_event(context, Writer::new(&mut text), event)?;
+        text.lines().try_for_each(|line| writeln!(writer, "<{priority}>{line}"))
     }
 }
 
@@ -69,8 +61,7 @@ pub(super) mod tests {
     use super::*;
     use std::io;
     use std::io::Write;
-    use std::sync::Arc;
-    use std::sync::Mutex;
+    use std::sync::{Arc, Mutex};
 
     #[derive(Clone, Default)]
     pub(in crate::command) struct Lines(Arc<Mutex<Vec<u8>>>);

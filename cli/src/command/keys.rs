@@ -1,9 +1,6 @@
 //! `weft cluster keys`.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::client::ReadArgs;
-use crate::client::RequestError;
+use crate::client::{Client, Control, ReadArgs, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::output;
 use crate::command::output::Format;
@@ -13,8 +10,7 @@ use crate::render::keys::KeysInfo;
 use anyhow::bail;
 use clap::Args;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use weft_proto::wire;
 
 /// Polling interval while a key is distributed.
@@ -71,9 +67,7 @@ pub(super) async fn run(context: &CliContext, args: &KeysArgs) -> anyhow::Result
 }
 
 async fn fetch(client: &Client) -> Result<KeysInfo, RequestError> {
-    let request = wire::GetKeysRequest {
-        read: client.read_options(),
-    };
+    let request = wire::GetKeysRequest { read: client.read_options() };
     let get = |mut control: Control| async move { control.get_keys(request).await };
     let answer = client.retry(get).await?;
     client.report_revision(answer.shown.as_ref());

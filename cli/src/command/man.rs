@@ -2,8 +2,7 @@
 
 use crate::config::Cli;
 use anyhow::Context;
-use clap::Args;
-use clap::CommandFactory;
+use clap::{Args, CommandFactory};
 use std::path::PathBuf;
 
 /// Options of `weft man`.
@@ -27,9 +26,7 @@ mod tests {
     #[test]
     fn each_command_that_is_listed_has_a_page_with_its_options() {
         let dir = tempfile::tempdir().unwrap();
-        let args = ManArgs {
-            dir: dir.path().join("man1"),
-        };
+        let args = ManArgs { dir: dir.path().join("man1") };
         run(&args).unwrap();
         let page = |name| std::fs::read_to_string(args.dir.join(name));
         let create = page("weft-service-create.1").unwrap();

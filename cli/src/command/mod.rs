@@ -51,10 +51,8 @@ mod version;
 mod volume;
 
 use crate::client::Unreachable;
-use crate::config;
-use crate::config::Cli;
-use crate::config::ConnectionOptions;
-use crate::whoami;
+use crate::config::{Cli, ConnectionOptions};
+use crate::{config, whoami};
 use anyhow::Context as _;
 use clap::Subcommand;
 use cli_context::CliContext;
@@ -64,8 +62,7 @@ use std::io;
 use std::process::ExitCode;
 use std::time::SystemTime;
 use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
+use weft_proto::time::{Clock, SystemClock};
 
 /// Subcommands of `weft`.
 #[derive(Debug, Subcommand)]
@@ -246,11 +243,7 @@ pub(crate) fn report(error: &anyhow::Error) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     eprintln!("{}", message(error));
-    if error.is::<Interrupted>() {
-        ExitCode::from(INTERRUPTED)
-    } else {
-        ExitCode::FAILURE
-    }
+    if error.is::<Interrupted>() { ExitCode::from(INTERRUPTED) } else { ExitCode::FAILURE }
 }
 
 fn message(error: &anyhow::Error) -> String {

@@ -1,32 +1,21 @@
 //! `weft network`.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::client::ReadArgs;
-use crate::client::RequestError;
+use crate::client::{Client, Control, ReadArgs, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::each::each;
-use crate::command::filter::Fact;
-use crate::command::filter::FilterKey;
+use crate::command::filter::{Fact, FilterKey};
 use crate::command::output;
-use crate::command::output::DetailArgs;
-use crate::command::output::ListArgs;
-use crate::command::output::Row;
+use crate::command::output::{DetailArgs, ListArgs, Row};
 use crate::command::row_format::ShownFields;
 use crate::command::value::label::Label;
 use crate::command::value::reserved::ReservedAddress;
 use crate::render::network as render;
 use crate::render::network::NetworkRow;
 use anyhow::bail;
-use clap::ArgAction;
-use clap::Args;
-use clap::Subcommand;
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use weft_proto::Name;
-use weft_proto::defaults;
+use clap::{ArgAction, Args, Subcommand};
+use ipnet::{IpNet, Ipv4Net};
 use weft_proto::object::Network;
-use weft_proto::wire;
+use weft_proto::{Name, defaults, wire};
 
 /// Subcommands of `weft network`. Targets are names, IDs or unique ID prefixes.
 #[derive(Debug, Subcommand)]
@@ -157,10 +146,7 @@ pub(super) async fn run(context: &CliContext, command: NetworkCommand) -> anyhow
 /// Builds the network spec from the options.
 fn spec(args: CreateArgs) -> anyhow::Result<wire::NetworkSpec> {
     if args.driver != OVERLAY {
-        bail!(
-            "unsupported network driver {:?}: expected overlay",
-            args.driver
-        );
+        bail!("unsupported network driver {:?}: expected overlay", args.driver);
     }
     let mut encrypted = defaults::NETWORK_ENCRYPTED;
     for option in &args.opt {
@@ -201,10 +187,7 @@ fn spec(args: CreateArgs) -> anyhow::Result<wire::NetworkSpec> {
 
 async fn create(context: &CliContext, spec: wire::NetworkSpec) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    let request = wire::CreateNetworkRequest {
-        spec: Some(spec),
-        request_id: context.request_id(),
-    };
+    let request = wire::CreateNetworkRequest { spec: Some(spec), request_id: context.request_id() };
     let create = |mut control: Control| {
         let request = request.clone();
         async move { control.create_network(request).await }
@@ -215,10 +198,8 @@ async fn create(context: &CliContext, spec: wire::NetworkSpec) -> anyhow::Result
 
 /// Fetches a network, or all with an empty target.
 pub(super) async fn fetch(client: &Client, target: &str) -> anyhow::Result<Vec<Network>> {
-    let request = wire::ListNetworksRequest {
-        target: target.to_owned(),
-        read: client.read_options(),
-    };
+    let request =
+        wire::ListNetworksRequest { target: target.to_owned(), read: client.read_options() };
     let answer = client.control().list_networks(request).await;
     let answer = answer.map_err(RequestError::from)?.into_inner();
     client.report_revision(answer.shown.as_ref());
@@ -245,10 +226,7 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
         // By ID, so that a retry gets the same answer.
         let found = fetch(&client, &target).await?;
         let target = found.first().map_or(target, |found| found.id.to_string());
-        let request = wire::RemoveNetworkRequest {
-            target,
-            request_id: context.request_id(),
-        };
+        let request = wire::RemoveNetworkRequest { target, request_id: context.request_id() };
         let remove = |mut control: Control| {
             let request = request.clone();
             async move { control.remove_network(request).await }
@@ -265,9 +243,7 @@ mod tests {
     use clap::Parser;
 
     fn parsed(line: &str) -> Result<wire::NetworkSpec, String> {
-        let words = ["weft", "network", "create"]
-            .into_iter()
-            .chain(line.split(' '));
+        let words = ["weft", "network", "create"].into_iter().chain(line.split(' '));
         let cli = Cli::try_parse_from(words).map_err(|error| error.to_string())?;
         let crate::command::Command::Network(NetworkCommand::Create(args)) = cli.command else {
             panic!("not network create");
@@ -282,10 +258,8 @@ mod tests {
              --aux-address printer=10.1.2.9 --internal --attachable --label a=b --label c \
              --driver overlay --opt encrypted=false net-1",
         );
-        let label = |key: &str, value: &str| wire::Label {
-            key: key.to_owned(),
-            value: value.to_owned(),
-        };
+        let label =
+            |key: &str, value: &str| wire::Label { key: key.to_owned(), value: value.to_owned() };
         assert_eq!(
             spec,
             Ok(wire::NetworkSpec {
@@ -328,24 +302,12 @@ mod tests {
         for (line, text) in [
             ("--opt encrypted=maybe net", "use true or false"),
             ("--opt mtu=9000 net", "unknown option \"mtu\""),
-            (
-                "--driver macvlan net",
-                "unsupported network driver \"macvlan\"",
-            ),
+            ("--driver macvlan net", "unsupported network driver \"macvlan\""),
             ("--subnet 10.1.2.0/99 net", "--subnet"),
-            (
-                "--subnet 10.1.2.0/24 --subnet 10.1.3.0/24 net",
-                "two IPv4 subnets",
-            ),
+            ("--subnet 10.1.2.0/24 --subnet 10.1.3.0/24 net", "two IPv4 subnets"),
             ("--ip-range 10.1.2.0/25 net", "--subnet"),
-            (
-                "--subnet 10.1.2.0/24 --aux-address 10.1.2.9 net",
-                "NAME=ADDRESS",
-            ),
-            (
-                "--subnet 10.1.2.0/24 --aux-address a=fd00::1 net",
-                "invalid IPv4 address",
-            ),
+            ("--subnet 10.1.2.0/24 --aux-address 10.1.2.9 net", "NAME=ADDRESS"),
+            ("--subnet 10.1.2.0/24 --aux-address a=fd00::1 net", "invalid IPv4 address"),
             ("--bogus net", "--bogus"),
             ("my.net", "invalid name"),
         ] {

@@ -1,38 +1,22 @@
 //! `weft node`.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::client::ReadArgs;
-use crate::client::RequestError;
+use crate::client::{Client, Control, ReadArgs, RequestError};
 use crate::command::cli_context::CliContext;
-use crate::command::drain;
-use crate::command::drain::DrainArgs;
-use crate::command::drain::DrainNodesArgs;
+use crate::command::drain::{DrainArgs, DrainNodesArgs};
 use crate::command::each::each;
-use crate::command::filter::Fact;
-use crate::command::filter::FilterKey;
-use crate::command::output;
-use crate::command::output::DetailArgs;
-use crate::command::output::ListArgs;
-use crate::command::output::Row;
-use crate::command::role;
+use crate::command::filter::{Fact, FilterKey};
+use crate::command::output::{DetailArgs, ListArgs, Row};
 use crate::command::role::RoleArgs;
 use crate::command::row_format::ShownFields;
 use crate::command::value::label::Label;
-use crate::render::node as render;
-use crate::render::node::Managers;
-use crate::render::node::NodeRow;
+use crate::command::{drain, output, role};
+use crate::render::node::{Managers, NodeRow};
 use crate::render::table::capitalize;
-use crate::render::task;
+use crate::render::{node as render, task};
 use anyhow::bail;
-use clap::Args;
-use clap::Subcommand;
-use clap::ValueEnum;
-use weft_proto::Role;
-use weft_proto::object::Node;
-use weft_proto::object::Task;
-use weft_proto::spec;
-use weft_proto::wire;
+use clap::{Args, Subcommand, ValueEnum};
+use weft_proto::object::{Node, Task};
+use weft_proto::{Role, spec, wire};
 
 /// Subcommands of `weft node`. Targets are host names, IDs or unique ID prefixes.
 #[derive(Debug, Subcommand)]
@@ -185,10 +169,7 @@ impl Row for NodeRow {
         vec![
             ("Availability", capitalize(&self.availability.to_string())),
             ("EngineVersion", self.version.clone()),
-            (
-                "ManagerStatus",
-                self.manager.map(capitalize).unwrap_or_default(),
-            ),
+            ("ManagerStatus", self.manager.map(capitalize).unwrap_or_default()),
             ("Status", capitalize(&self.status)),
         ]
     }
@@ -229,19 +210,14 @@ pub(super) struct Nodes {
 
 /// Fetches all nodes.
 pub(super) async fn fetch(client: &Client) -> anyhow::Result<Nodes> {
-    let request = wire::ListNodesRequest {
-        read: client.read_options(),
-    };
+    let request = wire::ListNodesRequest { read: client.read_options() };
     let answer = client.control().list_nodes(request).await;
     let answer = answer.map_err(RequestError::from)?.into_inner();
     client.report_revision(answer.shown.as_ref());
     let all: Result<_, _> = answer.nodes.into_iter().map(Node::try_from).collect();
     Ok(Nodes {
         all: all?,
-        managers: Managers {
-            leader: answer.leader_node_id,
-            members: answer.members,
-        },
+        managers: Managers { leader: answer.leader_node_id, members: answer.members },
         own: answer.self_node_id,
         waiting: answer.waiting,
     })
@@ -281,9 +257,7 @@ async fn inspect(context: &CliContext, client: &Client, args: &InspectArgs) -> a
         Ok(())
     });
     let missing = missing.await;
-    args.details.print(&found, |node| {
-        render::inspect(node, &nodes.managers, context.now())
-    })?;
+    args.details.print(&found, |node| render::inspect(node, &nodes.managers, context.now()))?;
     missing
 }
 
@@ -308,8 +282,7 @@ async fn ps(context: &CliContext, client: &Client, args: PsArgs) -> anyhow::Resu
     if missing.is_ok() || !tasks.is_empty() {
         let mut rows = task::rows(&tasks, &task::names(&nodes.all));
         task::mark_lost(&mut rows, &nodes.all);
-        args.list
-            .print(rows, |rows| task::table(rows, context.now()))?;
+        args.list.print(rows, |rows| task::table(rows, context.now()))?;
     }
     missing
 }
@@ -318,9 +291,7 @@ fn update_request(args: UpdateArgs) -> anyhow::Result<wire::UpdateNodeRequest> {
     if args.availability.is_none() && args.label_add.is_empty() && args.label_rm.is_empty() {
         bail!("nothing to update: specify --availability, --label-add or --label-rm");
     }
-    let availability = args
-        .availability
-        .map(|value| wire::Availability::from(value).into());
+    let availability = args.availability.map(|value| wire::Availability::from(value).into());
     Ok(wire::UpdateNodeRequest {
         target: args.target,
         availability,
@@ -332,10 +303,8 @@ fn update_request(args: UpdateArgs) -> anyhow::Result<wire::UpdateNodeRequest> {
 
 async fn update(context: &CliContext, client: &Client, args: UpdateArgs) -> anyhow::Result<()> {
     let drain = args.drain;
-    let request = wire::UpdateNodeRequest {
-        request_id: context.request_id(),
-        ..update_request(args)?
-    };
+    let request =
+        wire::UpdateNodeRequest { request_id: context.request_id(), ..update_request(args)? };
     let update = |mut control: Control| {
         let request = request.clone();
         async move { control.update_node(request).await }
@@ -399,9 +368,7 @@ async fn rm(
         if let Ok(now) = fetch(client).await {
             // The Raft membership follows within a second.
             let left = |member: &wire::ManagerMember| {
-                now.all
-                    .iter()
-                    .any(|node| node.id.as_str() == member.node_id)
+                now.all.iter().any(|node| node.id.as_str() == member.node_id)
             };
             let mut managers = now.managers.clone();
             managers.members.retain(left);

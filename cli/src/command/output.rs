@@ -1,20 +1,13 @@
 //! Prints answers as tables or JSON.
 
 use crate::client::ReadArgs;
-use crate::command::filter;
-use crate::command::filter::Fact;
-use crate::command::filter::Filter;
-use crate::command::filter::FilterKey;
-use crate::command::row_format;
-use crate::command::row_format::ListFormat;
-use crate::command::row_format::ShownFields;
-use crate::command::template;
-use crate::command::template::Missing;
-use crate::command::template::Problem;
+use crate::command::filter::{Fact, Filter, FilterKey};
+use crate::command::row_format::{ListFormat, ShownFields};
+use crate::command::template::{Missing, Problem};
+use crate::command::{filter, row_format, template};
 use crate::render::json as render;
 use anyhow::bail;
-use clap::Args;
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 use serde::Serialize;
 use std::fmt::Display;
 use std::io;

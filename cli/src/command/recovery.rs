@@ -7,16 +7,13 @@ use crate::command::output;
 use crate::command::output::Format;
 use crate::render;
 use crate::render::time;
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use serde::Serialize;
-use std::fs::File;
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use weft_manager::recovery::Backup;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -58,12 +55,7 @@ pub(crate) struct RestoreArgs {
 pub(crate) struct UpdateAddrArgs {
     /// New address advertised to other nodes: IP[:PORT], port 2377 unless given [default:
     /// unchanged]
-    #[arg(
-        long,
-        value_name = "ADDR",
-        default_value = "",
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     advertise_addr: String,
     /// New address for data path traffic between nodes: IP [default: unchanged, or the new
     /// advertised address if both were the same]
@@ -100,9 +92,7 @@ pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::R
             args.file.display()
         );
     }
-    let request = wire::BackupRequest {
-        at_ms: context.now().as_millis(),
-    };
+    let request = wire::BackupRequest { at_ms: context.now().as_millis() };
     let answer = context.connect().await?.control().backup(request).await;
     let mut parts = answer.map_err(RequestError::from)?.into_inner();
     let mut bytes = Vec::new();
@@ -146,12 +136,8 @@ fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".unfinished");
     let unfinished = path.with_file_name(name);
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&unfinished)?;
+    let mut file =
+        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
     file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
     file.write_all(bytes)?;
     file.sync_all()?;
@@ -170,10 +156,7 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
         data_path_addr: args.address.data_path_addr,
     });
     let size = bytes.len();
-    let data: Vec<Part> = bytes
-        .chunks(CHUNK_BYTES)
-        .map(|part| Part::Data(part.to_vec()))
-        .collect();
+    let data: Vec<Part> = bytes.chunks(CHUNK_BYTES).map(|part| Part::Data(part.to_vec())).collect();
     let parts = std::iter::once(head).chain(data);
     let parts = parts.map(|part| wire::RestorePart { part: Some(part) });
     let request = futures::stream::iter(parts.collect::<Vec<_>>());
@@ -216,17 +199,10 @@ pub(super) async fn update_addr(context: &CliContext, args: UpdateAddrArgs) -> a
         advertise_addr: args.advertise_addr,
         data_path_addr: args.data_path_addr,
     };
-    let answer = context
-        .connect()
-        .await?
-        .local()
-        .update_address(request)
-        .await;
+    let answer = context.connect().await?.local().update_address(request).await;
     let moved = answer.map_err(RequestError::from)?.into_inner();
-    let moved = Addresses {
-        advertise_addr: moved.advertise_addr,
-        data_path_addr: moved.data_path_addr,
-    };
+    let moved =
+        Addresses { advertise_addr: moved.advertise_addr, data_path_addr: moved.data_path_addr };
     match args.format {
         Format::Json => output::json(&moved),
         Format::Table => output::text(&format!(

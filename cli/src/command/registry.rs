@@ -3,27 +3,18 @@
 //! A login is a secret of the cluster whose name follows from the registry's. So it is encrypted at
 //! rest, in no answer of the API, and only sent to nodes that run images of the registry.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::client::is_denied;
+use crate::client::{Client, Control, is_denied};
 use crate::command::cli_context::CliContext;
-use crate::command::docker_login;
-use crate::command::output;
-use crate::command::secret_or_config;
+use crate::command::{docker_login, output, secret_or_config};
 use crate::config;
-use anyhow::Context as _;
-use anyhow::bail;
-use clap::Args;
-use clap::Subcommand;
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
 use std::collections::BTreeSet;
 use std::io::Read;
 use weft_proto::object::Data;
-use weft_proto::spec::ImageRef;
-use weft_proto::spec::LOGIN_LABEL;
-use weft_proto::spec::LOGIN_PREFIX;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::SecretOrConfigName;
-use weft_proto::spec::login_secret;
+use weft_proto::spec::{
+    ImageRef, LOGIN_LABEL, LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName, login_secret,
+};
 use weft_proto::wire;
 
 /// Maximum length of a password or token in bytes.
@@ -81,15 +72,10 @@ pub(super) async fn run(context: &CliContext, command: RegistryCommand) -> anyho
             let name = target.secret()?.to_string();
             let client = context.connect().await?;
             if !is_known(&client, &name).await? {
-                bail!(
-                    "the cluster has no login at {}: see \"weft registry ls\"",
-                    target.registry
-                );
+                bail!("the cluster has no login at {}: see \"weft registry ls\"", target.registry);
             }
-            let request = wire::RemoveMaterialRequest {
-                target: name,
-                request_id: context.request_id(),
-            };
+            let request =
+                wire::RemoveMaterialRequest { target: name, request_id: context.request_id() };
             let remove = |mut control: Control| {
                 let request = request.clone();
                 async move { control.remove_secret(request).await }
@@ -197,28 +183,13 @@ async fn put(
         let (name, registry) = (name.clone(), target.registry.clone());
         async move {
             if known {
-                let request = wire::UpdateMaterialRequest {
-                    target: name,
-                    data,
-                    labels: None,
-                    request_id,
-                };
+                let request =
+                    wire::UpdateMaterialRequest { target: name, data, labels: None, request_id };
                 return control.update_secret(request).await.map(drop_answer);
             }
-            let label = wire::Label {
-                key: LOGIN_LABEL.to_owned(),
-                value: registry,
-            };
-            let spec = wire::MaterialSpec {
-                name,
-                labels: vec![label],
-                template: false,
-            };
-            let request = wire::CreateMaterialRequest {
-                spec: Some(spec),
-                data,
-                request_id,
-            };
+            let label = wire::Label { key: LOGIN_LABEL.to_owned(), value: registry };
+            let spec = wire::MaterialSpec { name, labels: vec![label], template: false };
+            let request = wire::CreateMaterialRequest { spec: Some(spec), data, request_id };
             control.create_secret(request).await.map(drop_answer)
         }
     };

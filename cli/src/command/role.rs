@@ -1,26 +1,20 @@
 //! `weft node promote` and `weft node demote`.
 
-use crate::client::Client;
-use crate::client::RequestError;
+use crate::client::{Client, RequestError};
 use crate::command::each::each;
-use crate::command::node;
 use crate::command::node::Nodes;
-use crate::command::output;
 use crate::command::output::Format;
 use crate::command::value::duration;
+use crate::command::{node, output};
 use crate::render::node::QuorumRow;
 use anyhow::bail;
 use clap::Args;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use tokio::time::{Instant, sleep, timeout};
 use weft_proto::object::Node;
-use weft_proto::wire;
+use weft_proto::{NodeId, Role, wire};
 
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -126,18 +120,12 @@ async fn one(client: &Client, args: &RoleArgs, target: &str, role: Role) -> anyh
     }
     let deadline = Instant::now() + args.wait_timeout;
     let own = role == Role::Worker && before.own == change.id;
-    let answer_timeout = if own {
-        ANSWER_TIMEOUT
-    } else {
-        args.wait_timeout
-    };
+    let answer_timeout = if own { ANSWER_TIMEOUT } else { args.wait_timeout };
     loop {
         // A node that was demoted itself cannot tell how the managers are.
         if own && is_worker(client).await {
             let mut managers = before.managers;
-            managers
-                .members
-                .retain(|member| member.node_id != change.id);
+            managers.members.retain(|member| member.node_id != change.id);
             change.after = managers.quorum();
             change.done = true;
             return Ok(change);

@@ -1,14 +1,8 @@
 //! Formats the rows of a list: as a table, as JSON, or by a template such as `{{.Name}}: {{.Replicas}}`.
 
 use crate::command::template;
-use crate::command::template::Formatter;
-use crate::command::template::Missing;
-use crate::command::template::Problem;
-use crate::command::template::ROW_MARK;
-use crate::command::template::Template;
-use crate::command::template::field_key;
-use crate::render::table::aligned;
-use crate::render::table::capitalize;
+use crate::command::template::{Formatter, Missing, Problem, ROW_MARK, Template, field_key};
+use crate::render::table::{aligned, capitalize};
 use serde_json::Value;
 use std::str::FromStr;
 
@@ -94,11 +88,7 @@ fn unknown(key: &str, row: &Value, shown: &ShownFields) -> String {
     names.extend(shown.iter().map(|(name, _)| (*name).to_owned()));
     names.sort();
     names.dedup_by_key(|name| field_key(name));
-    format!(
-        "unknown field .{}: expected {}",
-        camel(key),
-        names.join(", ")
-    )
+    format!("unknown field .{}: expected {}", camel(key), names.join(", "))
 }
 
 #[cfg(test)]

@@ -1,33 +1,22 @@
 //! `weft secret` and `weft config`.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::client::ReadArgs;
-use crate::client::RequestError;
+use crate::client::{Client, Control, ReadArgs, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::each::each;
-use crate::command::filter::Fact;
-use crate::command::filter::FilterKey;
+use crate::command::filter::{Fact, FilterKey};
 use crate::command::output;
-use crate::command::output::DetailArgs;
-use crate::command::output::ListArgs;
-use crate::command::output::Row;
+use crate::command::output::{DetailArgs, ListArgs, Row};
 use crate::command::row_format::ShownFields;
 use crate::command::value::label::Label;
 use crate::render::secret_or_config as render;
 use crate::render::secret_or_config::SecretOrConfigRow;
-use anyhow::Context as _;
-use anyhow::bail;
-use clap::Args;
-use clap::Subcommand;
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
 use std::io::Read;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
-use weft_proto::object::Data;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::SecretOrConfigName;
+use weft_proto::object::{Data, SecretOrConfig};
+use weft_proto::spec::{SecretOrConfigKind, SecretOrConfigName};
 use weft_proto::wire;
 
 /// Subcommands of `weft secret` and `weft config`. Targets are names, IDs or unique ID prefixes.
@@ -118,10 +107,7 @@ impl Row for SecretOrConfigRow {
 
     fn shown(&self) -> ShownFields {
         let time = crate::render::time::rfc3339;
-        vec![
-            ("CreatedAt", time(self.created_at)),
-            ("UpdatedAt", time(self.data_at)),
-        ]
+        vec![("CreatedAt", time(self.created_at)), ("UpdatedAt", time(self.data_at))]
     }
 }
 
@@ -237,10 +223,8 @@ pub(super) async fn fetch(
     kind: SecretOrConfigKind,
     target: &str,
 ) -> anyhow::Result<Vec<(SecretOrConfig, Vec<String>)>> {
-    let request = wire::ListMaterialsRequest {
-        target: target.to_owned(),
-        read: client.read_options(),
-    };
+    let request =
+        wire::ListMaterialsRequest { target: target.to_owned(), read: client.read_options() };
     let mut control = client.control();
     let answer = match kind {
         SecretOrConfigKind::Secret => control.list_secrets(request).await,
@@ -289,10 +273,8 @@ pub(super) async fn remove(
     kind: SecretOrConfigKind,
     target: &str,
 ) -> Result<String, RequestError> {
-    let request = wire::RemoveMaterialRequest {
-        target: target.to_owned(),
-        request_id: context.request_id(),
-    };
+    let request =
+        wire::RemoveMaterialRequest { target: target.to_owned(), request_id: context.request_id() };
     let remove = |mut control: Control| {
         let request = request.clone();
         async move {

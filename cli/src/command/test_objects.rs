@@ -1,25 +1,13 @@
 //! A service and its tasks, for tests.
 
 use std::collections::BTreeMap;
-use weft_proto::NetworkId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::defaults;
-use weft_proto::object::Meta;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
-use weft_proto::spec::Constraint;
-use weft_proto::spec::EndpointMode;
-use weft_proto::spec::Mode;
-use weft_proto::spec::NetworkRef;
-use weft_proto::spec::Port;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::ServiceSpec;
-use weft_proto::spec::TaskSpec;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{Meta, Service, Task, TaskStatus};
+use weft_proto::spec::{
+    Constraint, EndpointMode, Mode, NetworkRef, Port, Protocol, ServiceSpec, TaskSpec,
+};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{NetworkId, ServiceId, TaskId, defaults};
 
 /// Time of the service's last change.
 pub(crate) const UPDATED: Timestamp = Timestamp::from_millis(1_795_187_045_000);
@@ -31,18 +19,9 @@ pub(crate) fn network() -> NetworkId {
 
 /// Builds service `web`, with most fields set.
 pub(crate) fn service(replicas: u32) -> Service {
-    let port = Port {
-        protocol: Protocol::Tcp,
-        target: 80,
-        published: Some(8080),
-        address: None,
-    };
+    let port = Port { protocol: Protocol::Tcp, target: 80, published: Some(8080), address: None };
     Service {
-        meta: Meta {
-            version: 7,
-            created_at: UPDATED,
-            updated_at: UPDATED,
-        },
+        meta: Meta { version: 7, created_at: UPDATED, updated_at: UPDATED },
         id: ServiceId::from_entropy(u128::MAX / 3),
         vips: BTreeMap::from([(network(), [10, 0, 0, 2].into())]),
         ports: vec![port],
@@ -64,11 +43,7 @@ pub(crate) fn service(replicas: u32) -> Service {
             task: TaskSpec {
                 env: vec!["A=1".to_owned()],
                 constraints: vec!["node.role==worker".parse::<Constraint>().unwrap()],
-                networks: vec![NetworkRef {
-                    id: network(),
-                    aliases: Vec::new(),
-                    address: None,
-                }],
+                networks: vec![NetworkRef { id: network(), aliases: Vec::new(), address: None }],
                 ..TaskSpec::of(["nginx", "-g", "daemon off;"])
             }
             .into(),
@@ -80,11 +55,7 @@ pub(crate) fn service(replicas: u32) -> Service {
 pub(crate) fn task(service: &Service, slot: u32, number: u32, state: TaskState) -> Task {
     let made = Timestamp::from_millis(UPDATED.as_millis() + i64::from(number));
     Task {
-        meta: Meta {
-            version: 8,
-            created_at: made,
-            updated_at: made,
-        },
+        meta: Meta { version: 8, created_at: made, updated_at: made },
         id: TaskId::from_entropy(u128::MAX / 5 + u128::from(number) * (u128::MAX / 1000)),
         service: service.id,
         service_name: service.spec.name.clone(),

@@ -1,7 +1,6 @@
 //! `weft top`.
 
-use crate::client::Client;
-use crate::client::RequestError;
+use crate::client::{Client, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::output;
 use crate::render::top as render;
@@ -9,13 +8,11 @@ use crate::terminal;
 use crate::terminal::RawTerminal;
 use anyhow::Context as _;
 use std::io;
-use std::io::IsTerminal;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::time::sleep;
-use weft_console::Lists;
-use weft_console::Overview;
+use weft_console::{Lists, Overview};
 
 /// Time between two frames.
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -1,34 +1,23 @@
 //! `weft user`.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::client::RequestError;
+use crate::client::{Client, Control, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::each::each;
 use crate::command::output;
-use crate::command::output::DetailArgs;
-use crate::command::output::FormatArgs;
+use crate::command::output::{DetailArgs, FormatArgs};
 use crate::command::row_format::ShownFields;
 use crate::command::value::duration;
 use crate::contexts;
 use crate::contexts::Bundle;
 use crate::render::user as render;
-use anyhow::Context as _;
-use anyhow::bail;
-use clap::Args;
-use clap::Subcommand;
-use std::path::Path;
-use std::path::PathBuf;
-use weft_pki::CertificateChain;
-use weft_pki::PrivateKey;
-use weft_pki::RootCert;
-use weft_pki::certificate_request;
-use weft_proto::Name;
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+use std::path::{Path, PathBuf};
+use weft_pki::{CertificateChain, PrivateKey, RootCert, certificate_request};
 use weft_proto::name::PlainName;
-use weft_proto::object::User;
-use weft_proto::object::UserRole;
+use weft_proto::object::{User, UserRole};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{Name, wire};
 
 /// Subcommands of `weft user`: users with remote access to the cluster.
 #[derive(Debug, Subcommand)]
@@ -50,10 +39,8 @@ pub(crate) enum UserCommand {
 
 /// Options of `weft user create`.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Example: weft user create alice --role operator --out alice.weft\n\
-                  On the user's machine: weft context import alice.weft; weft --context alice service ls"
-)]
+#[command(after_help = "Example: weft user create alice --role operator --out alice.weft\n\
+                  On the user's machine: weft context import alice.weft; weft --context alice service ls")]
 pub(crate) struct CreateArgs {
     /// Name (1 to 63 lower-case letters, digits and '-')
     #[arg(value_name = "NAME", value_parser = |text: &str| text.parse::<PlainName>().map(Name::from))]
@@ -165,10 +152,7 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
     let request = wire::CreateUserRequest {
         name: args.name.to_string(),
         role: wire::UserRole::from(args.role).into(),
-        stack: args
-            .stack
-            .map(|stack| stack.to_string())
-            .unwrap_or_default(),
+        stack: args.stack.map(|stack| stack.to_string()).unwrap_or_default(),
         ttl_ms: args.ttl,
         csr_der: certificate_request(&key)?,
         request_id: context.request_id(),
@@ -234,11 +218,7 @@ fn hand_over(
 
 /// Path of a new bundle; in a directory it is named after the user.
 fn bundle_path(out: &Path, name: &Name) -> anyhow::Result<PathBuf> {
-    let path = if out.is_dir() {
-        out.join(format!("{name}.weft"))
-    } else {
-        out.to_owned()
-    };
+    let path = if out.is_dir() { out.join(format!("{name}.weft")) } else { out.to_owned() };
     if path.exists() {
         bail!(
             "{} already exists: choose another path with --out, or remove the file",
@@ -263,10 +243,7 @@ fn bundle(key: PrivateKey, certificate: wire::UserCertificate) -> anyhow::Result
 }
 
 async fn fetch(client: &Client, target: &str, stale: bool) -> anyhow::Result<Vec<User>> {
-    let request = wire::ListUsersRequest {
-        target: target.to_owned(),
-        stale,
-    };
+    let request = wire::ListUsersRequest { target: target.to_owned(), stale };
     let answer = client.control().list_users(request).await;
     let users = answer.map_err(RequestError::from)?.into_inner().users;
     let users: Result<_, _> = users.into_iter().map(User::try_from).collect();
@@ -312,9 +289,7 @@ async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
 async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     each(args.targets, async |target: String| {
-        let request = wire::RemoveUserRequest {
-            target: target.clone(),
-        };
+        let request = wire::RemoveUserRequest { target: target.clone() };
         let answer = client.control().remove_user(request).await;
         answer.map_err(RequestError::from)?;
         output::text(&target)
@@ -344,9 +319,7 @@ pub(super) async fn renew_context(
         return Ok(None);
     };
     let key = old.credentials.key().clone();
-    let request = wire::RenewUserRequest {
-        csr_der: certificate_request(&key)?,
-    };
+    let request = wire::RenewUserRequest { csr_der: certificate_request(&key)? };
     let client = context.connect().await?;
     let renew = |mut control: Control| {
         let request = request.clone();

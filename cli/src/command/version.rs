@@ -1,11 +1,9 @@
 //! `weft version`.
 
-use crate::client::RequestError;
-use crate::client::Unreachable;
+use crate::client::{RequestError, Unreachable};
 use crate::command::cli_context::CliContext;
-use crate::command::node;
-use crate::command::output;
 use crate::command::output::Format;
+use crate::command::{node, output};
 use anyhow::Context as _;
 use clap::Args;
 use std::io::ErrorKind;
@@ -31,10 +29,7 @@ pub(super) async fn run(context: &CliContext, args: &VersionArgs) -> anyhow::Res
     let client = env!("CARGO_PKG_VERSION");
     let daemon = daemon(context).await;
     match args.format {
-        Format::Json => output::json(&Versions {
-            client,
-            daemon: daemon.ok(),
-        }),
+        Format::Json => output::json(&Versions { client, daemon: daemon.ok() }),
         Format::Table => {
             let daemon = daemon.unwrap_or_else(|why| unknown_version(&why));
             output::text(&format!("weft {client}\ndaemon {daemon}"))

@@ -1,23 +1,16 @@
 //! `weft volume`.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::client::ReadArgs;
-use crate::client::RequestError;
+use crate::client::{Client, Control, ReadArgs, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::each::each;
-use crate::command::filter::Fact;
-use crate::command::filter::FilterKey;
+use crate::command::filter::{Fact, FilterKey};
 use crate::command::output;
-use crate::command::output::DetailArgs;
-use crate::command::output::ListArgs;
-use crate::command::output::Row;
+use crate::command::output::{DetailArgs, ListArgs, Row};
 use crate::command::row_format::ShownFields;
 use crate::command::value::label::Label;
 use crate::render::volume as render;
 use crate::render::volume::VolumeRow;
-use clap::Args;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use weft_proto::wire;
 
 /// Subcommands of `weft volume`. Targets are names, IDs or unique ID prefixes.
@@ -110,11 +103,7 @@ impl Row for VolumeRow {
     fn expand(&mut self) {}
 
     fn shown(&self) -> ShownFields {
-        let names: Vec<&str> = self
-            .nodes
-            .iter()
-            .map(|node| node.hostname.as_str())
-            .collect();
+        let names: Vec<&str> = self.nodes.iter().map(|node| node.hostname.as_str()).collect();
         vec![("Nodes", names.join(", "))]
     }
 }
@@ -147,10 +136,8 @@ fn spec(args: CreateArgs) -> wire::VolumeSpec {
 
 async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    let request = wire::CreateVolumeRequest {
-        spec: Some(spec(args)),
-        request_id: context.request_id(),
-    };
+    let request =
+        wire::CreateVolumeRequest { spec: Some(spec(args)), request_id: context.request_id() };
     let create = |mut control: Control| {
         let request = request.clone();
         async move { control.create_volume(request).await }
@@ -161,10 +148,8 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
 
 /// Fetches a volume, or all with an empty target.
 async fn fetch(client: &Client, target: &str) -> anyhow::Result<Vec<VolumeRow>> {
-    let request = wire::ListVolumesRequest {
-        target: target.to_owned(),
-        read: client.read_options(),
-    };
+    let request =
+        wire::ListVolumesRequest { target: target.to_owned(), read: client.read_options() };
     let answer = client.control().list_volumes(request).await;
     let answer = answer.map_err(RequestError::from)?.into_inner();
     client.report_revision(answer.shown.as_ref());
@@ -188,11 +173,7 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let force = args.force;
     each(args.targets, async |target| {
-        let request = wire::RemoveVolumeRequest {
-            target,
-            force,
-            request_id: context.request_id(),
-        };
+        let request = wire::RemoveVolumeRequest { target, force, request_id: context.request_id() };
         let remove = |mut control: Control| {
             let request = request.clone();
             async move { control.remove_volume(request).await }
@@ -223,10 +204,8 @@ mod tests {
             };
             spec(args)
         };
-        let label = |key: &str, value: &str| wire::Label {
-            key: key.to_owned(),
-            value: value.to_owned(),
-        };
+        let label =
+            |key: &str, value: &str| wire::Label { key: key.to_owned(), value: value.to_owned() };
         assert_eq!(parsed(""), wire::VolumeSpec::default());
         assert_eq!(
             parsed("-o type=nfs --opt o=addr=192.0.2.1,rw --label a=b -d local db"),

@@ -1,20 +1,14 @@
 //! Bundle of a user's credentials and the cluster's addresses, in one file.
 
-use serde::Deserialize;
-use serde::Serialize;
-use std::fs;
-use std::io;
+use serde::{Deserialize, Serialize};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 use tonic::transport::Channel;
-use weft_pki::CertificateChain;
-use weft_pki::PrivateKey;
-use weft_pki::RootCert;
-use weft_pki::UserCredentials;
-use weft_pki::user_channel_to_any;
+use weft_pki::{CertificateChain, PrivateKey, RootCert, UserCredentials, user_channel_to_any};
 use zeroize::Zeroizing;
 
 /// Version of the file format.
@@ -91,10 +85,7 @@ impl Bundle {
             return Err(BundleError::Managers);
         }
         let credentials = Arc::new(UserCredentials::new(key, chain, roots)?);
-        Ok(Bundle {
-            credentials,
-            managers,
-        })
+        Ok(Bundle { credentials, managers })
     }
 
     /// Parses the output of [`Bundle::to_text`].
@@ -136,11 +127,7 @@ impl Bundle {
 
 /// Writes a bundle to a new file. Only the owner can read it.
 pub(crate) fn write_new(path: &Path, bundle: &Bundle) -> io::Result<()> {
-    let mut file = fs::OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     file.write_all(bundle.to_text().as_bytes())?;
     file.sync_all()
 }
@@ -149,23 +136,16 @@ pub(crate) fn write_new(path: &Path, bundle: &Bundle) -> io::Result<()> {
 pub(super) mod tests {
     use super::*;
     use std::time::Duration;
-    use weft_pki::Root;
-    use weft_pki::UserIdentity;
-    use weft_pki::certificate_request;
-    use weft_pki::issue_user;
+    use weft_pki::{Root, UserIdentity, certificate_request, issue_user};
     use weft_proto::ClusterId;
-    use weft_proto::time::Clock;
-    use weft_proto::time::SystemClock;
+    use weft_proto::time::{Clock, SystemClock};
 
     pub(in crate::contexts) fn bundle(name: &str) -> Bundle {
         let cluster = ClusterId::from_entropy(7);
         let now = SystemClock.now();
         let root = Root::create(cluster, now).unwrap();
         let key = PrivateKey::generate().unwrap();
-        let identity = UserIdentity {
-            cluster,
-            name: name.parse().unwrap(),
-        };
+        let identity = UserIdentity { cluster, name: name.parse().unwrap() };
         let csr = certificate_request(&key).unwrap();
         let day = Duration::from_secs(86_400);
         let chain = issue_user(&root, &csr, &identity, now, day).unwrap();
@@ -195,20 +175,11 @@ pub(super) mod tests {
         let text = one.to_text();
         let key = |of: &Bundle| of.credentials.key().to_pem().replace('\n', "\\n");
         let mixed = text.replace(&key(&one), &key(&other));
-        assert!(matches!(
-            Bundle::from_text(&mixed),
-            Err(BundleError::Credentials(_))
-        ));
+        assert!(matches!(Bundle::from_text(&mixed), Err(BundleError::Credentials(_))));
         let newer = text.replace("\"layout\": 1", "\"layout\": 9");
-        assert!(matches!(
-            Bundle::from_text(&newer),
-            Err(BundleError::Layout(9))
-        ));
+        assert!(matches!(Bundle::from_text(&newer), Err(BundleError::Layout(9))));
         let nowhere = text.replace("\"192.0.2.1:2377\"", "");
-        assert!(matches!(
-            Bundle::from_text(&nowhere),
-            Err(BundleError::Managers)
-        ));
+        assert!(matches!(Bundle::from_text(&nowhere), Err(BundleError::Managers)));
         for garbage in ["", "{}", "[]", "\u{0}"] {
             assert!(Bundle::from_text(garbage).is_err(), "{garbage:?}");
         }

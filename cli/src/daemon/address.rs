@@ -1,15 +1,10 @@
 //! Determines the address that a node advertises.
 
-use anyhow::Context;
-use anyhow::bail;
+use anyhow::{Context, bail};
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use weft_proto::defaults::AUTO_PORTS;
-use weft_proto::defaults::CONTROL_PORT;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use weft_proto::defaults::{AUTO_PORTS, CONTROL_PORT};
 
 /// Advertised address, from `--advertise-addr`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,10 +15,7 @@ impl AdvertiseAddr {
     pub(crate) fn parse(text: &str) -> anyhow::Result<AdvertiseAddr> {
         let addr = text
             .parse::<SocketAddr>()
-            .or_else(|_| {
-                text.parse::<IpAddr>()
-                    .map(|ip| SocketAddr::new(ip, CONTROL_PORT))
-            })
+            .or_else(|_| text.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, CONTROL_PORT)))
             .with_context(|| {
                 format!("invalid address {text:?}: expected an IP or IP:PORT of this node")
             })?;
@@ -53,11 +45,7 @@ impl AdvertiseAddr {
         };
         let own: Vec<IpAddr> = links.into_iter().map(|(_, addr)| addr).collect();
         if !own.contains(&advertise.0.ip()) {
-            bail!(
-                "{} is not an address of this node, which has {}",
-                advertise.0.ip(),
-                list(&own)
-            );
+            bail!("{} is not an address of this node, which has {}", advertise.0.ip(), list(&own));
         }
         Ok(advertise)
     }
@@ -69,9 +57,8 @@ impl AdvertiseAddr {
     }
 
     fn choose(links: &[(String, IpAddr)]) -> anyhow::Result<AdvertiseAddr> {
-        let outside = links
-            .iter()
-            .filter(|(link, addr)| !addr.is_loopback() && !leads_to_containers(link));
+        let outside =
+            links.iter().filter(|(link, addr)| !addr.is_loopback() && !leads_to_containers(link));
         let own: Vec<IpAddr> = outside.map(|(_, addr)| *addr).collect();
         let of_ipv4: Vec<IpAddr> = own.iter().copied().filter(IpAddr::is_ipv4).collect();
         match (of_ipv4.as_slice(), own.as_slice()) {
@@ -101,23 +88,14 @@ impl AdvertiseAddr {
         socket
             .connect(remote)
             .with_context(|| format!("this node has no route to {}", remote.ip()))?;
-        let own = socket
-            .local_addr()
-            .context("cannot read the socket's address")?;
+        let own = socket.local_addr().context("cannot read the socket's address")?;
         Ok(AdvertiseAddr(SocketAddr::new(own.ip(), CONTROL_PORT)))
     }
 }
 
 /// Links to the containers and virtual machines of a node, whose addresses no other node reaches.
-const CONTAINER_LINKS: [&str; 7] = [
-    "docker0",
-    "docker_gwbridge",
-    "podman",
-    "cni-podman",
-    "virbr",
-    "lxcbr",
-    "lxdbr",
-];
+const CONTAINER_LINKS: [&str; 7] =
+    ["docker0", "docker_gwbridge", "podman", "cni-podman", "virbr", "lxcbr", "lxdbr"];
 
 /// Reports whether a link only leads to containers or virtual machines, by its name: a bridge may as well
 /// hold the machine's own address.
@@ -142,26 +120,19 @@ fn of_link(text: &str, links: &[(String, IpAddr)]) -> anyhow::Result<Option<Stri
     let addr = match (of_ipv4.as_slice(), addrs.as_slice()) {
         (_, []) => return Ok(None),
         ([only], _) | ([], [only]) => *only,
-        (_, several) => bail!(
-            "interface {name} has several addresses: specify one of {}",
-            list(several)
-        ),
+        (_, several) => {
+            bail!("interface {name} has several addresses: specify one of {}", list(several))
+        }
     };
     let port = match port {
         "" => CONTROL_PORT,
-        port => port
-            .parse()
-            .with_context(|| format!("invalid port in {text:?}"))?,
+        port => port.parse().with_context(|| format!("invalid port in {text:?}"))?,
     };
     Ok(Some(SocketAddr::new(addr, port).to_string()))
 }
 
 fn list(addrs: &[IpAddr]) -> String {
-    addrs
-        .iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(", ")
+    addrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// Lists the addresses of this machine that others may reach, each with the name of its link.
@@ -187,14 +158,10 @@ mod tests {
     #[test]
     fn a_machine_with_containers_has_one_address_all_the_same() {
         let chosen = |links: &[(&str, &str)]| {
-            let links = links
-                .iter()
-                .map(|(link, addr)| ((*link).to_owned(), addr.parse().unwrap()));
+            let links =
+                links.iter().map(|(link, addr)| ((*link).to_owned(), addr.parse().unwrap()));
             let chosen = AdvertiseAddr::choose(&links.collect::<Vec<_>>());
-            chosen.map_or_else(
-                |error| error.to_string(),
-                |chosen| chosen.0.ip().to_string(),
-            )
+            chosen.map_or_else(|error| error.to_string(), |chosen| chosen.0.ip().to_string())
         };
         let usual = [
             ("lo", "127.0.0.1"),
@@ -216,10 +183,7 @@ mod tests {
         let parsed = |text: &str| AdvertiseAddr::parse(text).map(|a| a.0.to_string()).ok();
         assert_eq!(parsed("192.0.2.1").as_deref(), Some("192.0.2.1:2377"));
         assert_eq!(parsed("192.0.2.1:99").as_deref(), Some("192.0.2.1:99"));
-        assert_eq!(
-            parsed("[2001:db8::1]:99").as_deref(),
-            Some("[2001:db8::1]:99")
-        );
+        assert_eq!(parsed("[2001:db8::1]:99").as_deref(), Some("[2001:db8::1]:99"));
         for bad in [
             "",
             "web",
@@ -259,13 +223,8 @@ mod tests {
 
     #[test]
     fn an_address_of_another_machine_is_refused() {
-        let refused = AdvertiseAddr::parse_own("192.0.2.77")
-            .unwrap_err()
-            .to_string();
-        assert!(
-            refused.contains("is not an address of this node"),
-            "{refused}"
-        );
+        let refused = AdvertiseAddr::parse_own("192.0.2.77").unwrap_err().to_string();
+        assert!(refused.contains("is not an address of this node"), "{refused}");
         assert!(AdvertiseAddr::parse_own("127.0.0.1:5").is_ok());
     }
 }

@@ -9,15 +9,10 @@
 //! ```
 
 use anyhow::Context;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use weft_pki::KeySeal;
-use weft_pki::LocalKey;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::{fs, io};
+use weft_pki::{KeySeal, LocalKey};
 use weft_worker::durable;
 use zeroize::Zeroizing;
 
@@ -35,11 +30,7 @@ pub(super) struct AgentKey {
 
 impl AgentKey {
     pub(super) fn new(state: &Path, run: &Path) -> Self {
-        AgentKey {
-            state: state.to_owned(),
-            run: run.to_owned(),
-            turn: Arc::default(),
-        }
+        AgentKey { state: state.to_owned(), run: run.to_owned(), turn: Arc::default() }
     }
 
     /// Loads the key, or generates it if there is none; `None` if it is sealed and cannot be
@@ -79,11 +70,8 @@ impl AgentKey {
 
     fn put(&self, key: &LocalKey, seal: &dyn KeySeal) -> anyhow::Result<()> {
         let text = key.reveal();
-        let (plain, sealed, copy) = (
-            self.state.join(NAME),
-            self.state.join(SEALED),
-            self.run.join(NAME),
-        );
+        let (plain, sealed, copy) =
+            (self.state.join(NAME), self.state.join(SEALED), self.run.join(NAME));
         let placed = || match seal.seal(&text)? {
             Some(bytes) => {
                 durable::replace(&copy, text.as_bytes())?;

@@ -1,17 +1,14 @@
 //! Serves Docker's API on a TLS port, to users with their certificates.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_stream::StreamExt;
 use weft_docker::Cluster;
 use weft_manager::run::Manager;
-use weft_pki::LiveCredentials;
 use weft_pki::host_certificate::HostCertificate;
-use weft_pki::serve_hosts;
+use weft_pki::{LiveCredentials, serve_hosts};
 use weft_proto::time::Clock;
 
 /// Pause before a port that could not be opened is tried again.

@@ -2,22 +2,15 @@
 //! manager continues alone, with the state it has.
 
 use crate::daemon::address::AdvertiseAddr;
-use crate::daemon::node::NodeHandle;
-use crate::daemon::node::Running;
+use crate::daemon::node::{NodeHandle, Running};
 use crate::daemon::node_file::NodeFile;
-use crate::daemon::paths::Paths;
-use crate::daemon::paths::copy_dir;
-use anyhow::Context;
-use anyhow::bail;
+use crate::daemon::paths::{Paths, copy_dir};
+use anyhow::{Context, bail};
 use std::time::Duration;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use weft_manager::recovery::RecoveredCluster;
-use weft_manager::recovery::RecoveringNode;
-use weft_manager::recovery::StoppedManager;
-use weft_manager::recovery::create_log;
-use weft_manager::recovery::read_offline_state;
-use weft_manager::recovery::take_over;
+use tokio::time::{sleep, timeout};
+use weft_manager::recovery::{
+    RecoveredCluster, RecoveringNode, StoppedManager, create_log, read_offline_state, take_over,
+};
 use weft_manager::request_context;
 use weft_manager::run::Manager;
 use weft_proto::wire;
@@ -95,21 +88,15 @@ impl NodeHandle {
         self.restart(&mut running, file).await?;
         let taken = made.context("nothing was changed")?;
         let node = running.as_ref().context("the node is not running")?;
-        let ready = node
-            .manager
-            .as_ref()
-            .context("the manager is not running")?;
+        let ready = node.manager.as_ref().context("the manager is not running")?;
         if !ready.has_quorum().await {
             bail!(
                 "the cluster was recovered, but its manager does not respond yet: check the \
                  daemon log"
             );
         }
-        let mut fenced: Vec<String> = taken
-            .fenced
-            .iter()
-            .map(|node| node.description.hostname.clone())
-            .collect();
+        let mut fenced: Vec<String> =
+            taken.fenced.iter().map(|node| node.description.hostname.clone()).collect();
         fenced.sort();
         Ok(wire::InitResponse {
             node_id: node.identity.node.to_string(),
@@ -156,14 +143,8 @@ impl NodeHandle {
         };
         request_context::set_summary("took the cluster over without its lost majority");
         let taken = take_over(&state, &founder)?;
-        create_log(
-            &taken,
-            founder.node,
-            file.advertise_addr,
-            &paths.new_log(),
-            &self.vault,
-        )
-        .await?;
+        create_log(&taken, founder.node, file.advertise_addr, &paths.new_log(), &self.vault)
+            .await?;
         Ok(taken)
     }
 }

@@ -1,17 +1,13 @@
 //! Sends one HTTP request over an open connection, and reads a small answer.
 
 use anyhow::bail;
-use http::HeaderMap;
-use http::Request;
-use http::StatusCode;
-use hyper::body::Body;
-use hyper::body::Incoming;
+use http::{HeaderMap, Request, StatusCode};
+use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
 use std::future::poll_fn;
 use std::pin::Pin;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Answer of a server.
 #[derive(Debug)]

@@ -5,11 +5,9 @@ use crate::daemon::image_registry;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::info;
-use weft_manager::api::FoundImage;
-use weft_manager::api::ImageRegistries;
+use weft_manager::api::{FoundImage, ImageRegistries};
 use weft_proto::object::Data;
-use weft_proto::spec::Digest;
-use weft_proto::spec::ImageRef;
+use weft_proto::spec::{Digest, ImageRef};
 use weft_worker::runtime::engine::EngineRuntime;
 
 /// The container engine of this node, once its worker runs.

@@ -3,17 +3,13 @@
 use crate::daemon::address::AdvertiseAddr;
 use crate::daemon::node::NodeHandle;
 use crate::daemon::node_file::NodeFile;
-use anyhow::Context;
-use anyhow::bail;
+use anyhow::{Context, bail};
 use ipnet::IpNet;
 use std::net::IpAddr;
-use weft_manager::ca::BootstrapParams;
-use weft_manager::ca::bootstrap;
-use weft_pki::LiveCredentials;
-use weft_pki::UnlockKey;
-use weft_proto::defaults;
+use weft_manager::ca::{BootstrapParams, bootstrap};
+use weft_pki::{LiveCredentials, UnlockKey};
 use weft_proto::object::ClusterSettings;
-use weft_proto::wire;
+use weft_proto::{defaults, wire};
 
 impl NodeHandle {
     /// Creates a cluster with this node as its only manager.
@@ -36,11 +32,7 @@ impl NodeHandle {
             .paths
             .forget(&self.vault)
             .context("cannot remove the state of a failed attempt")?;
-        let unlock_key = if request.autolock {
-            Some(UnlockKey::random()?)
-        } else {
-            None
-        };
+        let unlock_key = if request.autolock { Some(UnlockKey::random()?) } else { None };
         // Encrypted from the first write on.
         self.vault.lock_with(unlock_key.clone())?;
         let founding = bootstrap(BootstrapParams {
@@ -106,9 +98,7 @@ fn settings(request: &wire::InitRequest) -> anyhow::Result<ClusterSettings> {
     let is_v4 = |pool: &String| !pool.contains(':');
     if !settings.address_pools.iter().any(is_v4) {
         let usual = defaults::address_pools().into_iter();
-        settings
-            .address_pools
-            .extend(usual.map(|pool| pool.to_string()));
+        settings.address_pools.extend(usual.map(|pool| pool.to_string()));
     }
     if !request.ingress_pool.is_empty() {
         settings.ingress_pool.clone_from(&request.ingress_pool);
@@ -117,11 +107,7 @@ fn settings(request: &wire::InitRequest) -> anyhow::Result<ClusterSettings> {
     let settings = ClusterSettings::try_from(settings)?;
     let overlaps = |a: &IpNet, b: &IpNet| a.contains(b) || b.contains(a);
     let ingress = IpNet::V4(settings.ingress_pool);
-    if let Some(pool) = settings
-        .address_pools
-        .iter()
-        .find(|pool| overlaps(pool, &ingress))
-    {
+    if let Some(pool) = settings.address_pools.iter().find(|pool| overlaps(pool, &ingress)) {
         bail!("address pool {pool} overlaps the ingress pool {ingress}: choose another one");
     }
     Ok(settings)

@@ -4,31 +4,20 @@ use crate::daemon::address::AdvertiseAddr;
 use crate::daemon::init::data_addr;
 use crate::daemon::node::NodeHandle;
 use crate::daemon::node_file::NodeFile;
-use anyhow::Context;
-use anyhow::anyhow;
-use anyhow::bail;
+use anyhow::{Context, anyhow, bail};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
-use tonic::Code;
-use tonic::Status;
-use weft_pki::CertificateChain;
-use weft_pki::Credentials;
-use weft_pki::JoinToken;
-use weft_pki::LiveCredentials;
-use weft_pki::PrivateKey;
-use weft_pki::RootCert;
-use weft_pki::TrustBundle;
-use weft_pki::certificate_request;
-use weft_pki::enrol_channel;
+use tonic::{Code, Status};
 use weft_pki::renewal::Policy;
-use weft_proto::ClusterId;
-use weft_proto::JoinTokenId;
-use weft_proto::Role;
+use weft_pki::{
+    CertificateChain, Credentials, JoinToken, LiveCredentials, PrivateKey, RootCert, TrustBundle,
+    certificate_request, enrol_channel,
+};
 use weft_proto::defaults::CONTROL_PORT;
-use weft_proto::wire;
 use weft_proto::wire::ca_client::CaClient;
+use weft_proto::{ClusterId, JoinTokenId, Role, wire};
 
 /// Timeout of a join request: the manager may have to wait for a leader.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -103,18 +92,11 @@ impl NodeHandle {
         let chain = CertificateChain::from_der(issued.chain_der)?;
         let credentials = Credentials::new(key, chain, trust)?;
         let identity = credentials.identity();
-        let managers: Vec<SocketAddr> = issued
-            .manager_addrs
-            .iter()
-            .filter_map(|addr| addr.parse().ok())
-            .collect();
+        let managers: Vec<SocketAddr> =
+            issued.manager_addrs.iter().filter_map(|addr| addr.parse().ok()).collect();
         let file = NodeFile {
             raft_id: (issued.raft_id > 0).then_some(issued.raft_id),
-            managers: if managers.is_empty() {
-                vec![remote]
-            } else {
-                managers
-            },
+            managers: if managers.is_empty() { vec![remote] } else { managers },
             ..NodeFile::of(advertise.0, data_addr)
         };
         if (identity.role == Role::Manager) != file.raft_id.is_some() {
@@ -210,10 +192,7 @@ async fn ask(
     let others = asked.map(|asked| asked.managers.as_slice());
     let others = others.unwrap_or_default().iter().copied();
     let mut last = None;
-    for remote in [first]
-        .into_iter()
-        .chain(others.filter(|addr| *addr != first))
-    {
+    for remote in [first].into_iter().chain(others.filter(|addr| *addr != first)) {
         let mut ca = CaClient::new(enrol_channel(remote, token.root()));
         match timeout(TIMEOUT, ca.issue(issue.clone())).await {
             Ok(Ok(answer)) => return Ok((remote, answer.into_inner())),
@@ -240,12 +219,7 @@ async fn ask(
 fn is_transient(status: &Status) -> bool {
     let code = status.code();
     weft_pki::explain(status).is_some()
-        || [
-            Code::Unavailable,
-            Code::DeadlineExceeded,
-            Code::ResourceExhausted,
-        ]
-        .contains(&code)
+        || [Code::Unavailable, Code::DeadlineExceeded, Code::ResourceExhausted].contains(&code)
 }
 
 /// Resolves `HOST`, `HOST:PORT`, `IP` or `IP:PORT`; the port defaults to 2377.
@@ -253,11 +227,8 @@ async fn resolve(text: &str) -> anyhow::Result<SocketAddr> {
     if let Ok(AdvertiseAddr(addr)) = AdvertiseAddr::parse(text) {
         return Ok(addr);
     }
-    let with_port = if text.contains(':') {
-        text.to_owned()
-    } else {
-        format!("{text}:{CONTROL_PORT}")
-    };
+    let with_port =
+        if text.contains(':') { text.to_owned() } else { format!("{text}:{CONTROL_PORT}") };
     let mut addrs = lookup_host(&with_port).await.with_context(|| {
         format!(
             "cannot resolve {text:?}: expected the IP address or host name of a manager, e.g. \

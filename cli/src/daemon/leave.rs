@@ -1,14 +1,11 @@
 //! Removes this node from its cluster (`weft cluster leave`).
 
-use crate::daemon::node::NodeHandle;
-use crate::daemon::node::Running;
-use anyhow::Context;
-use anyhow::bail;
+use crate::daemon::node::{NodeHandle, Running};
+use anyhow::{Context, bail};
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Code;
-use weft_pki::Expect;
-use weft_pki::channel;
+use weft_pki::{Expect, channel};
 use weft_proto::wire;
 use weft_proto::wire::membership_client::MembershipClient;
 
@@ -23,9 +20,7 @@ impl NodeHandle {
         if self.leave_locked(request.force).await? {
             return Ok(String::new());
         }
-        let Some(node) = running.as_ref() else {
-            bail!("this node is not part of a cluster")
-        };
+        let Some(node) = running.as_ref() else { bail!("this node is not part of a cluster") };
         let note = match depart(node, request.force).await {
             Ok(note) => note,
             Err(why) if !request.force => return Err(why),
@@ -37,11 +32,8 @@ impl NodeHandle {
                 String::new()
             }
         };
-        let Some(node) = running.take() else {
-            bail!("this node is not part of a cluster")
-        };
-        self.control()
-            .refuse(|| "this node is leaving its cluster".to_owned());
+        let Some(node) = running.take() else { bail!("this node is not part of a cluster") };
+        self.control().refuse(|| "this node is leaving its cluster".to_owned());
         let problems = node.worker.clear().await;
         node.stop().await;
         self.config.paths.forget(&self.vault)?;
@@ -78,11 +70,7 @@ async fn depart(node: &Running, force: bool) -> anyhow::Result<String> {
         match timeout(TIMEOUT, membership.depart(wire::DepartRequest { force })).await {
             Ok(Ok(answer)) => {
                 let note = answer.into_inner().note;
-                return Ok(if node.is_manager() {
-                    note
-                } else {
-                    String::new()
-                });
+                return Ok(if node.is_manager() { note } else { String::new() });
             }
             // Other managers would refuse too.
             Ok(Err(status)) if status.code() == Code::FailedPrecondition => {

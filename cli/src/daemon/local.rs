@@ -3,10 +3,7 @@
 use crate::daemon::node::NodeHandle;
 use crate::daemon::restore::receive;
 use std::sync::Arc;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use tonic::Streaming;
+use tonic::{Request, Response, Status, Streaming};
 use weft_manager::request_context;
 use weft_proto::wire;
 use weft_proto::wire::local_server::Local;
@@ -65,8 +62,7 @@ impl Local for LocalService {
         request: Request<wire::InitRequest>,
     ) -> Result<Response<wire::InitResponse>, Status> {
         let request = request.into_inner();
-        self.change(|node| async move { node.init(request).await })
-            .await
+        self.change(|node| async move { node.init(request).await }).await
     }
 
     async fn join(
@@ -74,8 +70,7 @@ impl Local for LocalService {
         request: Request<wire::JoinRequest>,
     ) -> Result<Response<wire::JoinResponse>, Status> {
         let request = request.into_inner();
-        self.change(|node| async move { node.join(request).await })
-            .await
+        self.change(|node| async move { node.join(request).await }).await
     }
 
     async fn leave(
@@ -95,8 +90,7 @@ impl Local for LocalService {
         request: Request<Streaming<wire::RestorePart>>,
     ) -> Result<Response<wire::RestoreResponse>, Status> {
         let (head, file) = receive(request.into_inner()).await?;
-        self.change(|node| async move { node.restore(head, file).await })
-            .await
+        self.change(|node| async move { node.restore(head, file).await }).await
     }
 
     async fn update_address(
@@ -104,8 +98,7 @@ impl Local for LocalService {
         request: Request<wire::UpdateAddressRequest>,
     ) -> Result<Response<wire::UpdateAddressResponse>, Status> {
         let request = request.into_inner();
-        self.change(|node| async move { node.update_address(&request).await })
-            .await
+        self.change(|node| async move { node.update_address(&request).await }).await
     }
 
     async fn unlock(
@@ -124,9 +117,7 @@ impl Local for LocalService {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::daemon::DaemonConfig;
-    use crate::daemon::Paths;
-    use crate::daemon::ServiceManager;
+    use crate::daemon::{DaemonConfig, Paths, ServiceManager};
     use futures::poll;
     use std::path::Path;
     use std::pin::Pin;
@@ -138,16 +129,12 @@ mod tests {
     use weft_proto::spec::GenericResources;
     use weft_proto::time::SystemClock;
     use weft_worker::encryption::WireguardChoice;
-    use weft_worker::runtime::engine::EngineChoice;
-    use weft_worker::runtime::engine::ImageLimits;
+    use weft_worker::runtime::engine::{EngineChoice, ImageLimits};
 
     /// Builds a node that is not part of a cluster.
     fn node(dir: &Path) -> Arc<NodeHandle> {
         let config = DaemonConfig {
-            paths: Paths {
-                state_dir: dir.join("state"),
-                run_dir: dir.join("run"),
-            },
+            paths: Paths { state_dir: dir.join("state"), run_dir: dir.join("run") },
             hostname: "n1".to_owned(),
             generic: GenericResources::default(),
             cgroup_parent: "weft-test".to_owned(),
@@ -163,12 +150,7 @@ mod tests {
         };
         let fatal = mpsc::channel(1).0;
         let encrypts = Err("this is a test".to_owned());
-        Arc::new(NodeHandle::new(
-            config,
-            Arc::new(SystemClock),
-            fatal,
-            encrypts,
-        ))
+        Arc::new(NodeHandle::new(config, Arc::new(SystemClock), fatal, encrypts))
     }
 
     fn empty<T: Default>() -> Request<T> {

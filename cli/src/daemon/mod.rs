@@ -39,17 +39,14 @@ use crate::daemon::node::NodeHandle;
 use anyhow::Context;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::signal::unix::SignalKind;
-use tokio::signal::unix::signal;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use weft_proto::object::VipBackend;
 use weft_proto::spec::GenericResources;
 use weft_proto::time::SystemClock;
-use weft_worker::encryption::WireguardChoice;
-use weft_worker::encryption::probe;
-use weft_worker::runtime::engine::EngineChoice;
-use weft_worker::runtime::engine::ImageLimits;
+use weft_worker::encryption::{WireguardChoice, probe};
+use weft_worker::runtime::engine::{EngineChoice, ImageLimits};
 
 /// Configuration of the daemon.
 #[derive(Clone, Debug)]
@@ -107,12 +104,7 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
     }
     let stop = CancellationToken::new();
     let (fatal, mut fatal_seen) = mpsc::channel(1);
-    let node = Arc::new(NodeHandle::new(
-        config.clone(),
-        Arc::new(SystemClock),
-        fatal,
-        encrypts,
-    ));
+    let node = Arc::new(NodeHandle::new(config.clone(), Arc::new(SystemClock), fatal, encrypts));
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         state = %config.paths.state_dir.display(),
@@ -121,9 +113,7 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
         vip_backend = %config.vip_backend,
         "weft daemon starts"
     );
-    node.resume()
-        .await
-        .context("cannot resume this node's place in its cluster")?;
+    node.resume().await.context("cannot resume this node's place in its cluster")?;
     // Sockets appear only when the node has resumed its state. Whoever finds the last one finds both.
     let docker = docker_socket::serve(&config, Arc::new(SystemClock), stop.clone());
     let socket = socket::serve(

@@ -2,12 +2,10 @@
 //! replaced it on the same link. A manager that has no other address for control moves with it, and
 //! finds its peers by theirs, which learn the new one from it.
 
-use crate::daemon::address::AdvertiseAddr;
-use crate::daemon::address::own_links;
+use crate::daemon::address::{AdvertiseAddr, own_links};
 use crate::daemon::node::NodeHandle;
 use crate::daemon::node_file::NodeFile;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -114,12 +112,7 @@ impl NodeHandle {
 
     /// Makes `addr` this node's address, as `weft cluster update-addr` does.
     async fn take_address(&self, addr: IpAddr) {
-        let file = self
-            .running
-            .lock()
-            .await
-            .as_ref()
-            .map(|node| node.file.clone());
+        let file = self.running.lock().await.as_ref().map(|node| node.file.clone());
         let Some(file) = file else {
             return;
         };
@@ -156,9 +149,7 @@ mod tests {
             ..NodeFile::of("192.0.2.4:2377".parse().unwrap(), ip("192.0.2.4"))
         };
         let judged = |link, own: &[(&str, &str)], route: Option<&str>| {
-            let own = own
-                .iter()
-                .map(|(link, addr)| ((*link).to_owned(), ip(addr)));
+            let own = own.iter().map(|(link, addr)| ((*link).to_owned(), ip(addr)));
             judge(&file(link), &own.collect::<Vec<_>>(), || route.map(ip))
         };
         let (eth0, other) = (Some("eth0"), ("eth1", "198.51.100.4"));
@@ -170,11 +161,7 @@ mod tests {
         let moved = Finding::Moved(ip("192.0.2.44"));
         assert_eq!(judged(eth0, &[other, v6, new], None), moved);
         let route = Some("198.51.100.4");
-        assert_eq!(
-            judged(eth0, &[other, v6], route),
-            Finding::Gone,
-            "another wire"
-        );
+        assert_eq!(judged(eth0, &[other, v6], route), Finding::Gone, "another wire");
         assert_eq!(judged(None, &[new], Some("192.0.2.44")), Finding::Gone);
 
         let own_choice = ("eth0", "169.254.7.7");

@@ -1,9 +1,7 @@
 //! Holds the state of this node: no cluster, worker, or manager (which runs tasks too).
 
-use crate::daemon::DaemonConfig;
 use crate::daemon::address::AdvertiseAddr;
 use crate::daemon::agent_key::AgentKey;
-use crate::daemon::force_new_cluster;
 use crate::daemon::images::NodeImages;
 use crate::daemon::join::PendingJoin;
 use crate::daemon::node_file::NodeFile;
@@ -12,33 +10,22 @@ use crate::daemon::router_metrics::RouterMetrics;
 use crate::daemon::socket::ControlSwitch;
 use crate::daemon::unlock::LockedNode;
 use crate::daemon::worker::Worker;
-use anyhow::Context;
-use anyhow::bail;
+use crate::daemon::{DaemonConfig, force_new_cluster};
+use anyhow::{Context, bail};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::sync::Mutex;
-use tokio::sync::Notify;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, Notify, mpsc, watch};
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
-use weft_manager::run::Manager;
-use weft_manager::run::ManagerConfig;
-use weft_manager::run::Vault;
-use weft_pki::Keystore;
-use weft_pki::LiveCredentials;
-use weft_pki::NodeIdentity;
-use weft_proto::Role;
-use weft_proto::metrics::Registration;
-use weft_proto::metrics::Registry;
+use weft_manager::run::{Manager, ManagerConfig, Vault};
+use weft_pki::{Keystore, LiveCredentials, NodeIdentity};
+use weft_proto::metrics::{Registration, Registry};
 use weft_proto::object::WireguardKind;
-use weft_proto::time::Clock;
-use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::time::{Clock, Timestamp};
+use weft_proto::{Role, wire};
 use weft_worker::agent::Membership;
 
 /// Shutdown timeout, after which the process exits anyway.
@@ -83,9 +70,7 @@ pub(crate) struct NodeHandle {
 
 impl std::fmt::Debug for NodeHandle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("NodeHandle")
-            .field("config", &self.config)
-            .finish_non_exhaustive()
+        f.debug_struct("NodeHandle").field("config", &self.config).finish_non_exhaustive()
     }
 }
 
@@ -159,8 +144,7 @@ impl NodeHandle {
         if let Some(why) = self.lock_reason().await? {
             return self.start_locked(file, why).await;
         }
-        self.resume_membership(&mut *self.running.lock().await, file)
-            .await
+        self.resume_membership(&mut *self.running.lock().await, file).await
     }
 
     /// Starts Raft and the control port, if this node is a manager.
@@ -210,23 +194,16 @@ impl NodeHandle {
         let identity = live.current().identity();
         // Role assignments of an earlier membership are void.
         self.told.send_replace(Membership::Unknown);
-        let worker = self
-            .start_worker(identity, &file, Some(live.clone()))
-            .await?;
+        let worker = self.start_worker(identity, &file, Some(live.clone())).await?;
         match &manager {
             Some(manager) => self.control.connect(manager.control_routes()),
             None => {
                 let worker = worker.clone();
-                self.control
-                    .refuse(move || not_a_manager(&worker.managers()));
+                self.control.refuse(move || not_a_manager(&worker.managers()));
             }
         }
         let stop = CancellationToken::new();
-        let watcher = tokio::spawn(watch_worker(
-            worker.clone(),
-            stop.clone(),
-            self.fatal.clone(),
-        ));
+        let watcher = tokio::spawn(watch_worker(worker.clone(), stop.clone(), self.fatal.clone()));
         tracing::info!(node = %identity.node, role = %identity.role, cluster = %identity.cluster, "part of a cluster");
         let mut running = Running {
             identity,
@@ -357,16 +334,8 @@ impl NodeHandle {
         info.state = running.role().to_string();
         info.node_id = running.identity.node.to_string();
         info.cluster_id = running.identity.cluster.to_string();
-        info.manager_addrs = running
-            .worker
-            .managers()
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        info.containers = running
-            .worker
-            .container_finding()
-            .map(|found| (&found).into());
+        info.manager_addrs = running.worker.managers().iter().map(ToString::to_string).collect();
+        info.containers = running.worker.container_finding().map(|found| (&found).into());
         info.data_ports = running.worker.data_ports().map(Into::into);
         if let Some(leader) = running.manager.as_ref().and_then(Manager::leader) {
             info.leader_node_id = leader.node_id.to_string();
@@ -403,11 +372,7 @@ pub(super) fn not_a_manager(managers: &[SocketAddr]) -> String {
     let addrs: Vec<String> = managers.iter().map(ToString::to_string).collect();
     format!(
         "this node is not a manager: run the command on a manager ({})",
-        if addrs.is_empty() {
-            "none is known on this node".to_owned()
-        } else {
-            addrs.join(", ")
-        }
+        if addrs.is_empty() { "none is known on this node".to_owned() } else { addrs.join(", ") }
     )
 }
 
@@ -457,11 +422,7 @@ impl Running {
     }
 
     fn role(&self) -> Role {
-        if self.is_manager() {
-            Role::Manager
-        } else {
-            Role::Worker
-        }
+        if self.is_manager() { Role::Manager } else { Role::Worker }
     }
 
     /// Adds a started manager and watches it: a failure ends the process.

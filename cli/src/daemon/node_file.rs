@@ -1,12 +1,10 @@
 //! Persists a node's membership, so that the daemon can resume it without asking a manager.
 
 use anyhow::Context;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::ErrorKind;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use weft_worker::durable;
 

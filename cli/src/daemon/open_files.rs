@@ -1,8 +1,6 @@
 //! Raises the limit of open files.
 
-use nix::sys::resource::Resource;
-use nix::sys::resource::getrlimit;
-use nix::sys::resource::setrlimit;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 /// Raises the soft limit to the hard limit. The daemon needs at least five files per task: its
 /// supervisor, its namespace, the notifications from there, and two sockets of its resolver. The

@@ -1,19 +1,14 @@
 //! Defines the directories and files of a daemon.
 
 use crate::daemon::agent_key::AgentKey;
-use anyhow::Context;
-use anyhow::bail;
+use anyhow::{Context, bail};
 use nix::errno::Errno;
-use nix::fcntl::Flock;
-use nix::fcntl::FlockArg;
-use std::fs::DirBuilder;
-use std::fs::File;
+use nix::fcntl::{Flock, FlockArg};
+use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use weft_manager::run::Vault;
 use weft_proto::defaults;
 
@@ -120,21 +115,14 @@ impl Paths {
     /// Deletes the state of the cluster that this node left.
     pub(crate) fn forget(&self, vault: &Vault) -> anyhow::Result<()> {
         remove_file(&self.node_file())?;
-        for dir in [
-            self.log(),
-            self.new_log(),
-            self.spare_log(),
-            self.identity(),
-        ] {
+        for dir in [self.log(), self.new_log(), self.spare_log(), self.identity()] {
             remove_dir(&dir)?;
         }
         // Last: a log without its key would be rejected, while a key without a log is reused.
         AgentKey::new(&self.state_dir, &self.run_dir)
             .destroy()
             .context("cannot remove the key of the saved assignments")?;
-        vault
-            .destroy()
-            .context("cannot remove the keys of the Raft log")
+        vault.destroy().context("cannot remove the keys of the Raft log")
     }
 
     /// Reports, once, whether the tasks shall end with the daemon: the package says so with a file
@@ -217,10 +205,7 @@ mod tests {
     use super::*;
 
     fn paths(dir: &Path) -> Paths {
-        Paths {
-            state_dir: dir.to_owned(),
-            run_dir: dir.join("run"),
-        }
+        Paths { state_dir: dir.to_owned(), run_dir: dir.join("run") }
     }
 
     fn make(dir: &Path, word: &str) {

@@ -1,22 +1,15 @@
 //! Renews expired certificates: the node re-attests with a token, and keeps its identity, state and
 //! tasks.
 
-use crate::daemon::join::ask_one;
-use crate::daemon::join::trust;
-use crate::daemon::node::NodeHandle;
-use crate::daemon::node::Running;
-use anyhow::Context;
-use anyhow::bail;
+use crate::daemon::join::{ask_one, trust};
+use crate::daemon::node::{NodeHandle, Running};
+use anyhow::{Context, bail};
 use std::net::SocketAddr;
 use std::time::SystemTime;
-use weft_pki::CertificateChain;
-use weft_pki::Credentials;
-use weft_pki::JoinToken;
-use weft_pki::Keystore;
-use weft_pki::PrivateKey;
-use weft_pki::certificate_request;
-use weft_proto::Role;
-use weft_proto::wire;
+use weft_pki::{
+    CertificateChain, Credentials, JoinToken, Keystore, PrivateKey, certificate_request,
+};
+use weft_proto::{Role, wire};
 
 impl NodeHandle {
     /// Reports whether this node's certificate has expired, so that managers reject it.
@@ -31,9 +24,7 @@ impl NodeHandle {
             return None;
         }
         let managers = node.worker.managers();
-        let manager = managers
-            .first()
-            .map_or("MANAGER:2377".to_owned(), SocketAddr::to_string);
+        let manager = managers.first().map_or("MANAGER:2377".to_owned(), SocketAddr::to_string);
         let role = Role::Worker;
         Some(format!(
             "this node's certificate has expired, so managers reject this node; its tasks keep \
@@ -104,9 +95,8 @@ impl NodeHandle {
     /// Otherwise managers that were all off for long could never form a quorum again.
     pub(super) async fn renew_own_certificate(&self) -> anyhow::Result<()> {
         let running = self.running.lock().await;
-        let Some((node, manager)) = running
-            .as_ref()
-            .and_then(|node| Some((node, node.manager.as_ref()?)))
+        let Some((node, manager)) =
+            running.as_ref().and_then(|node| Some((node, node.manager.as_ref()?)))
         else {
             return Ok(());
         };
@@ -115,9 +105,7 @@ impl NodeHandle {
         if is_valid(now, &current) {
             return Ok(());
         }
-        let fresh = manager
-            .certify(now)
-            .context("cannot issue a certificate for this manager")?;
+        let fresh = manager.certify(now).context("cannot issue a certificate for this manager")?;
         // None while its replica is empty, or does not list it as a manager.
         let Some(fresh) = fresh else {
             return Ok(());

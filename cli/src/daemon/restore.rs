@@ -4,21 +4,15 @@ use crate::daemon::address::AdvertiseAddr;
 use crate::daemon::init::data_addr;
 use crate::daemon::node::NodeHandle;
 use crate::daemon::node_file::NodeFile;
-use anyhow::Context;
-use anyhow::bail;
+use anyhow::{Context, bail};
 use futures::StreamExt;
-use tonic::Status;
-use tonic::Streaming;
+use tonic::{Status, Streaming};
 use weft_manager::ca::certify;
-use weft_manager::recovery::Backup;
-use weft_manager::recovery::RecoveringNode;
-use weft_manager::recovery::create_log;
-use weft_manager::recovery::take_over;
+use weft_manager::recovery::{Backup, RecoveringNode, create_log, take_over};
 use weft_manager::request_context;
 use weft_pki::LiveCredentials;
-use weft_proto::NodeId;
-use weft_proto::wire;
 use weft_proto::wire::restore_part::Part;
+use weft_proto::{NodeId, wire};
 
 /// Maximum size of a backup: far more than any state, and what a machine has room for.
 const MAX_BACKUP_BYTES: usize = 1 << 30;
@@ -36,9 +30,7 @@ pub(super) async fn receive(
             None => {}
         }
         if file.len() > MAX_BACKUP_BYTES {
-            return Err(Status::invalid_argument(
-                "invalid backup: it is larger than 1 GiB",
-            ));
+            return Err(Status::invalid_argument("invalid backup: it is larger than 1 GiB"));
         }
     }
     let head = head.ok_or_else(|| Status::invalid_argument("the request has no head"))?;
@@ -77,9 +69,7 @@ impl NodeHandle {
         let taken = take_over(&backup.state(), &founder)?;
         let credentials = certify(&taken.cluster, founder.node, now)?;
         let paths = &self.config.paths;
-        paths
-            .forget(&self.vault)
-            .context("cannot remove the state of a failed attempt")?;
+        paths.forget(&self.vault).context("cannot remove the state of a failed attempt")?;
         if let Some(key) = &taken.cluster.unlock_key {
             self.lock_with(key.as_ref())?;
         }
@@ -106,11 +96,8 @@ impl NodeHandle {
                  log"
             );
         }
-        let mut fenced: Vec<String> = taken
-            .fenced
-            .iter()
-            .map(|node| node.description.hostname.clone())
-            .collect();
+        let mut fenced: Vec<String> =
+            taken.fenced.iter().map(|node| node.description.hostname.clone()).collect();
         fenced.sort();
         Ok(wire::RestoreResponse {
             node_id: founder.node.to_string(),

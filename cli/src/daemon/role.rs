@@ -6,22 +6,16 @@
 //! after a crash.
 
 use crate::daemon::node::NodeHandle;
-use anyhow::Context;
-use anyhow::anyhow;
+use anyhow::{Context, anyhow};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use weft_pki::Expect;
-use weft_pki::LiveCredentials;
-use weft_pki::channel;
-use weft_proto::Role;
-use weft_proto::wire;
+use weft_pki::{Expect, LiveCredentials, channel};
 use weft_proto::wire::membership_client::MembershipClient;
-use weft_worker::agent::Membership;
-use weft_worker::agent::NodeAssignment;
+use weft_proto::{Role, wire};
+use weft_worker::agent::{Membership, NodeAssignment};
 
 /// Polling interval of managers: the replica of a demoted manager is the last to learn of it.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -88,10 +82,7 @@ pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
             let again = match node.step(turn).await {
                 Ok(again) => again,
                 Err(why) => {
-                    tracing::warn!(
-                        why = format!("{why:#}"),
-                        "cannot change this node's role yet"
-                    );
+                    tracing::warn!(why = format!("{why:#}"), "cannot change this node's role yet");
                     false
                 }
             };
@@ -112,10 +103,7 @@ impl NodeHandle {
             return Ok(false);
         };
         if let Err(why) = self.renew_own_certificate().await {
-            tracing::warn!(
-                why = format!("{why:#}"),
-                "cannot renew this manager's certificate"
-            );
+            tracing::warn!(why = format!("{why:#}"), "cannot renew this manager's certificate");
         }
         if caller.manages {
             self.ask(&caller, turn).await;
@@ -198,11 +186,7 @@ impl NodeHandle {
             return;
         };
         let mut client = client(caller, *addr);
-        let answer = timeout(
-            CALL_TIMEOUT,
-            client.get_standing(wire::GetStandingRequest {}),
-        )
-        .await;
+        let answer = timeout(CALL_TIMEOUT, client.get_standing(wire::GetStandingRequest {})).await;
         match answer {
             Ok(Ok(answer)) => self.learn(answer.into_inner().standing),
             Ok(Err(status)) if weft_pki::is_removed_status(&status) => {
@@ -217,9 +201,7 @@ impl NodeHandle {
     async fn announce(&self, caller: &Caller) -> anyhow::Result<()> {
         let mut last = anyhow!("no manager is known");
         for addr in &caller.managers {
-            let request = wire::AnnounceRequest {
-                advertise_addr: caller.advertise.to_string(),
-            };
+            let request = wire::AnnounceRequest { advertise_addr: caller.advertise.to_string() };
             match timeout(CALL_TIMEOUT, client(caller, *addr).announce(request)).await {
                 Ok(Ok(answer)) => {
                     let answer = answer.into_inner();
@@ -255,12 +237,7 @@ mod tests {
     use super::*;
 
     fn wanted(role: Role, raft_id: Option<u64>) -> NodeAssignment {
-        NodeAssignment {
-            version: 1,
-            role,
-            raft_id,
-            drained: false,
-        }
+        NodeAssignment { version: 1, role, raft_id, drained: false }
     }
 
     /// Plays the steps on a node and on the cluster's state, with a crash after each.
@@ -272,11 +249,8 @@ mod tests {
             match step {
                 Step::Announce => standing.raft_id = Some(7),
                 Step::Renew => {
-                    current.certificate = if standing.raft_id.is_some() {
-                        Role::Manager
-                    } else {
-                        Role::Worker
-                    }
+                    current.certificate =
+                        if standing.raft_id.is_some() { Role::Manager } else { Role::Worker }
                 }
                 Step::Start(raft_id) => {
                     current.raft_id = Some(raft_id);
@@ -294,16 +268,10 @@ mod tests {
         steps
     }
 
-    const WORKER: CurrentRole = CurrentRole {
-        raft_id: None,
-        manages: false,
-        certificate: Role::Worker,
-    };
-    const MANAGER: CurrentRole = CurrentRole {
-        raft_id: Some(3),
-        manages: true,
-        certificate: Role::Manager,
-    };
+    const WORKER: CurrentRole =
+        CurrentRole { raft_id: None, manages: false, certificate: Role::Worker };
+    const MANAGER: CurrentRole =
+        CurrentRole { raft_id: Some(3), manages: true, certificate: Role::Manager };
 
     #[test]
     fn a_worker_becomes_a_manager_and_a_manager_a_worker() {

@@ -1,7 +1,6 @@
 //! Applies a role change to this node. Its tasks keep running, unless it was removed.
 
-use crate::daemon::node::NodeHandle;
-use crate::daemon::node::not_a_manager;
+use crate::daemon::node::{NodeHandle, not_a_manager};
 use crate::daemon::paths::remove_dir;
 use anyhow::Context;
 
@@ -46,8 +45,7 @@ impl NodeHandle {
         file.managers = node.worker.managers();
         file.managers.retain(|addr| *addr != file.advertise_addr);
         let worker = node.worker.clone();
-        self.control()
-            .refuse(move || not_a_manager(&worker.managers()));
+        self.control().refuse(move || not_a_manager(&worker.managers()));
         if let Some(manager) = node.take_manager() {
             manager.shutdown().await;
         }
@@ -68,24 +66,17 @@ impl NodeHandle {
             return;
         };
         tracing::warn!(%why, "this node was removed from its cluster; clearing tasks and networks");
-        self.control()
-            .refuse(|| "this node was removed from its cluster".to_owned());
+        self.control().refuse(|| "this node was removed from its cluster".to_owned());
         let cluster = node.identity.cluster;
         let problems = node.worker.clear().await;
         node.stop().await;
         for problem in &problems {
             tracing::warn!(%problem, "cannot remove a part of the cluster");
         }
-        let forgotten = self
-            .config
-            .paths
-            .retire_log()
-            .and_then(|()| self.config.paths.forget(&self.vault));
+        let forgotten =
+            self.config.paths.retire_log().and_then(|()| self.config.paths.forget(&self.vault));
         if let Err(why) = forgotten {
-            tracing::error!(
-                why = format!("{why:#}"),
-                "cannot remove the state of the cluster"
-            );
+            tracing::error!(why = format!("{why:#}"), "cannot remove the state of the cluster");
         }
         self.mark_left();
         self.note(format!(

@@ -1,16 +1,13 @@
 //! Adds the metrics of this node's HTTP router, a process of its own, to those of the daemon.
 
 use crate::daemon::http_client::exchange;
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use futures::future::BoxFuture;
-use http::Request;
-use http::StatusCode;
 use http::header::HOST;
+use http::{Request, StatusCode};
 use std::path::PathBuf;
 use tokio::net::UnixStream;
-use weft_proto::metrics::Page;
-use weft_proto::metrics::Source;
+use weft_proto::metrics::{Page, Source};
 
 /// Maximum size of the router's page in bytes: some thousand routes.
 const PAGE_MAX: usize = 16 << 20;
@@ -29,10 +26,7 @@ impl Source for RouterMetrics {
                 return Page::default();
             }
             self.read().await.unwrap_or_else(|error| {
-                tracing::debug!(
-                    error = format!("{error:#}"),
-                    "cannot read the router's metrics"
-                );
+                tracing::debug!(error = format!("{error:#}"), "cannot read the router's metrics");
                 Page::default()
             })
         })
@@ -44,11 +38,7 @@ impl RouterMetrics {
         let stream = UnixStream::connect(&self.socket).await?;
         let request = Request::get("/metrics").header(HOST, "router");
         let answer = exchange(stream, request.body(String::new())?, PAGE_MAX).await?;
-        ensure!(
-            answer.status == StatusCode::OK,
-            "it answered {}",
-            answer.status
-        );
+        ensure!(answer.status == StatusCode::OK, "it answered {}", answer.status);
         let text = String::from_utf8(answer.body).context("the page is no text")?;
         Ok(Page::written(text))
     }
@@ -57,8 +47,7 @@ impl RouterMetrics {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::io::AsyncReadExt;
-    use tokio::io::AsyncWriteExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::UnixListener;
 
     /// Returns what is known of a router that answers with this status line.

@@ -6,8 +6,7 @@ use std::future::Future;
 use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::net::SocketAddr;
-use std::os::unix::net::UnixDatagram;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -93,9 +92,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("notify");
         let socket = UnixDatagram::bind(&path).unwrap();
-        let manager = ServiceManager {
-            socket: Some(path.into_os_string()),
-        };
+        let manager = ServiceManager { socket: Some(path.into_os_string()) };
         manager.ready();
         assert_eq!(received(&socket), "READY=1");
         let told = tokio::task::spawn_blocking(move || received(&socket));

@@ -11,8 +11,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Context as TaskContext;
-use std::task::Poll;
+use std::task::{Context as TaskContext, Poll};
 use tokio::net::UnixListener;
 use tokio_stream::wrappers::UnixListenerStream;
 use tokio_util::sync::CancellationToken;
@@ -83,10 +82,8 @@ impl Service<http::Request<Body>> for Control {
             return Box::pin(async move { routes.call(request).await });
         }
         let why = self.0.refusal.load_full();
-        let why = why.map_or_else(
-            || "this node is not part of a cluster".to_owned(),
-            |why| (why.0)(),
-        );
+        let why =
+            why.map_or_else(|| "this node is not part of a cluster".to_owned(), |why| (why.0)());
         let mut refused = Status::failed_precondition(why);
         let mark = MetadataValue::from_static("1");
         refused.metadata_mut().insert(NOT_A_MANAGER, mark);

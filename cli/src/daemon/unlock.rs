@@ -1,21 +1,14 @@
 //! Handles locked managers (autolock): they start without taking part in the cluster, and wait for
 //! the unlock key. Their workers keep running the last assignments.
 
-use crate::daemon::node::NodeHandle;
-use crate::daemon::node::Running;
-use crate::daemon::node::watch_worker;
+use crate::daemon::node::{NodeHandle, Running, watch_worker};
 use crate::daemon::node_file::NodeFile;
 use crate::daemon::worker::Worker;
-use anyhow::Context;
-use anyhow::anyhow;
-use anyhow::bail;
-use tokio::task::JoinHandle;
-use tokio::task::spawn_blocking;
+use anyhow::{Context, anyhow, bail};
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::CancellationToken;
-use weft_manager::run::KeyFileError;
-use weft_manager::run::Manager;
-use weft_pki::NodeIdentity;
-use weft_pki::UnlockKey;
+use weft_manager::run::{KeyFileError, Manager};
+use weft_pki::{NodeIdentity, UnlockKey};
 use weft_proto::wire;
 
 const LOCKED: &str = "this manager is locked, as after every restart: unlock it with \"weft \
@@ -54,13 +47,8 @@ impl NodeHandle {
         tracing::warn!("{why}");
         self.note(why.clone());
         self.control().refuse(move || why.clone());
-        *self.locked.lock().await = Some(LockedNode {
-            identity,
-            file,
-            worker,
-            stop,
-            watcher: tokio::spawn(watched),
-        });
+        *self.locked.lock().await =
+            Some(LockedNode { identity, file, worker, stop, watcher: tokio::spawn(watched) });
         Ok(())
     }
 
@@ -75,9 +63,7 @@ impl NodeHandle {
         let key = UnlockKey::parse(key)?;
         let mut running = self.running.lock().await;
         let mut locked = self.locked.lock().await;
-        let Some(node) = locked.as_ref() else {
-            bail!("this node is not locked")
-        };
+        let Some(node) = locked.as_ref() else { bail!("this node is not locked") };
         let file = node.file.clone();
         let vault = self.vault.clone();
         let opened = spawn_blocking(move || vault.open(Some(&key))).await?;
@@ -121,8 +107,7 @@ impl NodeHandle {
             );
         }
         if let Some(node) = locked.take() {
-            self.control()
-                .refuse(|| "this node is leaving its cluster".to_owned());
+            self.control().refuse(|| "this node is leaving its cluster".to_owned());
             let problems = node.worker.clear().await;
             node.stop().await;
             self.config.paths.forget(&self.vault)?;
@@ -200,17 +185,12 @@ impl NodeHandle {
     /// Decrypts the private key of a demoted manager, and deletes the keys that encrypted it.
     pub(super) async fn unseal(&self) -> anyhow::Result<()> {
         self.vault.release();
-        let (keystore, agent_key, vault) = (
-            self.keystore.clone(),
-            self.agent_key.clone(),
-            self.vault.clone(),
-        );
+        let (keystore, agent_key, vault) =
+            (self.keystore.clone(), self.agent_key.clone(), self.vault.clone());
         spawn_blocking(move || {
             agent_key.settle(&*vault)?;
             let resealed = keystore.reseal();
-            resealed
-                .map(drop)
-                .context("cannot store this node's private key")
+            resealed.map(drop).context("cannot store this node's private key")
         })
         .await?
     }

@@ -2,8 +2,7 @@
 
 use crate::daemon::address::AdvertiseAddr;
 use crate::daemon::init::data_addr;
-use crate::daemon::node::NodeHandle;
-use crate::daemon::node::Running;
+use crate::daemon::node::{NodeHandle, Running};
 use crate::daemon::node_file::NodeFile;
 use anyhow::bail;
 use std::net::SocketAddr;
@@ -90,10 +89,7 @@ mod tests {
     #[test]
     fn a_node_that_moves_takes_its_packets_along_unless_they_go_elsewhere() {
         let file = |data: &str| NodeFile {
-            managers: vec![
-                "192.0.2.1:2377".parse().unwrap(),
-                "192.0.2.2:2377".parse().unwrap(),
-            ],
+            managers: vec!["192.0.2.1:2377".parse().unwrap(), "192.0.2.2:2377".parse().unwrap()],
             ..NodeFile::of("192.0.2.1:2377".parse().unwrap(), data.parse().unwrap())
         };
         let new: SocketAddr = "192.0.2.9:2377".parse().unwrap();

@@ -9,37 +9,23 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weft_kernel::netns::Netns;
-use weft_pki::LiveCredentials;
-use weft_pki::NodeIdentity;
+use weft_pki::{LiveCredentials, NodeIdentity};
 use weft_proto::finding::Finding;
-use weft_proto::object::DataPorts;
-use weft_proto::object::NodeDescription;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
-use weft_worker::dataplane::CHECK_EVERY;
-use weft_worker::dataplane::DataPlaneConfig;
+use weft_proto::object::{DataPorts, NodeDescription};
+use weft_proto::time::{Clock, SystemClock};
+use weft_worker::dataplane::{CHECK_EVERY, DataPlaneConfig};
 use weft_worker::db::Db;
 use weft_worker::describe::describe;
 use weft_worker::dns::NodeResolvers;
 use weft_worker::encryption::EncryptionConfig;
 use weft_worker::keys::own_key;
-use weft_worker::node::NodeDataPlane;
-use weft_worker::node::clear_node;
-use weft_worker::node::open_data_plane;
-use weft_worker::node::run_node;
+use weft_worker::node::{NodeDataPlane, clear_node, open_data_plane, run_node};
 use weft_worker::reconciler::MachineStop;
 use weft_worker::run::WorkerConfig;
-use weft_worker::runtime::ProcessRuntime;
-use weft_worker::runtime::ProcessRuntimeConfig;
-use weft_worker::runtime::Runtime;
-use weft_worker::runtime::Runtimes;
-use weft_worker::runtime::engine::DiskSpace;
-use weft_worker::runtime::engine::EngineChoice;
-use weft_worker::runtime::engine::EngineConfig;
-use weft_worker::runtime::engine::EngineRuntime;
-use weft_worker::runtime::engine::IPTABLES;
-use weft_worker::runtime::engine::ImageLink;
-use weft_worker::runtime::engine::ImageSupport;
+use weft_worker::runtime::engine::{
+    DiskSpace, EngineChoice, EngineConfig, EngineRuntime, IPTABLES, ImageLink, ImageSupport,
+};
+use weft_worker::runtime::{ProcessRuntime, ProcessRuntimeConfig, Runtime, Runtimes};
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 
@@ -93,9 +79,8 @@ impl NodeHandle {
         );
         // The task orders name programs, services and networks, and may contain passwords.
         runtime.launch_records_dir = Some(paths.run_dir.join("tasks"));
-        let runtime = ProcessRuntime::open(runtime)
-            .await
-            .context("cannot start the task runtime")?;
+        let runtime =
+            ProcessRuntime::open(runtime).await.context("cannot start the task runtime")?;
         let engine = self.open_engine(identity)?;
         self.images.0.send_replace(engine.clone());
         let runtime: Arc<dyn Runtime> = match &engine {
@@ -183,9 +168,7 @@ impl NodeHandle {
         let (tell, ended) = watch::channel(None);
         let running = run_node(config, runtime.clone(), plane, stop.clone());
         tokio::spawn(async move {
-            let outcome = running
-                .await
-                .map_err(|err| format!("{:#}", anyhow::Error::from(err)));
+            let outcome = running.await.map_err(|err| format!("{:#}", anyhow::Error::from(err)));
             tell.send_replace(Some(outcome));
         });
         Ok(Worker {
@@ -219,15 +202,10 @@ impl NodeHandle {
             disk_space: DiskSpace::of,
             node: identity.node.to_string(),
             // Replaced while running: the new one is at the same path.
-            program: program
-                .to_string_lossy()
-                .trim_end_matches(" (deleted)")
-                .into(),
+            program: program.to_string_lossy().trim_end_matches(" (deleted)").into(),
             now: || SystemClock.now(),
         });
-        Ok(Some(Arc::new(
-            engine.context("cannot start the container runtime")?,
-        )))
+        Ok(Some(Arc::new(engine.context("cannot start the container runtime")?)))
     }
 }
 
@@ -306,7 +284,5 @@ fn support(engine: Option<&Arc<EngineRuntime>>) -> watch::Receiver<ImageSupport>
 
 /// Returns the path of this program. One that was replaced while running has none.
 fn own_program() -> Option<PathBuf> {
-    std::env::current_exe()
-        .ok()
-        .filter(|program| program.exists())
+    std::env::current_exe().ok().filter(|program| program.exists())
 }

@@ -30,10 +30,7 @@ pub(super) fn judge(found: Result<Validity, String>, now: Timestamp) -> Finding 
     if now < from {
         return Finding::problem(
             about,
-            format!(
-                "not valid before {}: this node's clock is wrong",
-                time::rfc3339(from)
-            ),
+            format!("not valid before {}: this node's clock is wrong", time::rfc3339(from)),
             "synchronize the clock: timedatectl set-ntp true",
         );
     }
@@ -59,10 +56,7 @@ pub(super) fn observe(paths: &Paths) -> Result<Validity, String> {
     let chain = Keystore::new(paths.identity()).chain();
     let chain = chain.map_err(|error| error.to_string())?;
     let validity = chain.validity().ok_or("it has no validity period")?;
-    Ok(Validity {
-        from: validity.0.into(),
-        until: validity.1.into(),
-    })
+    Ok(Validity { from: validity.0.into(), until: validity.1.into() })
 }
 
 #[cfg(test)]
@@ -72,10 +66,8 @@ mod tests {
 
     #[test]
     fn a_certificate_is_judged_by_what_is_left_of_it() {
-        let validity = Validity {
-            from: Timestamp::from_millis(1_000),
-            until: Timestamp::from_millis(9_000),
-        };
+        let validity =
+            Validity { from: Timestamp::from_millis(1_000), until: Timestamp::from_millis(9_000) };
         for (now, grade) in [
             (500, Grade::Problem),
             (2_000, Grade::Ok),

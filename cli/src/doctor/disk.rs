@@ -5,8 +5,7 @@ use std::fs::File;
 use std::io;
 use std::io::Write;
 use std::path::Path;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use weft_proto::finding::Finding;
 
 /// Number of samples, so that a single outlier does not count.
@@ -122,10 +121,7 @@ mod tests {
 
     fn graded(millis: &[u64], free: u64) -> Vec<Grade> {
         let syncs = millis.iter().map(|millis| Duration::from_millis(*millis));
-        let disk = Disk {
-            syncs: Ok(syncs.collect()),
-            free: Ok(free),
-        };
+        let disk = Disk { syncs: Ok(syncs.collect()), free: Ok(free) };
         judge(&disk).iter().map(|found| found.grade).collect()
     }
 

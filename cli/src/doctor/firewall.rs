@@ -2,9 +2,7 @@
 //! the tasks' external access depend.
 
 use std::fs;
-use weft_kernel::nft::ForwardChain;
-use weft_kernel::nft::Nft;
-use weft_kernel::nft::NftError;
+use weft_kernel::nft::{ForwardChain, Nft, NftError};
 use weft_proto::finding::Finding;
 
 /// Link between the host and the routing mesh.
@@ -81,27 +79,17 @@ pub(super) fn observe() -> Result<Firewalls, String> {
         if forwarding.table.name == OURS {
             continue;
         }
-        let knows_us = nft
-            .mentions_interface(&forwarding.table, LINK)
-            .map_err(error_chain)?;
-        chains.push(ForeignChain {
-            forwarding,
-            knows_us,
-        });
+        let knows_us = nft.mentions_interface(&forwarding.table, LINK).map_err(error_chain)?;
+        chains.push(ForeignChain { forwarding, knows_us });
     }
     let legacy = fs::read_to_string(LEGACY).unwrap_or_default();
-    Ok(Firewalls {
-        chains,
-        legacy: legacy.lines().any(|table| table == "filter"),
-    })
+    Ok(Firewalls { chains, legacy: legacy.lines().any(|table| table == "filter") })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_kernel::nft::Family;
-    use weft_kernel::nft::Policy;
-    use weft_kernel::nft::Table;
+    use weft_kernel::nft::{Family, Policy, Table};
     use weft_proto::finding::Grade;
 
     fn judged(table: &str, policy: Policy, knows_us: bool) -> Finding {
@@ -110,13 +98,7 @@ mod tests {
             chain: "FORWARD".to_owned(),
             policy,
         };
-        judge(&Ok(Firewalls {
-            chains: vec![ForeignChain {
-                forwarding,
-                knows_us,
-            }],
-            legacy: false,
-        }))
+        judge(&Ok(Firewalls { chains: vec![ForeignChain { forwarding, knows_us }], legacy: false }))
     }
 
     #[test]
@@ -132,10 +114,7 @@ mod tests {
 
     #[test]
     fn rules_that_cannot_be_read_are_told_of() {
-        let found = judge(&Ok(Firewalls {
-            chains: Vec::new(),
-            legacy: true,
-        }));
+        let found = judge(&Ok(Firewalls { chains: Vec::new(), legacy: true }));
         assert_eq!(found.grade, Grade::Warning);
         assert_eq!(judge(&Ok(Firewalls::default())).grade, Grade::Ok);
     }

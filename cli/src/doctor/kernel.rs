@@ -5,23 +5,14 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
 use weft_kernel::ipvs::Ipvs;
-use weft_kernel::netlink::Alias;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::Vni;
-use weft_kernel::netlink::VxlanSpec;
+use weft_kernel::netlink::{Alias, IfName, Netlink, Vni, VxlanSpec};
 use weft_kernel::netns::Netns;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::commit;
+use weft_kernel::nft::{Batch, Family, Table, commit};
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::finding::Finding;
-use weft_proto::object::VipBackend;
-use weft_proto::object::WireguardKind;
+use weft_proto::object::{VipBackend, WireguardKind};
 use weft_proto::wire;
-use weft_worker::encryption::WireguardChoice;
-use weft_worker::encryption::probe;
+use weft_worker::encryption::{WireguardChoice, probe};
 use weft_worker::runtime::cgroup::Cgroups;
 
 /// Features found by trying them.
@@ -73,10 +64,7 @@ pub(super) fn judge(features: &Features) -> Vec<Finding> {
         ),
     });
     let balancer = features.balancer;
-    found.push(Finding::ok(
-        "balancer",
-        format!("virtual IPs are balanced by {balancer}"),
-    ));
+    found.push(Finding::ok("balancer", format!("virtual IPs are balanced by {balancer}")));
     found.push(match &features.encrypts {
         Ok(WireguardKind::Kernel) => Finding::ok(
             "encryption",
@@ -102,9 +90,7 @@ fn groups(groups: &Result<CgroupSupport, String>) -> Finding {
         Ok(groups) => groups,
         Err(why) => return Finding::problem("cgroups", format!("tasks cannot run: {why}"), ""),
     };
-    let lacks = NEEDED
-        .into_iter()
-        .filter(|name| !groups.controllers.contains(*name));
+    let lacks = NEEDED.into_iter().filter(|name| !groups.controllers.contains(*name));
     let lacks: Vec<&str> = lacks.collect();
     let version = groups.version;
     if lacks.is_empty() {
@@ -185,10 +171,7 @@ async fn vxlan(netns: &Netns) -> Result<(), String> {
 fn nftables(netns: &Netns) -> Result<(), String> {
     let mut batch = Batch::new();
     batch.replace_table(&Table::new(Family::Inet, "weft"));
-    netns
-        .run_in(|| commit(None, &batch))
-        .map_err(error_chain)?
-        .map_err(error_chain)
+    netns.run_in(|| commit(None, &batch)).map_err(error_chain)?.map_err(error_chain)
 }
 
 fn cgroups() -> Result<CgroupSupport, String> {
@@ -256,12 +239,7 @@ mod tests {
     #[test]
     fn a_controller_that_is_missing_only_costs_its_limits() {
         let mut features = healthy();
-        features
-            .cgroups
-            .as_mut()
-            .unwrap()
-            .controllers
-            .remove("memory");
+        features.cgroups.as_mut().unwrap().controllers.remove("memory");
         let found = judge(&features).pop().unwrap();
         assert!(found.says.contains("without memory"), "{found:?}");
         assert_eq!(broken(&features), None);
@@ -270,10 +248,7 @@ mod tests {
     #[tokio::test]
     async fn this_machine_has_what_is_needed_and_nothing_is_left_of_the_trial() {
         let dir = tempfile::tempdir().unwrap();
-        let paths = Paths {
-            state_dir: dir.path().to_owned(),
-            run_dir: dir.path().join("run"),
-        };
+        let paths = Paths { state_dir: dir.path().to_owned(), run_dir: dir.path().join("run") };
         let features = observe(&paths, None).await;
         assert_eq!(broken(&features), None, "{features:?}");
         assert!(!paths.run_dir.exists());

@@ -10,14 +10,9 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tonic::metadata::MetadataMap;
-use weft_pki::Expect;
-use weft_pki::Keystore;
-use weft_pki::LiveCredentials;
-use weft_pki::channel;
+use weft_pki::{Expect, Keystore, LiveCredentials, channel};
 use weft_proto::finding::Finding;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
-use weft_proto::time::Timestamp;
+use weft_proto::time::{Clock, SystemClock, Timestamp};
 use weft_proto::wire;
 use weft_proto::wire::membership_client::MembershipClient;
 
@@ -50,16 +45,12 @@ pub(super) fn judge(answers: &[ManagerProbe]) -> Vec<Finding> {
     let reached = match (silent.len(), all) {
         (_, 0) => Finding::problem("managers", "this node knows no managers", ""),
         (0, 1) => Finding::ok("managers", "the only manager is reachable from this node"),
-        (0, _) => Finding::ok(
-            "managers",
-            format!("all {all} managers are reachable from this node"),
-        ),
+        (0, _) => {
+            Finding::ok("managers", format!("all {all} managers are reachable from this node"))
+        }
         (lost, _) if lost == all => Finding::problem(
             "managers",
-            format!(
-                "no manager is reachable from this node: {}",
-                silent.join("; ")
-            ),
+            format!("no manager is reachable from this node: {}", silent.join("; ")),
             remedy,
         ),
         (lost, _) => Finding::warning(
@@ -100,10 +91,7 @@ pub(super) async fn ask(paths: &Paths, managers: &[SocketAddr]) -> Vec<ManagerPr
             async move {
                 let answer = timeout(TIMEOUT, one(*addr, live)).await;
                 let late = || Err(format!("no answer within {} s", TIMEOUT.as_secs()));
-                ManagerProbe {
-                    addr: *addr,
-                    skew: answer.unwrap_or_else(|_| late()),
-                }
+                ManagerProbe { addr: *addr, skew: answer.unwrap_or_else(|_| late()) }
             }
         })
         .collect();
@@ -157,9 +145,7 @@ mod tests {
     fn answer(last: u8, skew: Result<u64, &str>) -> ManagerProbe {
         ManagerProbe {
             addr: ([192, 0, 2, last], 2377).into(),
-            skew: skew
-                .map(|seconds| Some(Duration::from_secs(seconds)))
-                .map_err(str::to_owned),
+            skew: skew.map(|seconds| Some(Duration::from_secs(seconds))).map_err(str::to_owned),
         }
     }
 
@@ -193,13 +179,7 @@ mod tests {
         let at = Timestamp::from_millis;
         assert_eq!(skew(at(10_100), at(10_300), at(10_000)), Duration::ZERO);
         assert_eq!(skew(at(10_900), at(12_300), at(12_000)), Duration::ZERO);
-        assert_eq!(
-            skew(at(10_100), at(10_300), at(15_000)),
-            Duration::from_millis(4_700)
-        );
-        assert_eq!(
-            skew(at(10_100), at(10_300), at(5_000)),
-            Duration::from_millis(4_100)
-        );
+        assert_eq!(skew(at(10_100), at(10_300), at(15_000)), Duration::from_millis(4_700));
+        assert_eq!(skew(at(10_100), at(10_300), at(5_000)), Duration::from_millis(4_100));
     }
 }

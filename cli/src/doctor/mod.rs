@@ -14,19 +14,14 @@ mod path_mtu;
 mod ports;
 mod quorum;
 
-use crate::client::Client;
-use crate::client::Unreachable;
-use crate::daemon::NodeFile;
-use crate::daemon::Paths;
+use crate::client::{Client, Unreachable};
+use crate::daemon::{NodeFile, Paths};
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
-use weft_proto::defaults;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
 use weft_proto::finding::Findings;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{defaults, wire};
 
 /// Facts about a node that all checks start from.
 #[derive(Debug)]
@@ -59,12 +54,7 @@ impl NodeFacts {
             state_dir: state_dir.unwrap_or_else(|| reported_state_dir(info.as_ref().ok())),
             run_dir: run_dir.to_owned(),
         };
-        NodeFacts {
-            paths,
-            daemon,
-            info,
-            now,
-        }
+        NodeFacts { paths, daemon, info, now }
     }
 }
 
@@ -85,11 +75,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
     let info = facts.info.as_ref().ok();
     found.extend(kernel::judge(&kernel::observe(paths, info).await));
     let data_ports = ports::data(info);
-    found.push(ports::judge(
-        data_ports,
-        &ports::observe(data_ports),
-        ports::Role::of(info),
-    ));
+    found.push(ports::judge(data_ports, &ports::observe(data_ports), ports::Role::of(info)));
     found.extend(disk::judge(&disk::observe(&paths.state_dir)));
     if let Some(file) = &file {
         found.push(certificate::judge(certificate::observe(paths), facts.now));
@@ -105,9 +91,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
             others.extend(path_mtu::nodes(client).await);
         }
         others.remove(&file.data_addr);
-        found.extend(path_mtu::judge(
-            &path_mtu::observe(file.data_addr, &others).await,
-        ));
+        found.extend(path_mtu::judge(&path_mtu::observe(file.data_addr, &others).await));
     }
     found.push(firewall::judge(&firewall::observe()));
     // The daemon knows, since it follows the engine. Older ones do not say.

@@ -7,16 +7,11 @@
 use crate::client::Client;
 use nix::sys::socket::getsockopt;
 use nix::sys::socket::sockopt::IpMtu;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::UdpSocket;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use weft_kernel::echo::Echo;
-use weft_kernel::echo::EchoSocket;
+use tokio::time::{Instant, sleep};
+use weft_kernel::echo::{Echo, EchoSocket};
 use weft_kernel::netlink::Netlink;
 use weft_kernel::netns::Netns;
 use weft_proto::defaults::VXLAN_PORT;
@@ -24,9 +19,8 @@ use weft_proto::finding::Finding;
 use weft_proto::wire;
 
 /// Common path MTUs: tunnels and VLAN tags reduce it. The smallest passes everywhere.
-const COMMON_MTUS: [u16; 16] = [
-    576, 1280, 1300, 1340, 1380, 1400, 1420, 1436, 1450, 1460, 1472, 1480, 1492, 1500, 8900, 9000,
-];
+const COMMON_MTUS: [u16; 16] =
+    [576, 1280, 1300, 1340, 1380, 1400, 1420, 1436, 1450, 1460, 1472, 1480, 1492, 1500, 8900, 9000];
 
 /// IP and ICMP headers of an echo request.
 const HEADERS: u16 = 28;
@@ -88,14 +82,8 @@ pub(super) async fn observe(data_addr: IpAddr, others: &BTreeSet<IpAddr>) -> Pat
     };
     let link = link.map_or(0, |link| link.mtu);
     let answered = ask(others, link).await;
-    let known = others
-        .iter()
-        .filter_map(|to| Some((*to, path(data_addr, *to)?)));
-    PathMtus {
-        link,
-        paths: known.collect(),
-        answered,
-    }
+    let known = others.iter().filter_map(|to| Some((*to, path(data_addr, *to)?)));
+    PathMtus { link, paths: known.collect(), answered }
 }
 
 fn path(from: IpAddr, to: IpAddr) -> Option<u32> {
@@ -121,10 +109,7 @@ async fn ask(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
         IpAddr::V6(_) => None,
     });
     let others: Vec<Ipv4Addr> = others.take(MAX_NODES).collect();
-    let sizes = COMMON_MTUS
-        .into_iter()
-        .filter(|size| *size < link)
-        .chain([link]);
+    let sizes = COMMON_MTUS.into_iter().filter(|size| *size < link).chain([link]);
     let sizes: Vec<u16> = sizes.collect();
     let mut largest: BTreeMap<Ipv4Addr, u16> = BTreeMap::new();
     for _ in 0..ATTEMPTS {
@@ -150,26 +135,16 @@ async fn ask(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
         }
     }
     let answered = largest.into_iter();
-    answered
-        .map(|(to, size)| (IpAddr::V4(to), u32::from(size)))
-        .collect()
+    answered.map(|(to, size)| (IpAddr::V4(to), u32::from(size))).collect()
 }
 
 /// Data path addresses of the other nodes; none if no manager answers on the socket.
 pub(super) async fn nodes(client: &Client) -> Vec<IpAddr> {
-    let read = Some(wire::ReadOptions {
-        stale: true,
-        min_revision: 0,
-    });
-    let answer = client
-        .control()
-        .list_nodes(wire::ListNodesRequest { read })
-        .await;
+    let read = Some(wire::ReadOptions { stale: true, min_revision: 0 });
+    let answer = client.control().list_nodes(wire::ListNodesRequest { read }).await;
     let nodes = answer.map(|answer| answer.into_inner().nodes);
     let nodes = nodes.unwrap_or_default().into_iter();
-    nodes
-        .filter_map(|node| node.data_addr.parse().ok())
-        .collect()
+    nodes.filter_map(|node| node.data_addr.parse().ok()).collect()
 }
 
 #[cfg(test)]
@@ -202,10 +177,7 @@ mod tests {
         // The loopback passes everything up to its own MTU.
         let to = BTreeSet::from([IpAddr::from([127, 0, 0, 1])]);
         let answered = ask(&to, 9000).await;
-        assert_eq!(
-            answered,
-            BTreeMap::from([(IpAddr::from([127, 0, 0, 1]), 9000)])
-        );
+        assert_eq!(answered, BTreeMap::from([(IpAddr::from([127, 0, 0, 1]), 9000)]));
         assert_eq!(ask(&to, 70_000).await, BTreeMap::new());
     }
 }

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use weft_proto::defaults::CONTROL_PORT;
-use weft_proto::defaults::HEALTH_PORT;
+use weft_proto::defaults::{CONTROL_PORT, HEALTH_PORT};
 use weft_proto::finding::Finding;
 use weft_proto::object::DataPorts;
 use weft_proto::wire;
@@ -44,14 +43,8 @@ type Port = (u16, &'static str);
 /// Lists the ports that weft uses, with their purpose.
 fn ports(data: DataPorts) -> [(Port, &'static str); 4] {
     [
-        (
-            (CONTROL_PORT, "tcp"),
-            "control traffic between managers and nodes",
-        ),
-        (
-            (HEALTH_PORT, "tcp"),
-            "health checks of external load balancers",
-        ),
+        ((CONTROL_PORT, "tcp"), "control traffic between managers and nodes"),
+        ((HEALTH_PORT, "tcp"), "health checks of external load balancers"),
         ((data.vxlan, "udp"), "unencrypted networks"),
         ((data.wireguard, "udp"), "encrypted networks"),
     ]
@@ -172,10 +165,7 @@ mod tests {
         let docker = holders(2377, "tcp", Holder::Program("dockerd".to_owned()));
         let found = judge(usual(), &docker, Role::Nothing);
         assert_eq!(found.grade, Grade::Problem);
-        assert!(
-            found.says.contains("dockerd listens on 2377/tcp"),
-            "{found:?}"
-        );
+        assert!(found.says.contains("dockerd listens on 2377/tcp"), "{found:?}");
         let own = holders(2377, "tcp", Holder::Program("weft".to_owned()));
         assert_eq!(judge(usual(), &own, Role::Manager).grade, Grade::Ok);
     }
@@ -190,22 +180,13 @@ mod tests {
     #[test]
     fn the_ports_are_those_of_the_nodes_own_cluster() {
         let info = wire::InfoResponse {
-            data_ports: Some(wire::DataPorts {
-                vxlan: 7789,
-                wireguard: 51820,
-            }),
+            data_ports: Some(wire::DataPorts { vxlan: 7789, wireguard: 51820 }),
             ..wire::InfoResponse::default()
         };
         let swarm = holders(4789, "udp", Holder::Kernel);
-        assert_eq!(
-            judge(data(None), &swarm, Role::Nothing).grade,
-            Grade::Warning
-        );
+        assert_eq!(judge(data(None), &swarm, Role::Nothing).grade, Grade::Warning);
         let beside = judge(data(Some(&info)), &swarm, Role::Worker);
-        assert!(
-            beside.says.contains("7789/udp free, 51820/udp free"),
-            "{beside:?}"
-        );
+        assert!(beside.says.contains("7789/udp free, 51820/udp free"), "{beside:?}");
     }
 
     const TCP: &str = "\

@@ -43,10 +43,7 @@ pub(super) fn judge(QuorumFacts { margin, led }: QuorumFacts) -> Finding {
 
 /// Asks the local manager; `None` if none answers on the socket.
 pub(super) async fn observe(client: &Client) -> Option<QuorumFacts> {
-    let read = Some(wire::ReadOptions {
-        stale: true,
-        min_revision: 0,
-    });
+    let read = Some(wire::ReadOptions { stale: true, min_revision: 0 });
     let request = wire::GetClusterRequest { read };
     let cluster = client.control().get_cluster(request).await.ok()?;
     let cluster = cluster.into_inner();

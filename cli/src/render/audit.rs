@@ -1,7 +1,6 @@
 //! Formats the audit log.
 
-use crate::render::table;
-use crate::render::time;
+use crate::render::{table, time};
 use serde::Serialize;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -50,18 +49,8 @@ pub(crate) fn line(row: &AuditRow) -> String {
 }
 
 fn cells(row: &AuditRow) -> [String; 5] {
-    let what = if row.summary.is_empty() {
-        row.call.clone()
-    } else {
-        row.summary.clone()
-    };
-    [
-        row.revision.to_string(),
-        row.time.clone(),
-        who(&row.actor),
-        row.origin.clone(),
-        what,
-    ]
+    let what = if row.summary.is_empty() { row.call.clone() } else { row.summary.clone() };
+    [row.revision.to_string(), row.time.clone(), who(&row.actor), row.origin.clone(), what]
 }
 
 /// Shortens an identity to `user/alice` or `local/uid/0`: the cluster is always this one.

@@ -1,7 +1,6 @@
 //! Formats the root CA and the progress of its rotation.
 
-use crate::render::table;
-use crate::render::time;
+use crate::render::{table, time};
 use serde::Serialize;
 use std::time::Duration;
 use weft_proto::time::Timestamp;
@@ -86,9 +85,7 @@ pub(crate) fn progress(progress: &wire::RotationProgress) -> String {
     let ready = all.saturating_sub(progress.waiting.len());
     let mut line = format!("{number}{}; {ready}/{all} nodes ready", meaning(stage));
     let named = progress.waiting.iter().take(MAX_NAMES);
-    let named: Vec<_> = named
-        .map(|node| format!("{} ({})", node.hostname, node.state))
-        .collect();
+    let named: Vec<_> = named.map(|node| format!("{} ({})", node.hostname, node.state)).collect();
     if !named.is_empty() {
         line.push_str(&format!(", waiting for {}", named.join(", ")));
     }
@@ -103,11 +100,7 @@ pub(crate) fn ca(answer: wire::GetCaResponse, now: Timestamp) -> Ca {
     let ttl = Duration::from_millis(answer.certificate_ttl_ms);
     let begun = answer.rotation.as_ref().map(|rotation| {
         let started = Timestamp::from_millis(rotation.started_ms);
-        format!(
-            "{}, started {}",
-            progress(rotation),
-            time::ago(now, started)
-        )
+        format!("{}, started {}", progress(rotation), time::ago(now, started))
     });
     Ca {
         root_digest: answer.digest,

@@ -1,13 +1,10 @@
 //! Formats information about the cluster and this node.
 
-use crate::render::node::Managers;
-use crate::render::node::QuorumRow;
-use crate::render::table;
-use crate::render::time;
+use crate::render::node::{Managers, QuorumRow};
+use crate::render::{table, time};
 use serde::Serialize;
 use std::time::Duration;
-use weft_proto::defaults::HTTP_PORT;
-use weft_proto::defaults::HTTPS_PORT;
+use weft_proto::defaults::{HTTP_PORT, HTTPS_PORT};
 use weft_proto::object::DataPorts;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -105,10 +102,7 @@ impl HttpRow {
         }
         if let Some(email) = &self.acme_email {
             let directory = self.acme_directory.as_deref().unwrap_or("Let's Encrypt");
-            lines.push((
-                "Certificates",
-                format!("ordered from {directory} as {email}"),
-            ));
+            lines.push(("Certificates", format!("ordered from {directory} as {email}")));
         }
         if !self.access_log {
             lines.push(("HTTP access log", "off".to_owned()));
@@ -226,11 +220,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Root digest", cluster.root_digest.clone()));
         rows.push((
             "Address pools",
-            format!(
-                "{} (subnets of /{})",
-                cluster.address_pools.join(", "),
-                cluster.subnet_prefix
-            ),
+            format!("{} (subnets of /{})", cluster.address_pools.join(", "), cluster.subnet_prefix),
         ));
         rows.push(("Ingress pool", cluster.ingress_pool.clone()));
         rows.push((
@@ -245,11 +235,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Certificate lifetime", cluster.certificate_ttl.clone()));
         rows.extend(cluster.http.lines());
         rows.push(("Revision", cluster.revision.to_string()));
-        rows.extend(
-            cluster
-                .managers
-                .map(|margin| ("Quorum", margin.to_string())),
-        );
+        rows.extend(cluster.managers.map(|margin| ("Quorum", margin.to_string())));
     }
     table::pairs(&rows)
 }

@@ -1,21 +1,14 @@
 //! Formats images, mounts and container options.
 
 use crate::render::unit;
-use weft_proto::spec::Image;
-use weft_proto::spec::Mount;
-use weft_proto::spec::MountSource;
-use weft_proto::spec::PullPolicy;
-use weft_proto::spec::TaskSpec;
+use weft_proto::spec::{Image, Mount, MountSource, PullPolicy, TaskSpec};
 
 /// Formats the image with its digest: `nginx:1.27 (sha256:0123456789ab), always pulled`.
 pub(crate) fn image(image: Option<&Image>) -> String {
     let Some(image) = image else {
         return String::new();
     };
-    let digest = image
-        .digest
-        .as_ref()
-        .filter(|_| image.reference.digest().is_none());
+    let digest = image.digest.as_ref().filter(|_| image.reference.digest().is_none());
     // As many digits as Docker shows.
     let digest =
         digest.map(|digest| format!(" ({})", digest.as_str().get(..19).unwrap_or_default()));
@@ -73,20 +66,14 @@ pub(crate) fn options(task: &TaskSpec) -> String {
         ("cap-add", listed(&options.cap_add)),
         ("cap-drop", listed(&options.cap_drop)),
         ("security-opt", listed(&options.security_opt)),
-        (
-            "device",
-            listed(options.devices.iter().map(|device| &device.source)),
-        ),
+        ("device", listed(options.devices.iter().map(|device| &device.source))),
         ("ulimit", listed(limits)),
         ("sysctl", listed(sysctls)),
         ("host", listed(hosts)),
         ("dns", listed(&options.dns.servers)),
         ("limit-pids", listed(pids)),
         ("shm-size", listed(shm.map(unit::rounded_bytes))),
-        (
-            "log-driver",
-            listed(options.log_driver.iter().map(|driver| &driver.name)),
-        ),
+        ("log-driver", listed(options.log_driver.iter().map(|driver| &driver.name))),
     ];
     let lists = lists.into_iter().filter(|(_, values)| !values.is_empty());
     let texts = switches.map(|(name, _)| name.to_owned());
@@ -108,14 +95,9 @@ mod tests {
     fn an_image_shows_the_digest_that_was_found_for_it() {
         let mut shown = Image::of("nginx:1.27".parse().unwrap());
         assert_eq!(image(Some(&shown)), "nginx:1.27");
-        shown.digest = format!("sha256:{}", "0123456789abcdef".repeat(4))
-            .parse()
-            .ok();
+        shown.digest = format!("sha256:{}", "0123456789abcdef".repeat(4)).parse().ok();
         shown.pull = PullPolicy::Always;
-        assert_eq!(
-            image(Some(&shown)),
-            "nginx:1.27 (sha256:0123456789ab), always pulled"
-        );
+        assert_eq!(image(Some(&shown)), "nginx:1.27 (sha256:0123456789ab), always pulled");
     }
 
     #[test]
@@ -129,10 +111,7 @@ mod tests {
         }];
         task.options.read_only = true;
         task.options.cap_drop = vec!["ALL".to_owned()];
-        assert_eq!(
-            mounts(&task.mounts),
-            "volume of the slot at /data (read-only)"
-        );
+        assert_eq!(mounts(&task.mounts), "volume of the slot at /data (read-only)");
         assert_eq!(options(&task), "read-only; cap-drop ALL");
     }
 }

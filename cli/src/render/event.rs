@@ -1,18 +1,10 @@
 //! Formats events: changes of the cluster's objects.
 
-use crate::render::join_token;
-use crate::render::time;
+use crate::render::{join_token, time};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use weft_proto::object::KeyPhase;
-use weft_proto::object::Network;
-use weft_proto::object::Node;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::object::User;
-use weft_proto::object::Volume;
+use weft_proto::object::{KeyPhase, Network, Node, SecretOrConfig, Service, Task, User, Volume};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use weft_proto::wire::object::Kind;
@@ -98,18 +90,10 @@ pub(crate) fn snapshot(object: wire::Object) -> Option<ObjectSnapshot> {
         Kind::KeyRing(ring) => ("keys", &none, &ring.meta),
         Kind::Volume(volume) => ("volume", &volume.id, &volume.meta),
     };
-    let key = Key {
-        kind,
-        id: id.clone(),
-    };
+    let key = Key { kind, id: id.clone() };
     let meta = meta.unwrap_or_default();
     let (name, body) = read(object.kind?);
-    Some(ObjectSnapshot {
-        key,
-        name,
-        new: meta.created_at_ms == meta.updated_at_ms,
-        body,
-    })
+    Some(ObjectSnapshot { key, name, new: meta.created_at_ms == meta.updated_at_ms, body })
 }
 
 fn read(kind: Kind) -> (String, Value) {
@@ -121,15 +105,15 @@ fn read(kind: Kind) -> (String, Value) {
     match kind {
         // Sent without its secrets, so it cannot be converted.
         Kind::Cluster(_) => (String::new(), Value::Null),
-        Kind::Node(node) => body(Node::try_from(node).ok(), |node| {
-            node.description.hostname.clone()
-        }),
-        Kind::Network(network) => body(Network::try_from(network).ok(), |network| {
-            network.spec.name.to_string()
-        }),
-        Kind::Service(service) => body(Service::try_from(service).ok(), |service| {
-            service.spec.name.to_string()
-        }),
+        Kind::Node(node) => {
+            body(Node::try_from(node).ok(), |node| node.description.hostname.clone())
+        }
+        Kind::Network(network) => {
+            body(Network::try_from(network).ok(), |network| network.spec.name.to_string())
+        }
+        Kind::Service(service) => {
+            body(Service::try_from(service).ok(), |service| service.spec.name.to_string())
+        }
         Kind::Task(task) => body(Task::try_from(task).ok(), Task::name),
         Kind::User(user) => body(User::try_from(user).ok(), |user| user.name.to_string()),
         // Its secret is omitted. Expiry is not a change.
@@ -138,13 +122,14 @@ fn read(kind: Kind) -> (String, Value) {
             body(Some(row), |row| row.name.clone())
         }
         // Sent without their data.
-        Kind::Secret(secret_or_config) | Kind::Config(secret_or_config) => body(
-            SecretOrConfig::try_from(secret_or_config).ok(),
-            |secret_or_config| secret_or_config.spec.name.to_string(),
-        ),
-        Kind::Volume(volume) => body(Volume::try_from(volume).ok(), |volume| {
-            volume.spec.name.clone()
-        }),
+        Kind::Secret(secret_or_config) | Kind::Config(secret_or_config) => {
+            body(SecretOrConfig::try_from(secret_or_config).ok(), |secret_or_config| {
+                secret_or_config.spec.name.to_string()
+            })
+        }
+        Kind::Volume(volume) => {
+            body(Volume::try_from(volume).ok(), |volume| volume.spec.name.clone())
+        }
         // Sent without the keys themselves.
         Kind::KeyRing(ring) => (String::new(), keys(&ring)),
     }
@@ -203,28 +188,16 @@ fn leaves(path: String, value: &Value, into: &mut BTreeMap<String, Value>) {
         return;
     };
     for (name, value) in fields {
-        let path = if path.is_empty() {
-            name.clone()
-        } else {
-            format!("{path}.{name}")
-        };
+        let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
         leaves(path, value, into);
     }
 }
 
 /// Formats an event in one line.
 pub(crate) fn line(row: &EventRow) -> String {
-    let name = if row.name.is_empty() {
-        &row.id
-    } else {
-        &row.name
-    };
-    let head = format!(
-        "{}  {:<7} {:<6}  {name}",
-        time::rfc3339(row.at),
-        row.kind,
-        row.action.word()
-    );
+    let name = if row.name.is_empty() { &row.id } else { &row.name };
+    let head =
+        format!("{}  {:<7} {:<6}  {name}", time::rfc3339(row.at), row.kind, row.action.word());
     // The line starts with the time already, and the previous spec is that of an earlier line.
     let tells = |change: &&FieldChange| {
         let field = change.field.as_str();
@@ -238,32 +211,20 @@ pub(crate) fn line(row: &EventRow) -> String {
         .take(MAX_FIELDS)
         .map(|change| {
             let text = |value| text(&change.field, value);
-            format!(
-                "{} {} -> {}",
-                change.field,
-                text(&change.from),
-                text(&change.to)
-            )
+            format!("{} {} -> {}", change.field, text(&change.from), text(&change.to))
         })
         .collect();
     if more > 0 {
         parts.push(format!("and {more} more"));
     }
-    if parts.is_empty() {
-        head
-    } else {
-        format!("{head}  {}", parts.join(", "))
-    }
+    if parts.is_empty() { head } else { format!("{head}  {}", parts.join(", ")) }
 }
 
 /// Fields with times, which objects have in milliseconds.
 const TIME_FIELDS: [&str; 3] = ["started", "ended", "skipped"];
 
 fn text(field: &str, value: &Value) -> String {
-    let is_moment = field
-        .rsplit('.')
-        .next()
-        .is_some_and(|last| TIME_FIELDS.contains(&last));
+    let is_moment = field.rsplit('.').next().is_some_and(|last| TIME_FIELDS.contains(&last));
     if let Some(at) = value.as_i64().filter(|_| is_moment) {
         return time::rfc3339(Timestamp::from_millis(at));
     }
@@ -326,15 +287,8 @@ mod tests {
             action: Action::Update,
             changes: diff(&old, &new),
         };
-        assert!(
-            line(&row).ends_with("d 1 -> 2, and 2 more"),
-            "{}",
-            line(&row)
-        );
+        assert!(line(&row).ends_with("d 1 -> 2, and 2 more"), "{}", line(&row));
         assert_eq!(row.changes.len(), 6);
-        assert_eq!(
-            text("f", &json!("x".repeat(99))).len(),
-            MAX_VALUE_LENGTH + 3
-        );
+        assert_eq!(text("f", &json!("x".repeat(99))).len(), MAX_VALUE_LENGTH + 3);
     }
 }

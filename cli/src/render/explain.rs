@@ -3,8 +3,7 @@
 use crate::render::finding::lines;
 use crate::render::table;
 use serde::Serialize;
-use weft_proto::finding::Finding;
-use weft_proto::finding::Findings;
+use weft_proto::finding::{Finding, Findings};
 use weft_proto::wire;
 
 /// Diagnosed connection. The keys of its JSON are stable.
@@ -42,11 +41,7 @@ pub(crate) struct BackendRow {
 /// Converts a manager's answer. Findings that a newer version added are omitted.
 pub(crate) fn explained(answer: wire::ExplainResponse, to: String) -> Explained {
     let findings = answer.findings.into_iter();
-    let findings = Findings(
-        findings
-            .filter_map(|found| Finding::try_from(found).ok())
-            .collect(),
-    );
+    let findings = Findings(findings.filter_map(|found| Finding::try_from(found).ok()).collect());
     let row = |backend: wire::explain_response::Backend| BackendRow {
         id: backend.task_id,
         name: backend.task,
@@ -67,12 +62,7 @@ pub(crate) fn explained(answer: wire::ExplainResponse, to: String) -> Explained 
 
 /// Formats the findings hop by hop, then the tasks, then the verdict.
 pub(crate) fn text(of: &Explained) -> String {
-    let mut text = format!(
-        "From {} to {}:\n\n{}",
-        of.task,
-        of.to,
-        lines(&of.findings.0)
-    );
+    let mut text = format!("From {} to {}:\n\n{}", of.task, of.to, lines(&of.findings.0));
     if !of.backends.is_empty() {
         let row = |backend: &BackendRow| {
             let takes = if backend.takes { "yes" } else { "no" };
@@ -81,13 +71,7 @@ pub(crate) fn text(of: &Explained) -> String {
                 false => &backend.why,
             };
             let (name, node) = (backend.name.clone(), backend.node.clone());
-            [
-                name,
-                node,
-                backend.address.clone(),
-                takes.to_owned(),
-                why.clone(),
-            ]
+            [name, node, backend.address.clone(), takes.to_owned(), why.clone()]
         };
         let header = ["BACKEND", "NODE", "ADDRESS", "READY", "DETAILS"];
         let rows = table::table(header, of.backends.iter().map(row));

@@ -1,8 +1,7 @@
 //! Formats the findings of diagnoses.
 
 use crate::render::table::one_line;
-use weft_proto::finding::Finding;
-use weft_proto::finding::Grade;
+use weft_proto::finding::{Finding, Grade};
 
 /// Formats one line per finding, and one for its remedy.
 pub(crate) fn lines(findings: &[Finding]) -> String {

@@ -2,37 +2,23 @@
 
 use crate::command::test_objects;
 use crate::command::test_objects::UPDATED;
-use crate::render::cluster;
-use crate::render::network;
-use crate::render::node;
 use crate::render::node::Managers;
-use crate::render::service;
 use crate::render::service::Counts;
-use crate::render::task;
+use crate::render::{cluster, network, node, service, task};
 use std::time::Duration;
-use weft_proto::NodeId;
 use weft_proto::addr::Vni;
-use weft_proto::object::Meta;
-use weft_proto::object::Network;
-use weft_proto::object::Node;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
+use weft_proto::object::{Meta, Network, Node, Service, Task};
 use weft_proto::spec::NetworkSpec;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{NodeId, wire};
 
 fn node_id(number: u32) -> NodeId {
     NodeId::from_entropy(u128::MAX / 7 * u128::from(number))
 }
 
 fn node(number: u32, manager: bool, state: wire::NodeState) -> Node {
-    let role = if manager {
-        wire::NodeRole::Manager
-    } else {
-        wire::NodeRole::Worker
-    };
+    let role = if manager { wire::NodeRole::Manager } else { wire::NodeRole::Worker };
     Node::try_from(wire::Node {
         meta: None,
         id: node_id(number).to_string(),
@@ -45,11 +31,7 @@ fn node(number: u32, manager: bool, state: wire::NodeState) -> Node {
             hostname: format!("n{number}"),
             ..wire::NodeDescription::default()
         }),
-        status: Some(wire::NodeStatus {
-            state: state.into(),
-            message: String::new(),
-            since_ms: 0,
-        }),
+        status: Some(wire::NodeStatus { state: state.into(), message: String::new(), since_ms: 0 }),
         number,
         data_addr: format!("192.0.2.{number}"),
         manager: manager.then(|| wire::ManagerStatus {
@@ -113,10 +95,7 @@ fn a_machine_that_waits_to_be_let_in_is_listed_with_what_to_do() {
     assert_eq!(node::table(&rows, &Managers::default()), PENDING);
     let json = serde_json::to_value(&rows).unwrap();
     assert_eq!(json[1]["status"], "pending");
-    assert_eq!(
-        json[1]["message"],
-        "pending approval: weft node accept 4bvzel54whm7"
-    );
+    assert_eq!(json[1]["message"], "pending approval: weft node accept 4bvzel54whm7");
 }
 
 #[test]
@@ -169,9 +148,8 @@ fn a_node_whose_tasks_are_not_reached_says_so_although_it_is_ready() {
     };
     moved.description.ipv4_nets = vec!["192.0.2.4/24".parse().unwrap()];
     assert!(!text(&moved).contains("n4:"), "{}", text(&moved));
-    moved.description.ipv4_nets = ["192.0.2.44/24", "10.255.4.254/32"]
-        .map(|net| net.parse().unwrap())
-        .into();
+    moved.description.ipv4_nets =
+        ["192.0.2.44/24", "10.255.4.254/32"].map(|net| net.parse().unwrap()).into();
     let problem =
         "n4: other nodes do not reach its tasks: they send to 192.0.2.4, and it has 192.0.2.44;";
     assert!(text(&moved).contains(problem), "{}", text(&moved));
@@ -250,18 +228,11 @@ Stop:           SIGTERM, killed after 10s";
 #[test]
 fn services_say_how_many_of_their_tasks_run_and_which_ports_answer() {
     let service = test_objects::service(3);
-    let counts = Counts {
-        running: 2,
-        wanted: 3,
-        completed: 0,
-    };
+    let counts = Counts { running: 2, wanted: 3, completed: 0 };
     let rows = service::rows(&[(service.clone(), counts)]);
     assert_eq!(service::table(&rows), SERVICES);
     let json = serde_json::to_value(&rows).unwrap();
-    assert_eq!(
-        (&json[0]["running"], &json[0]["replicas"]),
-        (&2.into(), &3.into())
-    );
+    assert_eq!((&json[0]["running"], &json[0]["replicas"]), (&2.into(), &3.into()));
     assert_eq!(json[0]["ports"][0]["published"], 8080);
     let networks = [(net().id, net())].into();
     let text = service::inspect(&service, counts, UPDATED, &networks);
@@ -275,10 +246,7 @@ fn net() -> Network {
     Network {
         meta: Meta::default(),
         id: test_objects::network(),
-        spec: NetworkSpec {
-            internal: true,
-            ..NetworkSpec::named("net".parse().unwrap())
-        },
+        spec: NetworkSpec { internal: true, ..NetworkSpec::named("net".parse().unwrap()) },
         vni: Vni::try_from(4097).unwrap(),
         subnet: "10.0.0.0/24".parse().unwrap(),
         subnet6: Some("fd12:3456:789a:1::/64".parse().unwrap()),
@@ -309,10 +277,7 @@ fn a_node_without_a_cluster_says_how_to_get_into_one() {
          This node:  not part of a cluster: create one with \"weft cluster init\", or join one with \
          \"weft cluster join\""
     );
-    assert_eq!(
-        serde_json::to_value(&info).unwrap()["node_id"],
-        serde_json::Value::Null
-    );
+    assert_eq!(serde_json::to_value(&info).unwrap()["node_id"], serde_json::Value::Null);
 }
 
 #[test]
@@ -329,10 +294,7 @@ fn tasks_that_wait_say_how_long_and_what_their_nodes_answer_for_them() {
     failed.status.message = "starts again 5 s after its end".to_owned();
     let mut stays = test_objects::task(&service, 2, 2, TaskState::Running);
     stays.status.message = "waits for its turn in the update".to_owned();
-    let wait = |task: &Task, until_ms| wire::TaskWait {
-        task_id: task.id.to_string(),
-        until_ms,
-    };
+    let wait = |task: &Task, until_ms| wire::TaskWait { task_id: task.id.to_string(), until_ms };
     let now = UPDATED.after(Duration::from_secs(6));
     let until = now.after(Duration::from_secs(4)).as_millis();
     let waits = [wait(&failed, until), wait(&stays, 0)];

@@ -1,8 +1,7 @@
 //! Formats join tokens.
 
-use crate::render::table;
 use crate::render::table::capitalize;
-use crate::render::time;
+use crate::render::{table, time};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use weft_proto::time::Timestamp;
@@ -51,34 +50,23 @@ pub(crate) fn row(token: wire::JoinToken, now: Timestamp) -> TokenRow {
         uses_left: token.uses_left,
         used: token.used,
         approve: token.approve,
-        labels: token
-            .labels
-            .into_iter()
-            .map(|label| (label.key, label.value))
-            .collect(),
+        labels: token.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         created: Timestamp::from_millis(token.meta.unwrap_or_default().created_at_ms),
     }
 }
 
 /// Formats the table; `whole`: with whole IDs.
 pub(crate) fn table(rows: &[TokenRow], now: Timestamp, whole: bool) -> String {
-    let header = [
-        "ID", "NAME", "ROLE", "STATE", "EXPIRES", "USED", "LEFT", "APPROVAL", "LABELS",
-    ];
+    let header = ["ID", "NAME", "ROLE", "STATE", "EXPIRES", "USED", "LEFT", "APPROVAL", "LABELS"];
     let line = |row: &TokenRow| {
         [
             table::id(&row.id, whole),
-            if row.name.is_empty() {
-                "-".to_owned()
-            } else {
-                row.name.clone()
-            },
+            if row.name.is_empty() { "-".to_owned() } else { row.name.clone() },
             row.role.to_owned(),
             capitalize(row.state),
             expires(row, now),
             row.used.to_string(),
-            row.uses_left
-                .map_or_else(|| "unlimited".to_owned(), |left| left.to_string()),
+            row.uses_left.map_or_else(|| "unlimited".to_owned(), |left| left.to_string()),
             match (row.approve, row.waiting) {
                 (false, _) => "-".to_owned(),
                 (true, 0) => "required".to_owned(),
@@ -128,10 +116,7 @@ pub(crate) fn created(row: &TokenRow) -> String {
         Some(uses) => lines.push(format!("It is valid for {uses} nodes.")),
     }
     if !row.labels.is_empty() {
-        lines.push(format!(
-            "Nodes that join with it get the labels {}.",
-            labels(row)
-        ));
+        lines.push(format!("Nodes that join with it get the labels {}.", labels(row)));
     }
     if row.approve {
         lines.push(
@@ -155,10 +140,7 @@ mod tests {
             expires_ms: Some(3_723_000),
             uses_left: Some(2),
             used: 1,
-            labels: vec![wire::Label {
-                key: "zone".to_owned(),
-                value: "a".to_owned(),
-            }],
+            labels: vec![wire::Label { key: "zone".to_owned(), value: "a".to_owned() }],
             ..wire::JoinToken::default()
         }
     }
@@ -178,19 +160,14 @@ abcdefghijkl   -        manager   Expired   10 seconds ago   0      unlimited   
             ..wire::JoinToken::default()
         };
         let now = Timestamp::from_millis(0);
-        let spent = wire::JoinToken {
-            uses_left: Some(0),
-            ..manager.clone()
-        };
+        let spent = wire::JoinToken { uses_left: Some(0), ..manager.clone() };
         let late = wire::JoinToken {
             expires_ms: Some(-10_000),
             pending: vec![wire::PendingNode::default()],
             ..manager
         };
-        let rows: Vec<_> = [token(), spent, late]
-            .into_iter()
-            .map(|token| row(token, now))
-            .collect();
+        let rows: Vec<_> =
+            [token(), spent, late].into_iter().map(|token| row(token, now)).collect();
         let text = table(&rows, now, false);
         let lines = |text: &str| -> Vec<String> {
             let lines = text.lines().take(4);

@@ -4,9 +4,7 @@
 use crate::render::time::rfc3339;
 use serde::Serialize;
 use serde_json::Serializer;
-use serde_json::ser::CompactFormatter;
-use serde_json::ser::Formatter;
-use serde_json::ser::PrettyFormatter;
+use serde_json::ser::{CompactFormatter, Formatter, PrettyFormatter};
 use std::io;
 use std::io::Write;
 use weft_proto::time::Timestamp;
@@ -57,11 +55,7 @@ fn format(
     formatter: impl Formatter,
 ) -> serde_json::Result<String> {
     let mut bytes = Vec::new();
-    let formatter = TimeFormatter {
-        inner: formatter,
-        within_key: false,
-        key: String::new(),
-    };
+    let formatter = TimeFormatter { inner: formatter, within_key: false, key: String::new() };
     value.serialize(&mut Serializer::with_formatter(&mut bytes, formatter))?;
     // All of it was text.
     Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -172,8 +166,7 @@ impl<F: Formatter> Formatter for TimeFormatter<F> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::Value;
-    use serde_json::json;
+    use serde_json::{Value, json};
     use std::fs;
     use std::path::Path;
 
@@ -213,9 +206,7 @@ mod tests {
                     let Some((name, kind)) = line.trim().split_once(": ") else {
                         continue;
                     };
-                    let name = ["pub(crate) ", "pub "]
-                        .iter()
-                        .find_map(|p| name.strip_prefix(p));
+                    let name = ["pub(crate) ", "pub "].iter().find_map(|p| name.strip_prefix(p));
                     let time = ["Timestamp,", "Option<Timestamp>,"].contains(&kind);
                     if let Some(name) = name.filter(|_| time) {
                         assert!(TIMES.contains(&name), "{name} is a time");

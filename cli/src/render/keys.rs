@@ -1,7 +1,6 @@
 //! Formats the key epochs of encrypted networks, never the keys themselves.
 
-use crate::render::table;
-use crate::render::time;
+use crate::render::{table, time};
 use serde::Serialize;
 use std::time::Duration;
 use weft_proto::object::KeyPhase;
@@ -41,9 +40,7 @@ pub(crate) struct AwaitedRow {
 pub(crate) fn info(answer: wire::GetKeysResponse) -> KeysInfo {
     let row = |epoch: &wire::KeyEpoch| EpochRow {
         number: epoch.number,
-        phase: KeyPhase::try_from(epoch.phase())
-            .map(|phase| phase.to_string())
-            .unwrap_or_default(),
+        phase: KeyPhase::try_from(epoch.phase()).map(|phase| phase.to_string()).unwrap_or_default(),
         born: Timestamp::from_millis(epoch.born_at_ms),
         since: Timestamp::from_millis(epoch.since_ms),
     };
@@ -52,9 +49,7 @@ pub(crate) fn info(answer: wire::GetKeysResponse) -> KeysInfo {
     KeysInfo {
         rotation_ms: answer.rotation_ms,
         epochs: answer.epochs.iter().map(row).collect(),
-        awaited: nodes
-            .map(|(node_id, hostname)| AwaitedRow { node_id, hostname })
-            .collect(),
+        awaited: nodes.map(|(node_id, hostname)| AwaitedRow { node_id, hostname }).collect(),
     }
 }
 
@@ -93,22 +88,15 @@ pub(crate) fn text(info: &KeysInfo, now: Timestamp) -> String {
 /// Formats the nodes that the newest key is waiting for.
 pub(crate) fn waits(info: &KeysInfo) -> Option<String> {
     let newest = info.epochs.last()?;
-    let names = info
-        .awaited
-        .iter()
-        .map(|node| match node.hostname.as_str() {
-            "" => node.node_id.as_str(),
-            hostname => hostname,
-        });
+    let names = info.awaited.iter().map(|node| match node.hostname.as_str() {
+        "" => node.node_id.as_str(),
+        hostname => hostname,
+    });
     let names: Vec<&str> = names.collect();
     if names.is_empty() {
         return None;
     }
-    Some(format!(
-        "Epoch {} is waiting for {}",
-        newest.number,
-        names.join(", ")
-    ))
+    Some(format!("Epoch {} is waiting for {}", newest.number, names.join(", ")))
 }
 
 #[cfg(test)]
@@ -158,15 +146,10 @@ Epoch 8 is waiting for n2, n3.";
 
     #[test]
     fn a_cluster_without_keys_says_when_there_will_be_some() {
-        let info = info(wire::GetKeysResponse {
-            rotation_ms: 1_000,
-            ..wire::GetKeysResponse::default()
-        });
+        let info =
+            info(wire::GetKeysResponse { rotation_ms: 1_000, ..wire::GetKeysResponse::default() });
         let text = text(&info, Timestamp::from_millis(NOW));
-        assert!(
-            text.contains("no keys yet") && text.contains("every 1s"),
-            "{text}"
-        );
+        assert!(text.contains("no keys yet") && text.contains("every 1s"), "{text}");
         assert_eq!((active(&info), waits(&info)), (0, None));
     }
 }

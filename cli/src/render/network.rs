@@ -1,13 +1,11 @@
 //! Formats networks.
 
-use crate::render::table;
-use crate::render::time;
+use crate::render::{table, time};
 use ipnet::IpNet;
 use serde::Serialize;
-use weft_proto::Name;
-use weft_proto::NetworkId;
 use weft_proto::object::Network;
 use weft_proto::spec::Labels;
+use weft_proto::{Name, NetworkId};
 
 /// Network in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -52,16 +50,7 @@ fn row(network: &Network) -> NetworkRow {
 
 /// Formats the table.
 pub(crate) fn table(rows: &[NetworkRow]) -> String {
-    let header = [
-        "ID",
-        "NAME",
-        "DRIVER",
-        "SUBNET",
-        "IPV6 SUBNET",
-        "VNI",
-        "INTERNAL",
-        "ENCRYPTED",
-    ];
+    let header = ["ID", "NAME", "DRIVER", "SUBNET", "IPV6 SUBNET", "VNI", "INTERNAL", "ENCRYPTED"];
     let line = |row: &NetworkRow| {
         [
             table::id(row.id.as_str(), row.whole),

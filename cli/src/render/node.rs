@@ -1,24 +1,16 @@
 //! Formats nodes.
 
-use crate::render::table;
 use crate::render::table::capitalize;
-use crate::render::time;
-use crate::render::unit;
+use crate::render::{table, time, unit};
 use ipnet::Ipv4Net;
 use serde::Serialize;
 use std::fmt;
 use std::net::IpAddr;
 use weft_manager::quorum::Margin;
-use weft_proto::NodeId;
-use weft_proto::object::Node;
-use weft_proto::object::NodeDescription;
-use weft_proto::object::NodeState;
-use weft_proto::object::PendingNode;
-use weft_proto::object::VipBackend;
-use weft_proto::spec::Availability;
-use weft_proto::spec::Labels;
+use weft_proto::object::{Node, NodeDescription, NodeState, PendingNode, VipBackend};
+use weft_proto::spec::{Availability, Labels};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{NodeId, wire};
 
 /// Node in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -77,24 +69,14 @@ impl Managers {
         let is_led = self.members.is_empty() || !self.leader.is_empty();
         let state = node.status.state;
         let is_old = !is_led && node.id.as_str() != own;
-        if state == NodeState::Ready && is_old {
-            NodeState::Unknown
-        } else {
-            state
-        }
+        if state == NodeState::Ready && is_old { NodeState::Unknown } else { state }
     }
 
     /// Computes the quorum; `None` if the members are not known.
     pub(crate) fn quorum(&self) -> Option<QuorumRow> {
         let voters: Vec<_> = self.members.iter().filter(|m| m.voter).collect();
-        let answering = voters
-            .iter()
-            .filter(|m| m.reachable || m.node_id == self.leader)
-            .count();
-        let margin = Margin {
-            voters: voters.len(),
-            answering,
-        };
+        let answering = voters.iter().filter(|m| m.reachable || m.node_id == self.leader).count();
+        let margin = Margin { voters: voters.len(), answering };
         (margin.voters > 0).then(|| margin.into())
     }
 }
@@ -125,12 +107,7 @@ impl From<Margin> for QuorumRow {
 
 impl fmt::Display for QuorumRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let QuorumRow {
-            voters: all,
-            answering: alive,
-            needed,
-            may_fail,
-        } = self;
+        let QuorumRow { voters: all, answering: alive, needed, may_fail } = self;
         let noun = if *all == 1 { "manager" } else { "managers" };
         write!(f, "{alive}/{all} {noun} reachable; ")?;
         match may_fail {
@@ -170,10 +147,9 @@ fn row(node: &Node, managers: &Managers, own: &str) -> NodeRow {
         availability: node.spec.availability,
         role: node.spec.role.to_string(),
         manager,
-        address: node.manager.map_or_else(
-            || node.data_addr.to_string(),
-            |manager| manager.addr.to_string(),
-        ),
+        address: node
+            .manager
+            .map_or_else(|| node.data_addr.to_string(), |manager| manager.addr.to_string()),
         version: node.description.version.clone(),
         own: node.id.as_str() == own,
         labels: node.spec.labels.clone(),
@@ -203,9 +179,7 @@ fn message(node: &Node) -> String {
 }
 
 fn join(addresses: impl IntoIterator<Item = impl ToString>) -> String {
-    let texts: Vec<_> = { addresses.into_iter() }
-        .map(|addr| addr.to_string())
-        .collect();
+    let texts: Vec<_> = { addresses.into_iter() }.map(|addr| addr.to_string()).collect();
     texts.join(", ")
 }
 
@@ -240,14 +214,7 @@ fn pending_row(waiting: &wire::WaitingNode) -> Option<NodeRow> {
 
 /// Formats the table, with the quorum as its last line.
 pub(crate) fn table(rows: &[NodeRow], managers: &Managers) -> String {
-    let header = [
-        "ID",
-        "HOSTNAME",
-        "STATUS",
-        "AVAILABILITY",
-        "MANAGER",
-        "ADDRESS",
-    ];
+    let header = ["ID", "HOSTNAME", "STATUS", "AVAILABILITY", "MANAGER", "ADDRESS"];
     let line = |row: &NodeRow| {
         [
             table::id(row.id.as_str(), row.whole) + if row.own { " *" } else { "" },
@@ -292,26 +259,12 @@ pub(crate) fn inspect(node: &Node, managers: &Managers, now: Timestamp) -> Strin
         ("ID", node.id.to_string()),
         ("Hostname", description.hostname.clone()),
         ("Joined", time::rfc3339(node.meta.created_at)),
-        (
-            "Status",
-            format!(
-                "{} {}",
-                node.status.state,
-                time::ago(now, node.status.since)
-            ),
-        ),
+        ("Status", format!("{} {}", node.status.state, time::ago(now, node.status.since))),
         ("Message", message(node)),
         ("Availability", node.spec.availability.to_string()),
         ("Role", node.spec.role.to_string()),
-        (
-            "Manager",
-            managers.manager_status(node).unwrap_or("-").to_owned(),
-        ),
-        (
-            "Control address",
-            node.manager
-                .map_or_else(|| "-".to_owned(), |m| m.addr.to_string()),
-        ),
+        ("Manager", managers.manager_status(node).unwrap_or("-").to_owned()),
+        ("Control address", node.manager.map_or_else(|| "-".to_owned(), |m| m.addr.to_string())),
         ("Data address", node.data_addr.to_string()),
         ("IPv6 addresses", ipv6(description)),
         (
@@ -328,15 +281,9 @@ pub(crate) fn inspect(node: &Node, managers: &Managers, now: Timestamp) -> Strin
             ),
         ),
         ("Labels", labels.collect::<Vec<_>>().join(", ")),
-        (
-            "Platform",
-            format!("{}/{}", description.os, description.arch),
-        ),
+        ("Platform", format!("{}/{}", description.os, description.arch)),
         ("CPUs", unit::cpus(description.resources.nano_cpus)),
-        (
-            "Memory",
-            unit::rounded_bytes(description.resources.memory_bytes),
-        ),
+        ("Memory", unit::rounded_bytes(description.resources.memory_bytes)),
         (
             "Encryption",
             match (description.encrypts, description.wireguard) {
@@ -349,11 +296,7 @@ pub(crate) fn inspect(node: &Node, managers: &Managers, now: Timestamp) -> Strin
         ("Generic resources", counted.collect::<Vec<_>>().join(", ")),
         (
             "VIP load balancer",
-            description
-                .vip_backend
-                .map(VipBackend::name)
-                .unwrap_or_default()
-                .to_owned(),
+            description.vip_backend.map(VipBackend::name).unwrap_or_default().to_owned(),
         ),
         (
             "Repairs",

@@ -2,23 +2,12 @@
 
 use crate::render::table;
 use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::ServiceId;
-use weft_proto::object::HttpSettings;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::spec::Labels;
-use weft_proto::spec::Protocol;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
-use weft_routes::Action;
-use weft_routes::Certificate;
-use weft_routes::HostPattern;
-use weft_routes::Reading;
-use weft_routes::Route;
+use weft_proto::object::{HttpSettings, Node, NodeState, Service, Task};
+use weft_proto::spec::{Labels, Protocol};
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_routes::{Action, Certificate, HostPattern, Reading, Route};
 
 /// HTTP route in a list, or labels that cannot be honoured. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -224,8 +213,7 @@ pub(crate) fn port_notes(services: &[Service], settings: &HttpSettings) -> Vec<S
         let mesh = { service.ports.iter() }.map(|port| (port.protocol, port.published));
         let hosts = { service.spec.task.host_ports.iter() }
             .map(|port| (port.protocol, Some(port.published)));
-        mesh.chain(hosts)
-            .any(|found| found == (Protocol::Tcp, Some(port)))
+        mesh.chain(hosts).any(|found| found == (Protocol::Tcp, Some(port)))
     };
     let mut notes = Vec::new();
     for port in [settings.port, settings.tls_port] {

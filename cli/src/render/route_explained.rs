@@ -3,12 +3,8 @@
 use crate::render::route::is_ready;
 use crate::render::table;
 use serde::Serialize;
-use weft_proto::object::Node;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_routes::Entry;
-use weft_routes::Explanation;
-use weft_routes::Reason;
+use weft_proto::object::{Node, Service, Task};
+use weft_routes::{Entry, Explanation, Reason};
 
 /// Most other routes that the text names.
 const SHOWN: usize = 10;
@@ -115,12 +111,7 @@ pub(crate) fn text(of: &RouteExplained) -> String {
         if !taking.tasks.is_empty() {
             let row = |task: &TaskOfRoute| {
                 let ready = if task.ready { "yes" } else { "no" };
-                [
-                    task.name.clone(),
-                    task.node.clone(),
-                    ready.to_owned(),
-                    task.state.clone(),
-                ]
+                [task.name.clone(), task.node.clone(), ready.to_owned(), task.state.clone()]
             };
             let header = ["TASK", "NODE", "READY", "STATE"];
             let tasks = table::table(header, taking.tasks.iter().map(row));
@@ -138,9 +129,7 @@ pub(crate) fn text(of: &RouteExplained) -> String {
     let far = of.others.len() - near.len();
     let hidden = [(more, "for this host"), (far, "for other hosts")].into_iter();
     let hidden = hidden.filter(|(count, _)| *count > 0);
-    let hidden: Vec<String> = hidden
-        .map(|(count, what)| format!("{count} {what}"))
-        .collect();
+    let hidden: Vec<String> = hidden.map(|(count, what)| format!("{count} {what}")).collect();
     if !hidden.is_empty() {
         parts.push(format!("Not shown: {}", hidden.join(", ")));
     }

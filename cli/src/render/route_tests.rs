@@ -4,12 +4,9 @@ use super::*;
 use crate::command::test_objects;
 use crate::render::route_explained;
 use http::HeaderMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use weft_proto::NodeId;
-use weft_proto::wire;
-use weft_routes::Entry;
-use weft_routes::Target;
+use std::net::{IpAddr, Ipv4Addr};
+use weft_proto::{NodeId, wire};
+use weft_routes::{Entry, Target};
 
 fn node() -> Node {
     Node::try_from(wire::Node {
@@ -39,9 +36,8 @@ fn service(n: u128, name: &str, labels: &[(&str, &str)]) -> Service {
     service.id = ServiceId::from_entropy(n);
     service.spec.name = name.parse().unwrap();
     let labels = labels.iter();
-    service.spec.labels = labels
-        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-        .collect();
+    service.spec.labels =
+        labels.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     service
 }
 
@@ -89,20 +85,11 @@ fn routes_say_where_they_lead_and_what_hinders_them() {
         "shop.example.com/api   api       9000   -           only GET           no task ready",
     ];
     assert_eq!(lines[..3], expected);
-    assert!(
-        lines[3].starts_with("-                      old"),
-        "{table}"
-    );
-    assert!(
-        lines[3].contains("not served: label weft.http.hots"),
-        "{table}"
-    );
+    assert!(lines[3].starts_with("-                      old"), "{table}");
+    assert!(lines[3].contains("not served: label weft.http.hots"), "{table}");
     let json = serde_json::to_value(&rows).unwrap();
     assert_eq!(json[0]["route"], "shop.example.com");
-    assert_eq!(
-        (&json[0]["port"], &json[0]["ready"]),
-        (&80.into(), &1.into())
-    );
+    assert_eq!((&json[0]["port"], &json[0]["ready"]), (&80.into(), &1.into()));
     assert_eq!(json[2]["route"], serde_json::Value::Null);
 }
 
@@ -111,33 +98,18 @@ fn two_services_with_the_same_route_are_told_apart() {
     let same = [("weft.http.host", "a.example.com")];
     let services = [service(1, "one", &same), service(2, "two", &same)];
     let rows = rows(&services, &[], &[]);
-    assert!(
-        rows[0].status.contains("belongs to service two"),
-        "{rows:?}"
-    );
-    assert!(
-        rows[1].status.contains("belongs to service one"),
-        "{rows:?}"
-    );
+    assert!(rows[0].status.contains("belongs to service two"), "{rows:?}");
+    assert!(rows[1].status.contains("belongs to service one"), "{rows:?}");
 }
 
 #[test]
 fn a_service_that_has_the_port_of_routes_is_named() {
-    let settings = HttpSettings {
-        port: 8080,
-        ..HttpSettings::default()
-    };
+    let settings = HttpSettings { port: 8080, ..HttpSettings::default() };
     // The service of the tests publishes it.
     let notes = port_notes(&[service(1, "web", &[])], &settings);
     assert_eq!(notes.len(), 1);
-    assert!(
-        notes[0].starts_with("port 8080 is published by service web"),
-        "{notes:?}"
-    );
-    assert_eq!(
-        port_notes(&[service(1, "web", &[])], &HttpSettings::default()),
-        [""; 0]
-    );
+    assert!(notes[0].starts_with("port 8080 is published by service web"), "{notes:?}");
+    assert_eq!(port_notes(&[service(1, "web", &[])], &HttpSettings::default()), [""; 0]);
 }
 
 const EXPLAINED: &str = "\
@@ -173,9 +145,6 @@ fn a_request_is_explained_with_the_tasks_that_may_get_it() {
     let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(squeezed(&text), squeezed(EXPLAINED));
     let nobody = explain("http://other.example.com/");
-    assert!(
-        nobody.starts_with("No route takes http://other.example.com/"),
-        "{nobody}"
-    );
+    assert!(nobody.starts_with("No route takes http://other.example.com/"), "{nobody}");
     assert!(nobody.ends_with("Not shown: 2 for other hosts"), "{nobody}");
 }

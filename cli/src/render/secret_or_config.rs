@@ -1,7 +1,6 @@
 //! Formats secrets and configs.
 
-use crate::render::table;
-use crate::render::time;
+use crate::render::{table, time};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use weft_proto::SecretOrConfigId;
@@ -115,10 +114,7 @@ pub(crate) fn inspect(details: &SecretOrConfigDetails) -> String {
         ("Updated", time::rfc3339(row.data_at)),
         ("Version", row.version.to_string()),
         ("Kept versions", versions.collect::<Vec<_>>().join(", ")),
-        (
-            "Template",
-            if row.template { "yes" } else { "no" }.to_owned(),
-        ),
+        ("Template", if row.template { "yes" } else { "no" }.to_owned()),
         ("Labels", labels.collect::<Vec<_>>().join(", ")),
         ("Used by", row.used_by.join(", ")),
     ]);
@@ -132,9 +128,7 @@ pub(crate) fn inspect(details: &SecretOrConfigDetails) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::object::Data;
-    use weft_proto::object::Meta;
-    use weft_proto::object::SecretOrConfigVersion;
+    use weft_proto::object::{Data, Meta, SecretOrConfigVersion};
     use weft_proto::spec::SecretOrConfigSpec;
 
     fn secret_or_config(kind: SecretOrConfigKind, data: &[u8]) -> (SecretOrConfig, Vec<String>) {
@@ -172,10 +166,7 @@ mod tests {
         assert!(text.ends_with("(binary) ff00"), "{text}");
         let (json, text) = shown(SecretOrConfigKind::Secret, b"hunter2");
         for shown in [json, text] {
-            assert!(
-                !shown.contains("hunter2") && !shown.contains("data\""),
-                "{shown}"
-            );
+            assert!(!shown.contains("hunter2") && !shown.contains("data\""), "{shown}");
         }
     }
 

@@ -1,36 +1,17 @@
 //! Formats services.
 
-use crate::render::container;
-use crate::render::table;
-use crate::render::time;
-use crate::render::unit;
+use crate::render::{container, table, time, unit};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::time::Duration;
-use weft_proto::Name;
-use weft_proto::NetworkId;
-use weft_proto::ServiceId;
-use weft_proto::object::Network;
-use weft_proto::object::Service;
-use weft_proto::object::UpdateState;
-use weft_proto::spec::EndpointMode;
-use weft_proto::spec::FailureAction;
-use weft_proto::spec::HealthCheck;
-use weft_proto::spec::HostPort;
-use weft_proto::spec::ImageRef;
-use weft_proto::spec::Labels;
-use weft_proto::spec::Port;
-use weft_proto::spec::Ratio;
-use weft_proto::spec::Resources;
-use weft_proto::spec::RestartCondition;
-use weft_proto::spec::Schedule;
-use weft_proto::spec::TaskSpec;
-use weft_proto::spec::UpdateConfig;
-use weft_proto::spec::UpdateOrder;
-use weft_proto::spec::VipScheduler;
-use weft_proto::spec::bracketed;
+use weft_proto::object::{Network, Service, UpdateState};
+use weft_proto::spec::{
+    EndpointMode, FailureAction, HealthCheck, HostPort, ImageRef, Labels, Port, Ratio, Resources,
+    RestartCondition, Schedule, TaskSpec, UpdateConfig, UpdateOrder, VipScheduler, bracketed,
+};
 use weft_proto::time::Timestamp;
+use weft_proto::{Name, NetworkId, ServiceId};
 
 /// Task counts of a service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -100,11 +81,7 @@ fn row((service, counts): &(Service, Counts)) -> ServiceRow {
         update_message: { service.update.as_ref() }
             .map(|status| status.message.clone())
             .unwrap_or_default(),
-        image: spec
-            .task
-            .image
-            .as_ref()
-            .map(|image| image.reference.clone()),
+        image: spec.task.image.as_ref().map(|image| image.reference.clone()),
         command: spec.task.command.clone(),
         ports: service.ports.clone(),
         host_ports: service.spec.task.host_ports.clone(),
@@ -127,9 +104,8 @@ pub(crate) fn schedule_runs(rows: &mut [ServiceRow], now: Timestamp) {
 /// Formats the table, with the reasons why updates are paused below it.
 pub(crate) fn table(rows: &[ServiceRow]) -> String {
     let mut text = columns(rows);
-    let paused = rows
-        .iter()
-        .filter_map(|row| Some((&row.name, paused(row.update?, &row.update_message)?)));
+    let paused =
+        rows.iter().filter_map(|row| Some((&row.name, paused(row.update?, &row.update_message)?)));
     for (index, (name, why)) in paused.enumerate() {
         let gap = if index == 0 { "\n\n" } else { "\n" };
         text.push_str(&format!("{gap}{name}: {}", table::one_line(&why)));
@@ -160,13 +136,10 @@ pub(crate) fn notes(service: &Service, now: Timestamp) -> Vec<String> {
     let schedule = Some(schedule(service, now)).filter(|schedule| !schedule.is_empty());
     let update = service.update.as_ref();
     let paused = update.and_then(|status| paused(status.state, &status.message));
-    let stopped = service
-        .stopped
-        .then(|| format!("stopped; \"weft service start {name}\" starts it"));
+    let stopped =
+        service.stopped.then(|| format!("stopped; \"weft service start {name}\" starts it"));
     let notes = stopped.into_iter().chain(schedule).chain(paused);
-    notes
-        .map(|note| format!("{name}: {}", table::one_line(&note)))
-        .collect()
+    notes.map(|note| format!("{name}: {}", table::one_line(&note))).collect()
 }
 
 fn columns(rows: &[ServiceRow]) -> String {
@@ -178,11 +151,7 @@ fn columns(rows: &[ServiceRow]) -> String {
             row.name.to_string(),
             row.mode.clone(),
             replicas(row),
-            if row.whole {
-                command
-            } else {
-                shortened(&command)
-            },
+            if row.whole { command } else { shortened(&command) },
             all_ports(row),
         ]
     };
@@ -191,9 +160,7 @@ fn columns(rows: &[ServiceRow]) -> String {
     }
     // Only if there are any: the table is wide enough without.
     let [id, name, mode, replicas, command, ports] = header;
-    let header = [
-        id, name, mode, replicas, "SCHEDULE", "NEXT RUN", command, ports,
-    ];
+    let header = [id, name, mode, replicas, "SCHEDULE", "NEXT RUN", command, ports];
     let line = |row: &ServiceRow| {
         let [id, name, mode, replicas, command, ports] = line(row);
         let schedule = row.schedule.as_ref().map(ToString::to_string);
@@ -273,12 +240,7 @@ pub(crate) fn all_ports(row: &ServiceRow) -> String {
 pub(crate) fn ports(ports: &[Port]) -> String {
     let at = |port: &Port| port.address.map_or("*".to_owned(), bracketed);
     let one = |port: &Port| match port.published {
-        Some(published) => format!(
-            "{}:{published}->{}/{}",
-            at(port),
-            port.target,
-            port.protocol
-        ),
+        Some(published) => format!("{}:{published}->{}/{}", at(port), port.target, port.protocol),
         None => format!("{}/{}", port.target, port.protocol),
     };
     ports.iter().map(one).collect::<Vec<_>>().join(", ")
@@ -318,11 +280,7 @@ fn resources(resources: Resources) -> String {
     if resources.memory_bytes > 0 {
         parts.push(format!("{} memory", unit::bytes(resources.memory_bytes)));
     }
-    if parts.is_empty() {
-        "none".to_owned()
-    } else {
-        parts.join(", ")
-    }
+    if parts.is_empty() { "none".to_owned() } else { parts.join(", ") }
 }
 
 /// Lines that are omitted when empty.
@@ -347,8 +305,7 @@ pub(crate) type Networks = BTreeMap<NetworkId, Network>;
 /// Computes the IPv6 virtual IPs of a service, which are derived from the IPv4 ones.
 pub(crate) fn vips6(service: &Service, networks: &Networks) -> BTreeMap<NetworkId, Ipv6Addr> {
     let vips = service.vips.iter();
-    vips.filter_map(|(id, vip)| Some((*id, networks.get(id)?.derived_ipv6(*vip)?)))
-        .collect()
+    vips.filter_map(|(id, vip)| Some((*id, networks.get(id)?.derived_ipv6(*vip)?))).collect()
 }
 
 /// Formats all details of a service.
@@ -360,16 +317,11 @@ pub(crate) fn inspect(
 ) -> String {
     let spec = &service.spec;
     let task = &spec.task;
-    let labels = spec
-        .labels
-        .iter()
-        .map(|(key, value)| format!("{key}={value}"));
+    let labels = spec.labels.iter().map(|(key, value)| format!("{key}={value}"));
     let vips6 = vips6(service, networks);
     let attached = task.networks.iter().map(|attachment| {
         let id = &attachment.id;
-        let name = networks
-            .get(id)
-            .map(|network| network.spec.name.to_string());
+        let name = networks.get(id).map(|network| network.spec.name.to_string());
         let name = name.unwrap_or_else(|| id.to_string());
         match (service.vips.get(id), vips6.get(id)) {
             (Some(vip), Some(vip6)) => format!("{name} ({vip}, {vip6})"),
@@ -386,16 +338,10 @@ pub(crate) fn inspect(
     let condition = match task.restart.condition {
         RestartCondition::None => "never".to_owned(),
         RestartCondition::OnFailure => {
-            format!(
-                "on failure, delay {}, {attempts}",
-                time::span(task.restart.delay)
-            )
+            format!("on failure, delay {}, {attempts}", time::span(task.restart.delay))
         }
         RestartCondition::Any => {
-            format!(
-                "always, delay {}, {attempts}",
-                time::span(task.restart.delay)
-            )
+            format!("always, delay {}, {attempts}", time::span(task.restart.delay))
         }
     };
     let endpoint = match spec.endpoint_mode {
@@ -451,9 +397,8 @@ pub(crate) fn inspect(
         ),
     ];
     // Only jobs have runs, and only updated services have an update status.
-    let present = pairs
-        .into_iter()
-        .filter(|(key, value)| !value.is_empty() || !OPTIONAL.contains(key));
+    let present =
+        pairs.into_iter().filter(|(key, value)| !value.is_empty() || !OPTIONAL.contains(key));
     table::pairs(&present.collect::<Vec<_>>())
 }
 
@@ -554,11 +499,7 @@ fn update_status(service: &Service) -> String {
 
 fn mode(service: &Service, counts: Counts) -> String {
     let mode = service.spec.mode;
-    let Counts {
-        running,
-        wanted,
-        completed,
-    } = counts;
+    let Counts { running, wanted, completed } = counts;
     match (mode.is_job(), mode.slots()) {
         (_, Some(slots)) if service.stopped => format!("{mode}, stopped; {slots} when started"),
         (_, None) if service.stopped => format!("{mode}, stopped"),

@@ -29,11 +29,7 @@ pub(crate) fn rows(services: &[(Service, Counts)]) -> Vec<StackRow> {
             ready: 0,
         });
         row.services += 1;
-        let done = if service.spec.mode.is_job() {
-            counts.completed
-        } else {
-            counts.running
-        };
+        let done = if service.spec.mode.is_job() { counts.completed } else { counts.running };
         row.ready += usize::from(done >= counts.wanted);
     }
     stacks.into_values().collect()
@@ -42,11 +38,7 @@ pub(crate) fn rows(services: &[(Service, Counts)]) -> Vec<StackRow> {
 /// Formats the table.
 pub(crate) fn table(rows: &[StackRow]) -> String {
     let line = |row: &StackRow| {
-        [
-            row.name.clone(),
-            row.services.to_string(),
-            format!("{}/{}", row.ready, row.services),
-        ]
+        [row.name.clone(), row.services.to_string(), format!("{}/{}", row.ready, row.services)]
     };
     table::table(["NAME", "SERVICES", "READY"], rows.iter().map(line))
 }
@@ -92,14 +84,7 @@ mod tests {
             let mut service = test_objects::service(2);
             let pair = label.map(|(key, value)| (key.to_owned(), value.to_owned()));
             service.spec.labels.extend(pair);
-            (
-                service,
-                Counts {
-                    running,
-                    wanted: 2,
-                    completed: 0,
-                },
-            )
+            (service, Counts { running, wanted: 2, completed: 0 })
         };
         let docker = "com.docker.stack.namespace";
         let rows = rows(&[

@@ -1,7 +1,6 @@
 //! Formats tables without borders, columns three spaces apart.
 
-use comfy_table::Table;
-use comfy_table::presets;
+use comfy_table::{Table, presets};
 
 /// Formats a table with one line per row. Control characters become spaces, so that no cell can
 /// break the layout or the terminal.
@@ -41,9 +40,7 @@ pub(super) fn pairs(pairs: &[(&str, String)]) -> String {
     let width = pairs.iter().map(|(key, _)| key.len()).max().unwrap_or(0);
     let line = |(key, value): &(&str, String)| {
         let pad = width - key.len() + 2;
-        format!("{key}:{:pad$}{}", "", one_line(value))
-            .trim_end()
-            .to_owned()
+        format!("{key}:{:pad$}{}", "", one_line(value)).trim_end().to_owned()
     };
     pairs.iter().map(line).collect::<Vec<_>>().join("\n")
 }
@@ -59,18 +56,15 @@ pub(super) fn id(id: &str, whole: bool) -> String {
 
 /// Replaces control characters by spaces.
 pub(super) fn one_line(text: &str) -> String {
-    text.trim_end()
-        .chars()
-        .map(|c| if c.is_control() { ' ' } else { c })
-        .collect()
+    text.trim_end().chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
 /// Capitalizes a state.
 pub(crate) fn capitalize(word: &str) -> String {
     let mut chars = word.chars();
-    chars.next().map_or_else(String::new, |first| {
-        first.to_uppercase().collect::<String>() + chars.as_str()
-    })
+    chars
+        .next()
+        .map_or_else(String::new, |first| first.to_uppercase().collect::<String>() + chars.as_str())
 }
 
 #[cfg(test)]

@@ -1,22 +1,15 @@
 //! Formats tasks.
 
-use crate::render::table;
 use crate::render::table::capitalize;
-use crate::render::time;
+use crate::render::{table, time};
 use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::Task;
+use weft_proto::object::{Node, NodeState, Task};
 use weft_proto::spec::ImageRef;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{NodeId, TaskId, wire};
 
 /// Task in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -65,10 +58,7 @@ pub(crate) type NodeNames = BTreeMap<NodeId, String>;
 
 /// Collects the host names of nodes.
 pub(crate) fn names(nodes: &[Node]) -> NodeNames {
-    nodes
-        .iter()
-        .map(|node| (node.id, node.description.hostname.clone()))
-        .collect()
+    nodes.iter().map(|node| (node.id, node.description.hostname.clone())).collect()
 }
 
 /// Converts tasks to rows, by service and slot, newest first within a slot.
@@ -106,12 +96,7 @@ fn row(task: &Task, nodes: &NodeNames, past: bool) -> TaskRow {
         error: task.status.error.clone(),
         exit_code: task.status.exit_code,
         addresses: task.addresses.values().map(ToString::to_string).collect(),
-        host_ports: task
-            .spec
-            .host_ports
-            .iter()
-            .map(ToString::to_string)
-            .collect(),
+        host_ports: task.spec.host_ports.iter().map(ToString::to_string).collect(),
         waits_until: None,
         waits: false,
         past,
@@ -143,14 +128,7 @@ pub(crate) fn mark_lost(rows: &mut [TaskRow], nodes: &[Node]) {
     }
 }
 
-const HEADER: [&str; 6] = [
-    "ID",
-    "NAME",
-    "NODE",
-    "DESIRED STATE",
-    "CURRENT STATE",
-    "MESSAGE",
-];
+const HEADER: [&str; 6] = ["ID", "NAME", "NODE", "DESIRED STATE", "CURRENT STATE", "MESSAGE"];
 
 /// Formats the table at time `now`.
 pub(crate) fn table(rows: &[TaskRow], now: Timestamp) -> String {
@@ -161,11 +139,7 @@ pub(crate) fn table(rows: &[TaskRow], now: Timestamp) -> String {
             format!("{}{}", if row.past { " \\_ " } else { "" }, row.name),
             node(row),
             capitalize(&row.desired_state.to_string()),
-            format!(
-                "{} {}",
-                capitalize(&row.state.to_string()),
-                time::ago(now, row.since)
-            ),
+            format!("{} {}", capitalize(&row.state.to_string()), time::ago(now, row.since)),
             remark(row, now),
         ]
     };
@@ -177,15 +151,7 @@ pub(crate) fn table(rows: &[TaskRow], now: Timestamp) -> String {
     let header = [id, name, node, desired, state, "HOST PORTS", message];
     let line = |row: &TaskRow| {
         let [id, name, node, desired, state, message] = line(row);
-        [
-            id,
-            name,
-            node,
-            desired,
-            state,
-            row.host_ports.join(", "),
-            message,
-        ]
+        [id, name, node, desired, state, row.host_ports.join(", "), message]
     };
     table::table(header, rows.iter().map(line))
 }

@@ -21,9 +21,7 @@ pub(crate) fn ago(now: Timestamp, then: Timestamp) -> String {
         .iter()
         // From the second full unit on: "90 seconds" says more than "1 minute".
         .find(|(length, _)| seconds >= 2 * length)
-        .map_or((seconds, "second"), |(length, unit)| {
-            (seconds / length, *unit)
-        });
+        .map_or((seconds, "second"), |(length, unit)| (seconds / length, *unit));
     let plural = if count == 1 { "" } else { "s" };
     format!("{count} {unit}{plural} ago")
 }
@@ -42,11 +40,7 @@ pub(crate) fn span(duration: Duration) -> String {
         .filter(|(count, _)| *count > 0)
         .map(|(count, unit)| format!("{count}{unit}"))
         .collect();
-    if text.is_empty() {
-        "0s".to_owned()
-    } else {
-        text
-    }
+    if text.is_empty() { "0s".to_owned() } else { text }
 }
 
 /// Formats a time in RFC 3339, UTC, with milliseconds: `2026-11-20T15:04:05.678Z`.
@@ -101,13 +95,9 @@ mod tests {
 
     #[test]
     fn a_duration_reads_as_it_is_typed() {
-        for (millis, text) in [
-            (0, "0s"),
-            (500, "500ms"),
-            (5_000, "5s"),
-            (90_000, "1m30s"),
-            (3_601_001, "1h1s1ms"),
-        ] {
+        for (millis, text) in
+            [(0, "0s"), (500, "500ms"), (5_000, "5s"), (90_000, "1m30s"), (3_601_001, "1h1s1ms")]
+        {
             assert_eq!(span(Duration::from_millis(millis)), text);
         }
     }

@@ -1,17 +1,9 @@
 //! Formats a cluster for `weft top`: what is wrong first, and as much as fits.
 
-use crate::render::table;
-use crate::render::time;
-use crate::render::unit;
+use crate::render::{table, time, unit};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use weft_console::Health;
-use weft_console::Managers;
-use weft_console::NodeRow;
-use weft_console::Overview;
-use weft_console::Problem;
-use weft_console::ServiceRow;
-use weft_console::TaskRow;
+use weft_console::{Health, Managers, NodeRow, Overview, Problem, ServiceRow, TaskRow};
 use weft_proto::access::TerminalSize;
 use weft_proto::time::Timestamp;
 
@@ -100,15 +92,7 @@ fn nodes(overview: &Overview) -> Vec<String> {
     }
     let mut nodes: Vec<&NodeRow> = overview.nodes.iter().collect();
     nodes.sort_by_key(|node| node.health);
-    let header = [
-        "NODE",
-        "STATUS",
-        "AVAILABILITY",
-        "MANAGER",
-        "TASKS",
-        "CPUS",
-        "MEMORY",
-    ];
+    let header = ["NODE", "STATUS", "AVAILABILITY", "MANAGER", "TASKS", "CPUS", "MEMORY"];
     let row = |node: &&NodeRow| {
         [
             node.name.clone(),
@@ -196,26 +180,17 @@ mod tests {
     fn a_pipe_gets_everything() {
         let text = frame(&overview(40), None, Timestamp::default());
         let first = text.lines().next().unwrap();
-        assert!(
-            first.starts_with("2/3 managers, leader n2; 0/0 nodes"),
-            "{first}"
-        );
+        assert!(first.starts_with("2/3 managers, leader n2; 0/0 nodes"), "{first}");
         assert!(text.contains("! Node n40 is down"), "{text}");
         assert!(text.ends_with("TASK   NODE   STATE   MESSAGE"), "{text}");
     }
 
     #[test]
     fn a_terminal_gets_what_fits_and_is_told_of_the_rest() {
-        let size = TerminalSize {
-            rows: 24,
-            columns: 30,
-        };
+        let size = TerminalSize { rows: 24, columns: 30 };
         let text = frame(&overview(40), Some(size), Timestamp::default());
         assert!(text.lines().count() <= 24, "{text}");
-        assert!(
-            text.lines().all(|line| line.chars().count() <= 30),
-            "{text}"
-        );
+        assert!(text.lines().all(|line| line.chars().count() <= 30), "{text}");
         assert!(text.contains("... and 36 more"), "{text}");
         assert!(text.contains("SERVICE"), "{text}");
     }

@@ -6,10 +6,7 @@ pub(crate) fn bytes(count: u64) -> String {
     UNITS
         .iter()
         .find(|(shift, _)| count != 0 && count.trailing_zeros() >= *shift)
-        .map_or_else(
-            || format!("{count}B"),
-            |(shift, unit)| format!("{}{unit}", count >> shift),
-        )
+        .map_or_else(|| format!("{count}B"), |(shift, unit)| format!("{}{unit}", count >> shift))
 }
 
 /// Formats bytes rounded to a tenth of the largest unit: `7.6GiB`. For measured values.

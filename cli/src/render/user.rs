@@ -1,13 +1,10 @@
 //! Formats users and contexts.
 
-use crate::render::table;
-use crate::render::time;
+use crate::render::{table, time};
 use serde::Serialize;
-use weft_proto::Name;
-use weft_proto::UserId;
-use weft_proto::object::User;
-use weft_proto::object::UserRole;
+use weft_proto::object::{User, UserRole};
 use weft_proto::time::Timestamp;
+use weft_proto::{Name, UserId};
 
 /// User in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -46,10 +43,7 @@ pub(crate) fn table(rows: &[UserRow], now: Timestamp) -> String {
             ends(row.expires, now),
         ]
     };
-    table::table(
-        ["NAME", "ROLE", "STACK", "CERTIFICATE"],
-        rows.iter().map(line),
-    )
+    table::table(["NAME", "ROLE", "STACK", "CERTIFICATE"], rows.iter().map(line))
 }
 
 fn stack(stack: Option<&Name>) -> String {
@@ -57,11 +51,7 @@ fn stack(stack: Option<&Name>) -> String {
 }
 
 fn ends(expires: Timestamp, now: Timestamp) -> String {
-    let verb = if expires <= now {
-        "expired"
-    } else {
-        "valid until"
-    };
+    let verb = if expires <= now { "expired" } else { "valid until" };
     format!("{verb} {}", time::rfc3339(expires))
 }
 
@@ -102,18 +92,14 @@ pub(crate) fn contexts(rows: &[ContextRow]) -> String {
             row.expires.map(time::rfc3339).unwrap_or_default(),
         ]
     };
-    table::table(
-        ["NAME", "USER", "MANAGERS", "EXPIRES"],
-        rows.iter().map(line),
-    )
+    table::table(["NAME", "USER", "MANAGERS", "EXPIRES"], rows.iter().map(line))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::time::Duration;
-    use weft_proto::object::KeyDigest;
-    use weft_proto::object::Meta;
+    use weft_proto::object::{KeyDigest, Meta};
 
     fn user(name: &str, role: UserRole, stack: Option<&str>) -> User {
         User {

@@ -1,15 +1,12 @@
 //! Formats volumes.
 
-use crate::render::table;
-use crate::render::time;
+use crate::render::{table, time};
 use serde::Serialize;
-use weft_proto::NodeId;
-use weft_proto::VolumeId;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::Volume;
 use weft_proto::spec::Labels;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{NodeId, VolumeId, wire};
 
 /// Volume in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -46,9 +43,8 @@ pub(crate) fn row(listing: wire::VolumeListing) -> Result<VolumeRow, ConvertErro
         false => "global",
     };
     let nodes = volume.copies.keys().zip(listing.hostnames);
-    let mut nodes: Vec<VolumeNode> = nodes
-        .map(|(id, hostname)| VolumeNode { hostname, id: *id })
-        .collect();
+    let mut nodes: Vec<VolumeNode> =
+        nodes.map(|(id, hostname)| VolumeNode { hostname, id: *id }).collect();
     nodes.sort_by(|a, b| a.hostname.cmp(&b.hostname));
     Ok(VolumeRow {
         id: volume.id,
@@ -67,12 +63,7 @@ pub(crate) fn row(listing: wire::VolumeListing) -> Result<VolumeRow, ConvertErro
 /// Formats the table.
 pub(crate) fn table(rows: &[VolumeRow]) -> String {
     let line = |row: &VolumeRow| {
-        [
-            row.name.clone(),
-            row.driver.clone(),
-            or_none(&hostnames(row)),
-            or_none(&row.used_by),
-        ]
+        [row.name.clone(), row.driver.clone(), or_none(&hostnames(row)), or_none(&row.used_by)]
     };
     let header = ["VOLUME NAME", "DRIVER", "NODES", "USED BY"];
     table::table(header, rows.iter().map(line))
@@ -123,20 +114,14 @@ mod tests {
                     ..wire::VolumeSpec::default()
                 }),
                 copies: { nodes.iter() }
-                    .map(|_| wire::VolumeCopy {
-                        node_id: node.clone(),
-                        slots: Vec::new(),
-                    })
+                    .map(|_| wire::VolumeCopy { node_id: node.clone(), slots: Vec::new() })
                     .collect(),
                 ..wire::Volume::default()
             }),
             hostnames: nodes.iter().map(|name| (*name).to_owned()).collect(),
             users: users.iter().map(|name| (*name).to_owned()).collect(),
         };
-        let rows = [
-            listing("db", &["n2"], &["service db"]),
-            listing("new", &[], &[]),
-        ];
+        let rows = [listing("db", &["n2"], &["service db"]), listing("new", &[], &[])];
         let rows: Vec<VolumeRow> = rows.map(|one| row(one).unwrap()).into();
         assert_eq!(
             table(&rows),

@@ -7,24 +7,18 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::http::Request;
-use ::http::Response;
-use ::http::StatusCode;
-use ::http::header::CONTENT_TYPE;
-use ::http::header::HeaderValue;
+use ::http::header::{CONTENT_TYPE, HeaderValue};
+use ::http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use hyper_util::rt::TokioTimer;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::report::Identity;
-use super::report::Report;
+use super::report::{Identity, Report};
 
 /// Maximum delay of `/slow`, so that a graceful shutdown ends.
 const SLOWEST: Duration = Duration::from_secs(60);
@@ -115,22 +109,14 @@ async fn answer(
         "/health" => respond(StatusCode::OK, TEXT, "ok\n".to_owned()),
         "/json" => match serde_json::to_string_pretty(&report) {
             Ok(json) => respond(StatusCode::OK, JSON, json + "\n"),
-            Err(error) => respond(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                TEXT,
-                format!("{error}\n"),
-            ),
+            Err(error) => respond(StatusCode::INTERNAL_SERVER_ERROR, TEXT, format!("{error}\n")),
         },
         "/slow" => match slowness(uri.query()) {
             Some(delay) => {
                 sleep(delay).await;
                 respond(StatusCode::OK, TEXT, report.to_string())
             }
-            None => respond(
-                StatusCode::BAD_REQUEST,
-                TEXT,
-                "usage: /slow?ms=NUMBER\n".to_owned(),
-            ),
+            None => respond(StatusCode::BAD_REQUEST, TEXT, "usage: /slow?ms=NUMBER\n".to_owned()),
         },
         // All other paths too: behind a proxy the path itself is of interest.
         _ => respond(StatusCode::OK, TEXT, report.to_string()),
@@ -139,12 +125,7 @@ async fn answer(
 
 /// Writes an access log line to standard output, for `weft service logs`. Write errors are ignored.
 fn log(report: &Report<'_>) {
-    drop(writeln!(
-        std::io::stdout(),
-        "{} {}",
-        report.client,
-        report.request
-    ));
+    drop(writeln!(std::io::stdout(), "{} {}", report.client, report.request));
 }
 
 fn respond(status: StatusCode, kind: HeaderValue, body: String) -> Response<String> {
@@ -156,15 +137,11 @@ fn respond(status: StatusCode, kind: HeaderValue, body: String) -> Response<Stri
 
 /// Parses the delay of `ms=N`, capped at [`SLOWEST`].
 pub(super) fn slowness(query: Option<&str>) -> Option<Duration> {
-    let ms = query?
-        .split('&')
-        .find_map(|pair| pair.strip_prefix("ms="))?;
+    let ms = query?.split('&').find_map(|pair| pair.strip_prefix("ms="))?;
     Some(Duration::from_millis(ms.parse().ok()?).min(SLOWEST))
 }
 
 fn hostname() -> String {
-    nix::unistd::gethostname().map_or_else(
-        |_| "unknown".to_owned(),
-        |name| name.to_string_lossy().into_owned(),
-    )
+    nix::unistd::gethostname()
+        .map_or_else(|_| "unknown".to_owned(), |name| name.to_string_lossy().into_owned())
 }

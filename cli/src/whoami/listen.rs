@@ -1,18 +1,12 @@
 //! Binds dual-stack sockets, or IPv4 only on hosts without IPv6.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use anyhow::Context;
-use tokio::net::TcpListener;
-use tokio::net::UdpSocket;
+use tokio::net::{TcpListener, UdpSocket};
 
 /// In order of preference: `[::]` accepts IPv4 too (unless net.ipv6.bindv6only is set).
-const ANY: [IpAddr; 2] = [
-    IpAddr::V6(Ipv6Addr::UNSPECIFIED),
-    IpAddr::V4(Ipv4Addr::UNSPECIFIED),
-];
+const ANY: [IpAddr; 2] = [IpAddr::V6(Ipv6Addr::UNSPECIFIED), IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
 
 pub(super) async fn tcp(port: u16) -> anyhow::Result<TcpListener> {
     let addresses = ANY.map(|address| (address, port).into());

@@ -19,10 +19,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use tokio::net::TcpListener;
-use tokio::net::UdpSocket;
-use tokio::signal::unix::SignalKind;
-use tokio::signal::unix::signal;
+use tokio::net::{TcpListener, UdpSocket};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -100,19 +98,11 @@ impl Server {
             Some(port) => Some(listen::udp(port).await?),
             None => None,
         };
-        Ok(Self {
-            identity: Arc::new(args.identity),
-            http,
-            tcp,
-            udp,
-            udp_page,
-        })
+        Ok(Self { identity: Arc::new(args.identity), http, tcp, udp, udp_page })
     }
 
     fn http_address(&self) -> anyhow::Result<SocketAddr> {
-        self.http
-            .local_addr()
-            .context("failed to read the address of the HTTP socket")
+        self.http.local_addr().context("failed to read the address of the HTTP socket")
     }
 
     /// Serves until `stop`, then stops accepting and finishes open requests, within [`DRAIN`]. Echo

@@ -6,8 +6,7 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::time::sleep;
 
-use super::report::Identity;
-use super::report::canonical;
+use super::report::{Identity, canonical};
 
 /// Pause after a socket error, to avoid a busy loop.
 const ERROR_PAUSE: Duration = Duration::from_millis(50);

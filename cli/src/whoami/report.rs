@@ -56,32 +56,15 @@ impl<'a> Report<'a> {
             let value = String::from_utf8_lossy(value.as_bytes()).into_owned();
             headers.entry(name.to_string()).or_default().push(value);
         }
-        let request = format!(
-            "{} {} {:?}",
-            request.method(),
-            request.uri(),
-            request.version()
-        );
+        let request = format!("{} {} {:?}", request.method(), request.uri(), request.version());
         let (client, local) = (canonical(client), canonical(local));
-        Self {
-            hostname,
-            identity,
-            client,
-            local,
-            request,
-            headers,
-        }
+        Self { hostname, identity, client, local, request, headers }
     }
 }
 
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Identity {
-            service_name,
-            task_name,
-            task_id,
-            node_name,
-        } = self;
+        let Identity { service_name, task_name, task_id, node_name } = self;
         let told = [
             ("service", service_name),
             ("task", task_name),

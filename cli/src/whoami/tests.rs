@@ -3,21 +3,16 @@ use std::process::Command;
 use std::time::Duration;
 
 use clap::Parser;
-use nix::sys::signal::Signal;
-use nix::sys::signal::raise;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
-use tokio::net::UdpSocket;
+use nix::sys::signal::{Signal, raise};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::Server;
-use super::WhoamiArgs;
 use super::http::slowness;
 use super::report::Identity;
-use super::termination;
+use super::{Server, WhoamiArgs, termination};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -68,25 +63,14 @@ async fn start() -> Running {
     let ended = tokio::spawn(server.run(async {
         let _ = stopped.await;
     }));
-    Running {
-        http,
-        tcp,
-        udp,
-        udp_page,
-        stop,
-        ended,
-    }
+    Running { http, tcp, udp, udp_page, stop, ended }
 }
 
 async fn curl(address: SocketAddr, path: &str, options: &[&str]) -> String {
     let mut command = Command::new("curl");
-    command
-        .args(["-sS", "--max-time", "20", "--noproxy", "*"])
-        .args(options);
+    command.args(["-sS", "--max-time", "20", "--noproxy", "*"]).args(options);
     command.arg(format!("http://{address}{path}"));
-    let output = tokio::task::spawn_blocking(move || command.output().unwrap())
-        .await
-        .unwrap();
+    let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
     String::from_utf8(output.stdout).unwrap()
 }
 
@@ -107,10 +91,7 @@ async fn the_page_says_who_answered_and_who_asked() {
     ] {
         assert!(text.contains(line), "{line} is missing:\n{text}");
     }
-    assert!(
-        !text.contains("task id"),
-        "what was not told is not shown: {text}"
-    );
+    assert!(!text.contains("task id"), "what was not told is not shown: {text}");
     let hostname = nix::unistd::gethostname().unwrap();
     assert!(text.contains(&format!("hostname: {}", hostname.to_string_lossy())));
 }
@@ -140,10 +121,7 @@ async fn health_is_ok_and_a_slow_request_without_a_number_is_the_callers_fault()
 #[test]
 fn slowness_is_bounded() {
     assert_eq!(slowness(Some("ms=20")), Some(Duration::from_millis(20)));
-    assert_eq!(
-        slowness(Some("a=b&ms=99999999")),
-        Some(Duration::from_secs(60))
-    );
+    assert_eq!(slowness(Some("a=b&ms=99999999")), Some(Duration::from_secs(60)));
     for nonsense in [None, Some(""), Some("ms=-1"), Some("ms="), Some("sm=1")] {
         assert_eq!(slowness(nonsense), None);
     }
@@ -163,10 +141,7 @@ async fn tcp_and_udp_are_echoed() {
     stream.write_all(b"hello").await.unwrap();
     stream.shutdown().await.unwrap();
     let mut back = Vec::new();
-    timeout(PATIENCE, stream.read_to_end(&mut back))
-        .await
-        .unwrap()
-        .unwrap();
+    timeout(PATIENCE, stream.read_to_end(&mut back)).await.unwrap().unwrap();
     assert_eq!(back, b"hello");
 
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
@@ -174,10 +149,7 @@ async fn tcp_and_udp_are_echoed() {
     for message in [b"one".as_slice(), b""] {
         socket.send(message).await.unwrap();
         let mut buffer = [9; 8];
-        let length = timeout(PATIENCE, socket.recv(&mut buffer))
-            .await
-            .unwrap()
-            .unwrap();
+        let length = timeout(PATIENCE, socket.recv(&mut buffer)).await.unwrap().unwrap();
         assert_eq!(&buffer[..length], message);
     }
 }
@@ -193,17 +165,11 @@ async fn stopping_refuses_new_callers_and_answers_those_under_way() {
         b"GET /health HTTP/1.1\r\nhost: x\r\n\r\nGET /slow?ms=700 HTTP/1.1\r\nhost: x\r\n\r\n";
     busy.write_all(requests).await.unwrap();
     let mut first = [0; 4];
-    timeout(PATIENCE, busy.read_exact(&mut first))
-        .await
-        .unwrap()
-        .unwrap();
+    timeout(PATIENCE, busy.read_exact(&mut first)).await.unwrap().unwrap();
     tokio::task::yield_now().await;
     running.stop.send(()).unwrap();
     let mut rest = String::new();
-    timeout(PATIENCE, busy.read_to_string(&mut rest))
-        .await
-        .unwrap()
-        .unwrap();
+    timeout(PATIENCE, busy.read_to_string(&mut rest)).await.unwrap().unwrap();
     assert!(rest.contains("GET /slow?ms=700"), "{rest}");
     assert!(rest.contains("connection: close"), "{rest}");
     let closed = timeout(PATIENCE, idle.read(&mut [0; 1])).await.unwrap();
@@ -249,28 +215,14 @@ async fn a_taken_port_is_an_error_that_names_it() {
         identity: Identity::default(),
     };
     let error = Server::bind(args).await.err().unwrap();
-    assert_eq!(
-        error.to_string(),
-        format!("failed to listen on TCP port {port}")
-    );
+    assert_eq!(error.to_string(), format!("failed to listen on TCP port {port}"));
 }
 
 #[test]
 fn the_command_line_has_a_default_port_and_no_echo() {
     let args = Line::try_parse_from(["whoami"]).unwrap().args;
-    assert_eq!(
-        (args.port, args.tcp_port, args.udp_port),
-        (8000, None, None)
-    );
-    let line = [
-        "whoami",
-        "--port",
-        "81",
-        "--udp-port",
-        "5353",
-        "--task-name",
-        "web.2",
-    ];
+    assert_eq!((args.port, args.tcp_port, args.udp_port), (8000, None, None));
+    let line = ["whoami", "--port", "81", "--udp-port", "5353", "--task-name", "web.2"];
     let args = Line::try_parse_from(line).unwrap().args;
     assert_eq!((args.port, args.udp_port), (81, Some(5353)));
     assert_eq!(args.identity.task_name.as_deref(), Some("web.2"));

@@ -1,36 +1,19 @@
 //! The calls about the cluster, as the fake answers them.
 
-use super::Answer;
-use super::NOW;
-use super::Server;
-use super::meta;
-use super::node_id;
-use super::objects::member;
-use super::objects::node;
-use super::objects::tasks;
+use super::objects::{member, node, tasks};
+use super::{Answer, NOW, Server, meta, node_id};
 use std::pin::Pin;
 use tokio_stream::Stream;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use weft_proto::JoinTokenId;
-use weft_proto::NetworkId;
-use weft_proto::ServiceId;
-use weft_proto::wire;
+use tonic::{Request, Response, Status};
 use weft_proto::wire::control_server::Control;
+use weft_proto::{JoinTokenId, NetworkId, ServiceId, wire};
 
 fn no_service(target: &str) -> Status {
-    Status::not_found(format!(
-        "there is no service {target:?}: there is none at all"
-    ))
+    Status::not_found(format!("there is no service {target:?}: there is none at all"))
 }
 
 fn is(service: &wire::Service, target: &str) -> bool {
-    service.id == target
-        || service
-            .spec
-            .as_ref()
-            .is_some_and(|spec| spec.name == target)
+    service.id == target || service.spec.as_ref().is_some_and(|spec| spec.name == target)
 }
 
 impl Server {
@@ -97,19 +80,14 @@ impl Control for Server {
         {
             spec.availability = availability;
         }
-        Ok(Response::new(wire::UpdateNodeResponse {
-            node: Some(node),
-            notes: Vec::new(),
-        }))
+        Ok(Response::new(wire::UpdateNodeResponse { node: Some(node), notes: Vec::new() }))
     }
 
     async fn remove_node(
         &self,
         _: Request<wire::RemoveNodeRequest>,
     ) -> Answer<wire::RemoveNodeResponse> {
-        Err(Status::failed_precondition(
-            "node n1 is ready and cannot be removed",
-        ))
+        Err(Status::failed_precondition("node n1 is ready and cannot be removed"))
     }
 
     async fn create_network(
@@ -127,9 +105,7 @@ impl Control for Server {
             subnet6: String::new(),
         };
         memory.networks.push(network.clone());
-        Ok(Response::new(wire::CreateNetworkResponse {
-            network: Some(network),
-        }))
+        Ok(Response::new(wire::CreateNetworkResponse { network: Some(network) }))
     }
 
     async fn list_networks(
@@ -150,9 +126,7 @@ impl Control for Server {
         let target = request.into_inner().target;
         let mut memory = self.state()?;
         memory.networks.retain(|network| network.id != target);
-        Ok(Response::new(wire::RemoveNetworkResponse {
-            network_id: target,
-        }))
+        Ok(Response::new(wire::RemoveNetworkResponse { network_id: target }))
     }
 
     async fn create_stopped_service(
@@ -215,11 +189,7 @@ impl Control for Server {
         service.meta = Some(meta(version));
         let service = Some(service.clone());
         let moving = 0;
-        Ok(Response::new(wire::UpdateServiceResponse {
-            service,
-            moving,
-            warnings: Vec::new(),
-        }))
+        Ok(Response::new(wire::UpdateServiceResponse { service, moving, warnings: Vec::new() }))
     }
 
     async fn rollback_service(
@@ -234,12 +204,8 @@ impl Control for Server {
         request: Request<wire::RemoveServiceRequest>,
     ) -> Answer<wire::RemoveServiceResponse> {
         let target = request.into_inner().target;
-        self.state()?
-            .services
-            .retain(|service| !is(service, &target));
-        Ok(Response::new(wire::RemoveServiceResponse {
-            service_id: target,
-        }))
+        self.state()?.services.retain(|service| !is(service, &target));
+        Ok(Response::new(wire::RemoveServiceResponse { service_id: target }))
     }
 
     async fn stop_service(
@@ -247,9 +213,7 @@ impl Control for Server {
         request: Request<wire::StopServiceRequest>,
     ) -> Answer<wire::StopServiceResponse> {
         let service = self.switch(&request.into_inner().target, true)?;
-        Ok(Response::new(wire::StopServiceResponse {
-            service: Some(service),
-        }))
+        Ok(Response::new(wire::StopServiceResponse { service: Some(service) }))
     }
 
     async fn start_service(
@@ -257,9 +221,7 @@ impl Control for Server {
         request: Request<wire::StartServiceRequest>,
     ) -> Answer<wire::StartServiceResponse> {
         let service = self.switch(&request.into_inner().target, false)?;
-        Ok(Response::new(wire::StartServiceResponse {
-            service: Some(service),
-        }))
+        Ok(Response::new(wire::StartServiceResponse { service: Some(service) }))
     }
 
     async fn list_services(
@@ -268,10 +230,7 @@ impl Control for Server {
     ) -> Answer<wire::ListServicesResponse> {
         let target = request.into_inner().target;
         let memory = self.state()?;
-        let meant = memory
-            .services
-            .iter()
-            .filter(|s| target.is_empty() || is(s, &target));
+        let meant = memory.services.iter().filter(|s| target.is_empty() || is(s, &target));
         let services: Vec<_> = meant
             .map(|service| {
                 let replicated = service.spec.as_ref().unwrap().replicated;
@@ -303,10 +262,7 @@ impl Control for Server {
     ) -> Answer<wire::ListTasksResponse> {
         let target = request.into_inner().service;
         let memory = self.state()?;
-        let meant = memory
-            .services
-            .iter()
-            .filter(|s| target.is_empty() || is(s, &target));
+        let meant = memory.services.iter().filter(|s| target.is_empty() || is(s, &target));
         if !target.is_empty() && !memory.services.iter().any(|s| is(s, &target)) {
             return Err(no_service(&target));
         }
@@ -356,9 +312,7 @@ impl Control for Server {
 
     async fn backup(&self, _: Request<wire::BackupRequest>) -> Answer<Self::BackupStream> {
         // Cut off in the middle.
-        let part = wire::BackupPart {
-            data: b"weftbak1".to_vec(),
-        };
+        let part = wire::BackupPart { data: b"weftbak1".to_vec() };
         Ok(Response::new(Box::pin(tokio_stream::iter([Ok(part)]))))
     }
     async fn update_cluster(
@@ -454,9 +408,7 @@ impl Control for Server {
     ) -> Answer<wire::DecideNodeResponse> {
         let request = request.into_inner();
         let mut memory = self.state()?;
-        memory
-            .decided
-            .push((request.target.clone(), request.accept));
+        memory.decided.push((request.target.clone(), request.accept));
         Ok(Response::new(wire::DecideNodeResponse {
             node_id: request.target,
             hostname: "n7".to_owned(),
@@ -467,11 +419,7 @@ impl Control for Server {
         &self,
         request: Request<wire::SetAutolockRequest>,
     ) -> Answer<wire::SetAutolockResponse> {
-        let key = if request.get_ref().autolock {
-            UNLOCK_KEY
-        } else {
-            ""
-        };
+        let key = if request.get_ref().autolock { UNLOCK_KEY } else { "" };
         Ok(Response::new(wire::SetAutolockResponse {
             unlock_key: key.to_owned(),
             ..wire::SetAutolockResponse::default()
@@ -511,10 +459,7 @@ impl Control for Server {
             let actor = one.actor.as_ref().unwrap();
             one.revision > request.after_revision && actor.identity.contains(&request.actor)
         });
-        Ok(Response::new(wire::ListAuditResponse {
-            records,
-            revision: 9,
-        }))
+        Ok(Response::new(wire::ListAuditResponse { records, revision: 9 }))
     }
 
     async fn create_user(

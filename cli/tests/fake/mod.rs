@@ -6,17 +6,12 @@ mod control;
 mod objects;
 
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use tokio_stream::wrappers::UnixListenerStream;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use weft_proto::NodeId;
-use weft_proto::wire;
+use tonic::{Request, Response, Status};
 use weft_proto::wire::control_server::ControlServer;
-use weft_proto::wire::local_server::Local;
-use weft_proto::wire::local_server::LocalServer;
+use weft_proto::wire::local_server::{Local, LocalServer};
+use weft_proto::{NodeId, wire};
 
 const NOW: i64 = 1_795_187_045_000;
 
@@ -75,11 +70,7 @@ impl Fake {
                 .serve_with_incoming(UnixListenerStream::new(listener)),
         );
         drop(guard);
-        Fake {
-            memory,
-            dir,
-            _runtime: runtime,
-        }
+        Fake { memory, dir, _runtime: runtime }
     }
 
     pub(crate) fn socket(&self) -> PathBuf {
@@ -92,11 +83,7 @@ fn node_id() -> String {
 }
 
 fn meta(version: u64) -> wire::Meta {
-    wire::Meta {
-        version,
-        created_at_ms: NOW,
-        updated_at_ms: NOW,
-    }
+    wire::Meta { version, created_at_ms: NOW, updated_at_ms: NOW }
 }
 
 impl Memory {
@@ -146,9 +133,7 @@ impl Local for Server {
     async fn init(&self, request: Request<wire::InitRequest>) -> Answer<wire::InitResponse> {
         let mut memory = self.0.lock().unwrap();
         if memory.init.is_some() {
-            return Err(Status::failed_precondition(
-                "this node is in a cluster already",
-            ));
+            return Err(Status::failed_precondition("this node is in a cluster already"));
         }
         memory.init = Some(request.into_inner());
         Ok(Response::new(wire::InitResponse {
@@ -164,9 +149,7 @@ impl Local for Server {
         &self,
         _: Request<tonic::Streaming<wire::RestorePart>>,
     ) -> Answer<wire::RestoreResponse> {
-        Err(Status::failed_precondition(
-            "this node is in a cluster already",
-        ))
+        Err(Status::failed_precondition("this node is in a cluster already"))
     }
 
     async fn update_address(
@@ -206,9 +189,7 @@ impl Local for Server {
         if request.into_inner().force {
             Ok(Response::new(wire::LeaveResponse::default()))
         } else {
-            Err(Status::failed_precondition(
-                "this is the last manager: use --force",
-            ))
+            Err(Status::failed_precondition("this is the last manager: use --force"))
         }
     }
 }

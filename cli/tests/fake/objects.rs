@@ -1,12 +1,8 @@
 //! The node and the tasks that the fake's cluster has.
 
-use super::NOW;
-use super::meta;
-use super::node_id;
-use weft_proto::TaskId;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
-use weft_proto::wire;
+use super::{NOW, meta, node_id};
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::{TaskId, wire};
 
 pub(super) fn node() -> wire::Node {
     wire::Node {
@@ -28,10 +24,7 @@ pub(super) fn node() -> wire::Node {
         }),
         number: 1,
         data_addr: "192.0.2.1".to_owned(),
-        manager: Some(wire::ManagerStatus {
-            raft_id: 1,
-            addr: "192.0.2.1:2377".to_owned(),
-        }),
+        manager: Some(wire::ManagerStatus { raft_id: 1, addr: "192.0.2.1:2377".to_owned() }),
         ..wire::Node::default()
     }
 }
@@ -56,12 +49,7 @@ pub(super) fn tasks(service: &wire::Service) -> Vec<wire::Task> {
         "fail" if job.is_some() => (TaskState::Failed, 1, "exit code 3", ""),
         _ if job.is_some() => (TaskState::Complete, 1, "", ""),
         "fail" => (TaskState::Failed, 3, "cannot start fail: no such file", ""),
-        "wait" => (
-            TaskState::Pending,
-            1,
-            "",
-            "no node has 1 TiB of memory free",
-        ),
+        "wait" => (TaskState::Pending, 1, "", "no node has 1 TiB of memory free"),
         _ => (TaskState::Running, 1, "", ""),
     };
     let mut all = Vec::new();
@@ -69,25 +57,15 @@ pub(super) fn tasks(service: &wire::Service) -> Vec<wire::Task> {
     for slot in 1..=replicas.or(job).unwrap() {
         for attempt in 0..count {
             let number = u128::from(slot) * 100 + u128::from(attempt);
-            let desired = if attempt + 1 == count {
-                DesiredState::Running
-            } else {
-                DesiredState::Shutdown
-            };
+            let desired =
+                if attempt + 1 == count { DesiredState::Running } else { DesiredState::Shutdown };
             all.push(wire::Task {
-                meta: Some(wire::Meta {
-                    created_at_ms: NOW + i64::from(attempt),
-                    ..meta(3)
-                }),
+                meta: Some(wire::Meta { created_at_ms: NOW + i64::from(attempt), ..meta(3) }),
                 id: TaskId::from_entropy(number).to_string(),
                 service_id: service.id.clone(),
                 service_name: spec.name.clone(),
                 slot,
-                node_id: if state == TaskState::Pending {
-                    String::new()
-                } else {
-                    node_id()
-                },
+                node_id: if state == TaskState::Pending { String::new() } else { node_id() },
                 spec: Some(task.clone()),
                 status: Some(wire::TaskStatus {
                     state: state.number(),

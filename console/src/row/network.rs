@@ -29,10 +29,7 @@ impl NetworkRow {
             id: network.id.clone(),
             stack: stack(&spec.labels),
             name: spec.name,
-            subnets: subnets
-                .filter(|subnet| !subnet.is_empty())
-                .cloned()
-                .collect(),
+            subnets: subnets.filter(|subnet| !subnet.is_empty()).cloned().collect(),
             encrypted: spec.encrypted,
             internal: spec.internal,
         }

@@ -68,10 +68,9 @@ impl NodeRow {
             state,
             since: status.since_ms,
             message: match (status.message.as_str(), unreached) {
-                ("", true) => format!(
-                    "other nodes send to {}, which it does not have",
-                    node.data_addr
-                ),
+                ("", true) => {
+                    format!("other nodes send to {}, which it does not have", node.data_addr)
+                }
                 (message, _) => message.to_owned(),
             },
             availability: match spec.availability() {
@@ -86,9 +85,7 @@ impl NodeRow {
             nano_cpus: resources.nano_cpus,
             memory: resources.memory_bytes,
             encrypts: description.encrypts,
-            labels: labels
-                .map(|label| format!("{}={}", label.key, label.value))
-                .collect(),
+            labels: labels.map(|label| format!("{}={}", label.key, label.value)).collect(),
             unreached,
         }
     }

@@ -1,9 +1,6 @@
 //! Describes services: how many tasks run, and what keeps the others.
 
-use crate::row::Health;
-use crate::row::PATIENCE;
-use crate::row::TaskRow;
-use crate::row::stack;
+use crate::row::{Health, PATIENCE, TaskRow, stack};
 use serde::Serialize;
 use std::time::Duration;
 use weft_proto::task_state::TaskState;
@@ -125,11 +122,7 @@ impl ServiceRow {
                 None => task.command.join(" "),
             },
             ports: { service.ports.iter().map(port) }
-                .chain(
-                    task.host_ports
-                        .iter()
-                        .map(|own| format!("host:{}", port(own))),
-                )
+                .chain(task.host_ports.iter().map(|own| format!("host:{}", port(own))))
                 .collect(),
             networks: task.networks.into_iter().map(|on| on.network_id).collect(),
             update,
@@ -157,10 +150,8 @@ impl ServiceRow {
             return (Health::Bad, because(what, &update.message));
         }
         if let Some(update) = self.update.as_ref().filter(|update| update.active) {
-            let progress = format!(
-                "{}, {} of {} tasks done",
-                update.state, update.done, self.wanted
-            );
+            let progress =
+                format!("{}, {} of {} tasks done", update.state, update.done, self.wanted);
             return (Health::Working, because(&progress, &update.message));
         }
         let done = self.completed.unwrap_or(self.running);

@@ -1,11 +1,8 @@
 //! Describes tasks, with the reason why one does not run.
 
-use crate::row::Health;
-use crate::row::PATIENCE;
+use crate::row::{Health, PATIENCE};
 use serde::Serialize;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TASK_STATES;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TASK_STATES, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
@@ -113,9 +110,7 @@ fn state(number: u32) -> TaskState {
 
 fn says(status: &wire::TaskStatus, state: TaskState, wanted: bool) -> String {
     // The exit code of a task that was stopped is expected.
-    let code = status
-        .exit_code
-        .filter(|code| *code != 0 && state != TaskState::Shutdown);
+    let code = status.exit_code.filter(|code| *code != 0 && state != TaskState::Shutdown);
     let error = match (status.error.as_str(), code) {
         ("", Some(code)) => format!("exit code {code}"),
         (error, _) => error.to_owned(),
@@ -126,11 +121,7 @@ fn says(status: &wire::TaskStatus, state: TaskState, wanted: bool) -> String {
         Some(_) | None => &status.message,
     };
     // What happens next to the slot of an old task is not its own story.
-    let message = if state.is_terminal() && !wanted {
-        ""
-    } else {
-        message
-    };
+    let message = if state.is_terminal() && !wanted { "" } else { message };
     match (error.as_str(), message) {
         (_, "") => error,
         ("", message) => message.to_owned(),

@@ -1,16 +1,12 @@
 //! The page in a real browser, with a thousand tasks. `make console` runs it: CI has no browser.
 
-use super::chance;
-use super::fixture;
+use super::{chance, fixture};
 use crate::fake::FakeCluster;
-use crate::server::Console;
-use crate::server::Site;
-use crate::server::serve;
+use crate::server::{Console, Site, serve};
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::process::Command;
-use tokio_util::sync::CancellationToken;
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_proto::time::SystemClock;
 
 /// Opens a page, and returns its document after some seconds, with what its scripts complained about.

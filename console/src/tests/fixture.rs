@@ -1,10 +1,8 @@
 //! A cluster with one node and one service.
 
 use crate::fake::FakeCluster;
-use std::time::Duration;
-use std::time::SystemTime;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use std::time::{Duration, SystemTime};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Clock;
 use weft_proto::wire;
 
@@ -22,11 +20,7 @@ impl Clock for Still {
 }
 
 fn shown(revision: u64) -> Option<wire::Shown> {
-    Some(wire::Shown {
-        revision,
-        node_id: "n1".to_owned(),
-        hostname: "n1".to_owned(),
-    })
+    Some(wire::Shown { revision, node_id: "n1".to_owned(), hostname: "n1".to_owned() })
 }
 
 pub(super) fn node(name: &str) -> wire::Node {
@@ -63,10 +57,7 @@ fn nodes() -> wire::ListNodesResponse {
 
 fn task_spec() -> wire::TaskSpec {
     wire::TaskSpec {
-        image: Some(wire::Image {
-            reference: "nginx:1".to_owned(),
-            ..wire::Image::default()
-        }),
+        image: Some(wire::Image { reference: "nginx:1".to_owned(), ..wire::Image::default() }),
         networks: vec![wire::NetworkAttachment {
             network_id: "net1".to_owned(),
             ..wire::NetworkAttachment::default()
@@ -78,11 +69,7 @@ fn task_spec() -> wire::TaskSpec {
 pub(super) fn service(replicas: u32) -> wire::Service {
     wire::Service {
         id: "s1".to_owned(),
-        meta: Some(wire::Meta {
-            version: 3,
-            created_at_ms: 1,
-            updated_at_ms: NOW_MS - 60_000,
-        }),
+        meta: Some(wire::Meta { version: 3, created_at_ms: 1, updated_at_ms: NOW_MS - 60_000 }),
         spec: Some(wire::ServiceSpec {
             name: "web".to_owned(),
             task: Some(task_spec()),
@@ -169,17 +156,13 @@ pub(super) fn networks() -> wire::ListNetworksResponse {
         }),
         ..wire::Network::default()
     };
-    wire::ListNetworksResponse {
-        networks: vec![network],
-        shown: shown(5),
-    }
+    wire::ListNetworksResponse { networks: vec![network], shown: shown(5) }
 }
 
 /// Somebody scaled the service at a later revision than the lists have, so they are read again.
 fn scaled() -> wire::WatchEvent {
-    let object = |replicas| wire::Object {
-        kind: Some(wire::object::Kind::Service(service(replicas))),
-    };
+    let object =
+        |replicas| wire::Object { kind: Some(wire::object::Kind::Service(service(replicas))) };
     let step = wire::WatchStep {
         kind: Some(wire::watch_step::Kind::Put(object(2))),
         before: Some(object(1)),
@@ -242,9 +225,6 @@ pub(super) fn show_trouble_to_viewer(fake: &FakeCluster) {
 
 /// The person is limited to a stack.
 pub(super) fn limit_to_stack(fake: &FakeCluster, stack: &str) {
-    let services = wire::ListServicesResponse {
-        stack: stack.to_owned(),
-        ..services(2, 2)
-    };
+    let services = wire::ListServicesResponse { stack: stack.to_owned(), ..services(2, 2) };
     fake.answer("ListServices", &[services]);
 }

@@ -63,10 +63,7 @@ fn managers_that_are_missing_are_told_by_what_that_means() {
     let overview = Overview::new(&lists, NOW);
     let problem = &overview.problems[0];
     assert!(problem.title.contains("no majority"), "{problem:?}");
-    assert!(
-        problem.why.contains("reaches 1 of 3 managers"),
-        "{problem:?}"
-    );
+    assert!(problem.why.contains("reaches 1 of 3 managers"), "{problem:?}");
     assert!(problem.command.contains("--force-new-cluster"));
     assert_eq!(overview.nodes[1].state, "unknown", "nobody looks after it");
 }
@@ -80,10 +77,7 @@ fn a_node_that_is_down_comes_before_the_services_that_suffer_from_it() {
         since_ms: 0,
     };
     lists.nodes.as_mut().unwrap().nodes[0].status = Some(down);
-    assert_eq!(
-        titles(&lists),
-        ["Node n1 is down", "web runs, with problems"]
-    );
+    assert_eq!(titles(&lists), ["Node n1 is down", "web runs, with problems"]);
     lists.services = fixture::services(0, 2);
     assert_eq!(titles(&lists), ["Node n1 is down", "web runs 0 of 2 tasks"]);
 }

@@ -1,14 +1,10 @@
 //! Forwards requests to a container engine, whole connections included (`docker exec -it`).
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::version::ApiVersion;
-use axum::body::Body;
-use axum::body::to_bytes;
+use axum::body::{Body, to_bytes};
 use axum::extract::Request;
-use axum::http::StatusCode;
-use axum::http::Uri;
-use axum::http::header;
+use axum::http::{StatusCode, Uri, header};
 use axum::response::Response;
 use hyper::client::conn::http1::SendRequest;
 use hyper::upgrade::OnUpgrade;
@@ -27,9 +23,7 @@ pub(super) async fn forward(socket: &Path, mut request: Request) -> Result<Respo
     let silent = |error: &dyn Error| silent(socket, error);
     let mut engine = connect(socket).await?;
     if let Some(asked) = request.extensions_mut().remove::<ApiVersion>() {
-        let newest = newest_version(&mut engine)
-            .await
-            .map_err(|err| silent(&err))?;
+        let newest = newest_version(&mut engine).await.map_err(|err| silent(&err))?;
         let version = newest.map_or(asked, |newest| asked.min(newest));
         *request.uri_mut() = with_version(request.uri(), version)?;
     }
@@ -75,8 +69,7 @@ fn silent(socket: &Path, error: &dyn Error) -> ApiError {
 async fn newest_version(engine: &mut SendRequest<Body>) -> hyper::Result<Option<ApiVersion>> {
     let mut ping = Request::new(Body::empty());
     *ping.uri_mut() = Uri::from_static("/_ping");
-    ping.headers_mut()
-        .insert(header::HOST, header::HeaderValue::from_static("docker"));
+    ping.headers_mut().insert(header::HOST, header::HeaderValue::from_static("docker"));
     let pong = engine.send_request(ping).await?;
     let version = pong.headers().get("Api-Version");
     let version = version.and_then(|version| version.to_str().ok()?.parse().ok());

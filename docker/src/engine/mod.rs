@@ -12,8 +12,7 @@ use crate::cluster::Cluster;
 use crate::error::Result;
 use crate::server::discard;
 use axum::Router;
-use axum::extract::Request;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::any;
 use std::fmt;
@@ -63,14 +62,10 @@ impl fmt::Debug for Engine {
 
 pub(crate) fn routes() -> Router<Cluster> {
     let paths = PATHS.into_iter().fold(Router::new(), |routes, path| {
-        routes
-            .route(path, any(pass))
-            .route(&format!("{path}/{{*rest}}"), any(pass))
+        routes.route(path, any(pass)).route(&format!("{path}/{{*rest}}"), any(pass))
     });
     // Builds speak gRPC over an upgraded connection; `/system/df` counts what the engine stores.
-    paths
-        .route("/grpc", any(pass))
-        .route("/system/df", any(pass))
+    paths.route("/grpc", any(pass)).route("/system/df", any(pass))
 }
 
 /// Passes a request on unchanged, and its answer back.

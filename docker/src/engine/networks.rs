@@ -3,21 +3,15 @@
 
 use crate::body::Json;
 use crate::cluster::Cluster;
-use crate::engine::forward::ask;
-use crate::engine::forward::forward;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::engine::forward::{ask, forward};
+use crate::error::{ApiError, Result};
 use crate::loose_json;
 use crate::server::BODY_MAX;
-use axum::body::Body;
-use axum::body::to_bytes;
-use axum::extract::Request;
-use axum::extract::State;
-use axum::http::Method;
-use axum::http::StatusCode;
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
-use axum::response::IntoResponse;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use serde_json::Value;
 use std::path::Path;
@@ -77,11 +71,7 @@ pub(crate) async fn with_local_networks(
     next: Next,
 ) -> Result<Response> {
     let answerer = Answerer::of(request.method(), request.uri().path());
-    let Some(socket) = cluster
-        .engine()
-        .socket()
-        .filter(|_| answerer != Answerer::Cluster)
-    else {
+    let Some(socket) = cluster.engine().socket().filter(|_| answerer != Answerer::Cluster) else {
         return Ok(next.run(request).await);
     };
     match answerer {
@@ -141,11 +131,7 @@ async fn join(own: Response, socket: &Path, path: &str) -> Result<Response> {
     if local.status() != StatusCode::OK {
         return Ok(own);
     }
-    let mut networks = if is_worker {
-        Vec::new()
-    } else {
-        list(own).await?
-    };
+    let mut networks = if is_worker { Vec::new() } else { list(own).await? };
     networks.extend(list(local).await?);
     Ok(Json(networks).into_response())
 }

@@ -2,11 +2,9 @@
 //! change something is refused with the reason.
 
 use crate::body::Json;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use axum::http::Method;
-use axum::response::IntoResponse;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
 const NO_ENGINE: &str = "there is no container engine here: install Docker or Podman on this node to \
@@ -55,35 +53,14 @@ mod tests {
     #[test]
     fn lists_are_empty_and_changes_are_refused_with_the_reason() {
         let asked = |method: Method, path| answer(&method, path);
-        for path in [
-            "/containers/json",
-            "/images/json",
-            "/volumes",
-            "/plugins",
-            "/system/df",
-        ] {
+        for path in ["/containers/json", "/images/json", "/volumes", "/plugins", "/system/df"] {
             assert_eq!(asked(Method::GET, path).unwrap().status(), StatusCode::OK);
         }
         for (method, path, status, words) in [
-            (
-                Method::GET,
-                "/containers/a1/json",
-                404,
-                "No such container: a1",
-            ),
-            (
-                Method::GET,
-                "/images/registry.test/a/b/json",
-                404,
-                "registry.test/a/b",
-            ),
+            (Method::GET, "/containers/a1/json", 404, "No such container: a1"),
+            (Method::GET, "/images/registry.test/a/b/json", 404, "registry.test/a/b"),
             (Method::GET, "/distribution/nginx/json", 404, "nginx"),
-            (
-                Method::POST,
-                "/containers/create",
-                501,
-                "install Docker or Podman",
-            ),
+            (Method::POST, "/containers/create", 501, "install Docker or Podman"),
             (Method::POST, "/build", 501, "install Docker or Podman"),
             (Method::POST, "/session", 404, "page not found"),
         ] {

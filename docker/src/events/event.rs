@@ -105,9 +105,8 @@ impl Event {
         let is_named = |value: &String| {
             self.actor.id.starts_with(value.as_str()) || name.starts_with(value.as_str())
         };
-        let objects = FILTERS
-            .iter()
-            .filter(|key| !["event", "label", "scope", "type"].contains(*key));
+        let objects =
+            FILTERS.iter().filter(|key| !["event", "label", "scope", "type"].contains(*key));
         let attributes = self.actor.attributes.iter();
         let attributes = attributes.map(|(key, value)| ((*key).to_owned(), value.clone()));
         filters.any("type", |wanted| wanted == self.r#type)

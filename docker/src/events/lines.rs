@@ -2,9 +2,7 @@
 
 use crate::events::EventLines;
 use axum::body::Bytes;
-use futures::Stream;
-use futures::StreamExt;
-use futures::stream;
+use futures::{Stream, StreamExt, stream};
 
 /// Limit of a line: an event has a few KB.
 const LINE_MAX: usize = 1 << 20;

@@ -44,12 +44,7 @@ impl Value {
 impl Seen {
     /// Reads an object; `None` if Docker has no events of its kind.
     pub(super) fn read(object: wire::Object) -> Option<Self> {
-        let seen = |r#type, id, name, values| Seen {
-            r#type,
-            id,
-            name,
-            values,
-        };
+        let seen = |r#type, id, name, values| Seen { r#type, id, name, values };
         let no_values = BTreeMap::new();
         Some(match object.kind? {
             Kind::Node(node) => {
@@ -171,7 +166,5 @@ fn service_values(service: &wire::Service) -> BTreeMap<Value, String> {
         (Value::UpdateState, update.map(str::to_owned)),
     ];
     let values = values.into_iter();
-    values
-        .filter_map(|(value, text)| Some((value, text?)))
-        .collect()
+    values.filter_map(|(value, text)| Some((value, text?))).collect()
 }

@@ -1,7 +1,6 @@
 //! Turns a watch stream into events. Pure.
 
-use crate::events::event::Action;
-use crate::events::event::Event;
+use crate::events::event::{Action, Event};
 use crate::events::object;
 use crate::events::object::Seen;
 use std::collections::BTreeMap;
@@ -50,10 +49,7 @@ impl Tracker {
             // Of a newer version.
             None => {}
         }
-        Progress {
-            events,
-            revision: self.revision,
-        }
+        Progress { events, revision: self.revision }
     }
 
     fn step(&mut self, step: wire::WatchStep, at_ms: i64) -> Option<Event> {
@@ -96,18 +92,12 @@ mod tests {
     }
 
     fn put(object: wire::Object, before: Option<wire::Object>) -> wire::WatchStep {
-        wire::WatchStep {
-            kind: Some(StepKind::Put(object)),
-            before,
-        }
+        wire::WatchStep { kind: Some(StepKind::Put(object)), before }
     }
 
     fn told(tracker: &mut Tracker, step: wire::WatchStep) -> String {
-        let change = wire::WatchChange {
-            revision: 5,
-            steps: vec![step],
-            ..wire::WatchChange::default()
-        };
+        let change =
+            wire::WatchChange { revision: 5, steps: vec![step], ..wire::WatchChange::default() };
         let kind = Some(Kind::Change(change));
         let progress = tracker.take(wire::WatchEvent { kind });
         assert_eq!(progress.revision, 5);
@@ -119,25 +109,16 @@ mod tests {
         let mut tracker = Tracker::default();
         let created = told(&mut tracker, put(service(1), None));
         assert!(created.contains(r#""Action":"create""#), "{created}");
-        assert!(
-            created.contains(r#""Attributes":{"name":"web"}"#),
-            "{created}"
-        );
+        assert!(created.contains(r#""Attributes":{"name":"web"}"#), "{created}");
         let scaled = told(&mut tracker, put(service(3), None));
         assert!(scaled.contains(r#""Action":"update""#), "{scaled}");
-        assert!(
-            scaled.contains(r#""replicas.new":"3","replicas.old":"1""#),
-            "{scaled}"
-        );
+        assert!(scaled.contains(r#""replicas.new":"3","replicas.old":"1""#), "{scaled}");
         let key = wire::object_key::Kind::Service("s1".to_owned());
         let deleted = StepKind::Deleted(wire::WatchDeleted {
             key: Some(wire::ObjectKey { kind: Some(key) }),
             name: "web".to_owned(),
         });
-        let removed = wire::WatchStep {
-            kind: Some(deleted),
-            before: None,
-        };
+        let removed = wire::WatchStep { kind: Some(deleted), before: None };
         let removed = told(&mut tracker, removed);
         assert!(removed.contains(r#""Action":"remove""#), "{removed}");
     }
@@ -146,10 +127,7 @@ mod tests {
     fn the_first_change_that_a_client_sees_is_compared_with_the_object_before_it() {
         let step = put(service(3), Some(service(2)));
         let scaled = told(&mut Tracker::default(), step);
-        assert!(
-            scaled.contains(r#""replicas.new":"3","replicas.old":"2""#),
-            "{scaled}"
-        );
+        assert!(scaled.contains(r#""replicas.new":"3","replicas.old":"2""#), "{scaled}");
     }
 
     #[test]

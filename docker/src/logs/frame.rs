@@ -30,11 +30,7 @@ impl Format {
     /// Writes a line; `None` if it is not wanted.
     pub(super) fn frame(&self, line: &wire::LogLine) -> Option<Bytes> {
         let is_note = !line.note.is_empty();
-        let stream = if line.stderr || is_note {
-            Stream::Stderr
-        } else {
-            Stream::Stdout
-        };
+        let stream = if line.stderr || is_note { Stream::Stderr } else { Stream::Stdout };
         let wanted = match stream {
             Stream::Stdout => self.stdout,
             Stream::Stderr => self.stderr,
@@ -105,12 +101,7 @@ mod tests {
     }
 
     fn all() -> Format {
-        Format {
-            stdout: true,
-            stderr: true,
-            framed: true,
-            ..Format::default()
-        }
+        Format { stdout: true, stderr: true, framed: true, ..Format::default() }
     }
 
     #[test]
@@ -119,29 +110,16 @@ mod tests {
         assert_eq!(&frame[..], b"\x01\0\0\0\0\0\0\x06hello\n");
         let mut wrong = line("oh");
         wrong.stderr = true;
-        assert_eq!(
-            &all().frame(&wrong).unwrap()[..],
-            b"\x02\0\0\0\0\0\0\x03oh\n"
-        );
-        let only_stdout = Format {
-            stderr: false,
-            ..all()
-        };
+        assert_eq!(&all().frame(&wrong).unwrap()[..], b"\x02\0\0\0\0\0\0\x03oh\n");
+        let only_stdout = Format { stderr: false, ..all() };
         assert_eq!(only_stdout.frame(&wrong), None);
-        let terminal = Format {
-            framed: false,
-            ..all()
-        };
+        let terminal = Format { framed: false, ..all() };
         assert_eq!(&terminal.frame(&line("hello")).unwrap()[..], b"hello\n");
     }
 
     #[test]
     fn details_name_node_service_and_task_behind_the_time() {
-        let format = Format {
-            timestamps: true,
-            details: Some("s1".to_owned()),
-            ..all()
-        };
+        let format = Format { timestamps: true, details: Some("s1".to_owned()), ..all() };
         let frame = format.frame(&line("hello")).unwrap();
         let text = std::str::from_utf8(&frame[8..]).unwrap();
         let expected = "2023-11-14T22:13:20.000000000Z com.docker.swarm.node.id=n1,\
@@ -157,10 +135,7 @@ mod tests {
         assert_eq!(told[0], 2);
         assert!(told.ends_with(b"weft: n2 does not answer\n"));
         note.task_id = String::new();
-        let detailed = Format {
-            details: Some("s1".to_owned()),
-            ..all()
-        };
+        let detailed = Format { details: Some("s1".to_owned()), ..all() };
         assert_eq!(detailed.frame(&note), None);
         assert!(all().frame(&note).is_some());
     }

@@ -3,22 +3,17 @@
 mod frame;
 
 use crate::cluster::Cluster;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::logs::frame::Format;
 use crate::query::Flag;
 use crate::time::from_query;
 use crate::version::ApiVersion;
-use axum::Extension;
-use axum::Router;
 use axum::body::Body;
-use axum::extract::Path;
-use axum::extract::Query;
-use axum::extract::State;
+use axum::extract::{Path, Query, State};
 use axum::http::header;
-use axum::response::IntoResponse;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use futures::StreamExt;
 use serde::Deserialize;
 use weft_proto::wire;
@@ -79,32 +74,22 @@ async fn task_logs(
     version: Version,
 ) -> Result<Response> {
     let request = wire::ListTasksRequest::default();
-    let tasks = cluster
-        .control()
-        .list_tasks(request)
-        .await?
-        .into_inner()
-        .tasks;
+    let tasks = cluster.control().list_tasks(request).await?.into_inner().tasks;
     let source = task(tasks, &target)?;
     logs(&cluster, source, &query, version).await
 }
 
 /// Finds a task by its ID or the beginning of it.
 fn task(tasks: Vec<wire::Task>, target: &str) -> Result<Source> {
-    let mut found = tasks
-        .into_iter()
-        .filter(|task| !target.is_empty() && task.id.starts_with(target));
+    let mut found =
+        tasks.into_iter().filter(|task| !target.is_empty() && task.id.starts_with(target));
     let Some(task) = found.next() else {
         return Err(ApiError::not_found(format!("task {target} not found")));
     };
     if found.next().is_some() {
         return Err(ApiError::invalid(format!("task {target} is ambiguous")));
     }
-    Ok(Source {
-        target: task.id,
-        service_id: task.service_id,
-        tty: has_tty(task.spec),
-    })
+    Ok(Source { target: task.id, service_id: task.service_id, tty: has_tty(task.spec) })
 }
 
 fn has_tty(task: Option<wire::TaskSpec>) -> bool {
@@ -119,9 +104,7 @@ fn request(target: String, query: &LogsQuery) -> Result<wire::ServiceLogsRequest
         // Docker takes negative numbers for all lines.
         Some(text) if text.starts_with('-') && text.parse::<i64>().is_ok() => None,
         Some(text) => Some(text.parse().map_err(|_| {
-            ApiError::invalid(format!(
-                "invalid tail {text:?}: expected a number of lines, or all"
-            ))
+            ApiError::invalid(format!("invalid tail {text:?}: expected a number of lines, or all"))
         })?),
     };
     Ok(wire::ServiceLogsRequest {
@@ -142,15 +125,9 @@ async fn logs(
     version: Version,
 ) -> Result<Response> {
     if !query.stdout.is_on() && !query.stderr.is_on() {
-        return Err(ApiError::invalid(
-            "Bad parameters: you must choose at least one stream",
-        ));
+        return Err(ApiError::invalid("Bad parameters: you must choose at least one stream"));
     }
-    let lines = cluster
-        .control()
-        .service_logs(request(source.target, query)?)
-        .await?
-        .into_inner();
+    let lines = cluster.control().service_logs(request(source.target, query)?).await?.into_inner();
     let framed = !source.tty;
     let format = Format {
         stdout: query.stdout.is_on(),

@@ -1,11 +1,9 @@
 //! Turns the spec that a client sends into the changes of a node.
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::node::shown::ShownNode;
 use crate::node::spec;
-use crate::node::spec::Availability;
-use crate::node::spec::NodeSpec;
+use crate::node::spec::{Availability, NodeSpec};
 use weft_proto::wire;
 
 /// Builds the request for what differs. Clients send the whole spec; what is missing in it is gone,
@@ -25,24 +23,15 @@ pub(super) fn request(
     let availability: Availability = spec.availability.parse()?;
     let role = spec::role(&spec.role)?;
     let old = &node.spec;
-    let added = spec
-        .labels
-        .iter()
-        .filter(|(key, value)| old.labels.get(*key) != Some(*value));
-    let removed = old
-        .labels
-        .keys()
-        .filter(|key| !spec.labels.contains_key(*key));
+    let added = spec.labels.iter().filter(|(key, value)| old.labels.get(*key) != Some(*value));
+    let removed = old.labels.keys().filter(|key| !spec.labels.contains_key(*key));
     Ok(wire::UpdateNodeRequest {
         target: node.id.clone(),
         availability: Some(wire::Availability::from(availability).into()),
         // Only admins may send one.
         role: (!spec.role.eq_ignore_ascii_case(&old.role)).then(|| role.into()),
         add_labels: added
-            .map(|(key, value)| wire::Label {
-                key: key.clone(),
-                value: value.clone(),
-            })
+            .map(|(key, value)| wire::Label { key: key.clone(), value: value.clone() })
             .collect(),
         remove_labels: removed.cloned().collect(),
         version,
@@ -57,10 +46,7 @@ mod tests {
     use crate::node::shown;
 
     fn node() -> ShownNode {
-        let label = |key: &str| wire::Label {
-            key: key.to_owned(),
-            value: "1".to_owned(),
-        };
+        let label = |key: &str| wire::Label { key: key.to_owned(), value: "1".to_owned() };
         let node = wire::Node {
             id: "a1".to_owned(),
             spec: Some(wire::NodeSpec {
@@ -74,10 +60,8 @@ mod tests {
             }),
             ..wire::Node::default()
         };
-        let answer = wire::ListNodesResponse {
-            nodes: vec![node],
-            ..wire::ListNodesResponse::default()
-        };
+        let answer =
+            wire::ListNodesResponse { nodes: vec![node], ..wire::ListNodesResponse::default() };
         let mut nodes = shown::nodes(answer, &wire::GetCaResponse::default());
         nodes.remove(0)
     }
@@ -113,15 +97,9 @@ mod tests {
         let promoted = asked(r#"{"Role":"manager","Availability":"active"}"#).unwrap();
         assert_eq!(promoted.role(), wire::NodeRole::Manager);
         for (text, words) in [
-            (
-                r#"{"Role":"boss","Availability":"active"}"#,
-                "expected worker or manager",
-            ),
+            (r#"{"Role":"boss","Availability":"active"}"#, "expected worker or manager"),
             (r#"{"Role":"worker"}"#, "expected active, pause or drain"),
-            (
-                r#"{"Name":"x","Role":"worker","Availability":"active"}"#,
-                "host name, n1",
-            ),
+            (r#"{"Name":"x","Role":"worker","Availability":"active"}"#, "host name, n1"),
         ] {
             let refused = asked(text).unwrap_err();
             assert!(refused.message.contains(words), "{refused}");

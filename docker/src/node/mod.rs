@@ -7,21 +7,16 @@ mod spec;
 pub(crate) use shown::state as state_word;
 pub(crate) use spec::Availability;
 
-use crate::body::Body;
-use crate::body::Json;
+use crate::body::{Body, Json};
 use crate::cluster::Cluster;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::filters::Filters;
 use crate::node::shown::ShownNode;
 use crate::node::spec::NodeSpec;
 use crate::query::Flag;
 use axum::Router;
-use axum::extract::Path;
-use axum::extract::Query;
-use axum::extract::State;
-use axum::routing::get;
-use axum::routing::post;
+use axum::extract::{Path, Query, State};
+use axum::routing::{get, post};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use weft_proto::wire;
@@ -59,12 +54,7 @@ async fn list(
 ) -> Result<Json<Vec<ShownNode>>> {
     let filters = Filters::parse(query.filters.as_deref(), &FILTERS)?;
     let nodes = nodes(&cluster).await?;
-    Ok(Json(
-        nodes
-            .into_iter()
-            .filter(|node| fits(node, &filters))
-            .collect(),
-    ))
+    Ok(Json(nodes.into_iter().filter(|node| fits(node, &filters)).collect()))
 }
 
 async fn nodes(cluster: &Cluster) -> Result<Vec<ShownNode>> {
@@ -92,9 +82,8 @@ fn fits(node: &ShownNode, filters: &Filters) -> bool {
 async fn find(cluster: &Cluster, target: &str) -> Result<ShownNode> {
     let mut nodes = nodes(cluster).await?;
     let mut found = |fits: &dyn Fn(&ShownNode) -> bool| {
-        let matching: Vec<usize> = (0..nodes.len())
-            .filter(|index| nodes.get(*index).is_some_and(fits))
-            .collect();
+        let matching: Vec<usize> =
+            (0..nodes.len()).filter(|index| nodes.get(*index).is_some_and(fits)).collect();
         match matching.as_slice() {
             [] => None,
             [only] => Some(Ok(nodes.swap_remove(*only))),

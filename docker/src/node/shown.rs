@@ -121,15 +121,9 @@ pub(super) fn nodes(answer: wire::ListNodesResponse, ca: &wire::GetCaResponse) -
 fn shown(node: wire::Node, member: Option<&wire::ManagerMember>, tls_info: TlsInfo) -> ShownNode {
     let description = node.description.unwrap_or_default();
     let resources = description.resources.unwrap_or_default();
-    let generic = description
-        .generic
-        .into_iter()
-        .map(|generic| GenericResource {
-            discrete_resource_spec: Discrete {
-                kind: generic.name,
-                value: generic.count,
-            },
-        });
+    let generic = description.generic.into_iter().map(|generic| GenericResource {
+        discrete_resource_spec: Discrete { kind: generic.name, value: generic.count },
+    });
     let status = node.status.unwrap_or_default();
     ShownNode {
         id: node.id,
@@ -137,10 +131,7 @@ fn shown(node: wire::Node, member: Option<&wire::ManagerMember>, tls_info: TlsIn
         spec: NodeSpec::of(node.spec.unwrap_or_default()),
         description: Description {
             hostname: description.hostname,
-            platform: Platform {
-                architecture: description.arch,
-                os: description.os,
-            },
+            platform: Platform { architecture: description.arch, os: description.os },
             resources: Resources {
                 nano_cpus: resources.nano_cpus,
                 memory_bytes: resources.memory_bytes,
@@ -150,14 +141,8 @@ fn shown(node: wire::Node, member: Option<&wire::ManagerMember>, tls_info: TlsIn
                 engine_version: description.version,
                 labels: BTreeMap::new(),
                 plugins: vec![
-                    Plugin {
-                        r#type: "Network",
-                        name: "overlay",
-                    },
-                    Plugin {
-                        r#type: "Volume",
-                        name: "local",
-                    },
+                    Plugin { r#type: "Network", name: "overlay" },
+                    Plugin { r#type: "Volume", name: "local" },
                 ],
             },
             tls_info,
@@ -169,11 +154,7 @@ fn shown(node: wire::Node, member: Option<&wire::ManagerMember>, tls_info: TlsIn
         },
         manager_status: member.map(|member| ManagerStatus {
             leader: member.leader,
-            reachability: if member.reachable {
-                "reachable"
-            } else {
-                "unreachable"
-            },
+            reachability: if member.reachable { "reachable" } else { "unreachable" },
             addr: member.addr.clone(),
         }),
     }

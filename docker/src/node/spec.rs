@@ -1,8 +1,7 @@
 //! Defines what people choose for a node: role, availability and labels.
 
 use crate::error::ApiError;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use weft_proto::wire;
@@ -81,8 +80,6 @@ pub(super) fn role(text: &str) -> Result<wire::NodeRole, ApiError> {
     match text.to_lowercase().as_str() {
         "worker" => Ok(wire::NodeRole::Worker),
         "manager" => Ok(wire::NodeRole::Manager),
-        _ => Err(ApiError::invalid(format!(
-            "invalid Role {text:?}: expected worker or manager"
-        ))),
+        _ => Err(ApiError::invalid(format!("invalid Role {text:?}: expected worker or manager"))),
     }
 }

@@ -12,11 +12,7 @@ pub(crate) struct Networks(BTreeMap<String, wire::Network>);
 impl From<Vec<wire::Network>> for Networks {
     fn from(networks: Vec<wire::Network>) -> Self {
         let networks = networks.into_iter();
-        Networks(
-            networks
-                .map(|network| (network.id.clone(), network))
-                .collect(),
-        )
+        Networks(networks.map(|network| (network.id.clone(), network)).collect())
     }
 }
 

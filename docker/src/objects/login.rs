@@ -3,19 +3,14 @@
 //! In Swarm mode it belongs to the service. In Weft, a registry has one login for the whole cluster.
 
 use crate::cluster::Cluster;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use axum::http::HeaderMap;
 use base64::Engine as _;
-use base64::engine::DecodePaddingMode;
-use base64::engine::GeneralPurpose;
-use base64::engine::GeneralPurposeConfig;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use serde::Deserialize;
-use tonic::Code;
-use tonic::Status;
+use tonic::{Code, Status};
 use weft_proto::object::Data;
-use weft_proto::spec::ImageRef;
-use weft_proto::spec::LOGIN_LABEL;
+use weft_proto::spec::{ImageRef, LOGIN_LABEL};
 use weft_proto::wire;
 
 const HEADER: &str = "X-Registry-Auth";
@@ -67,10 +62,9 @@ pub(super) async fn keep(
     match store(cluster, name.as_str(), registry, &data).await {
         Ok(()) => Ok(Vec::new()),
         // Nodes use the one that the cluster has.
-        Err(status) if status.code() == Code::PermissionDenied => Ok(vec![format!(
-            "the login at {registry} is not kept: {}",
-            status.message()
-        )]),
+        Err(status) if status.code() == Code::PermissionDenied => {
+            Ok(vec![format!("the login at {registry} is not kept: {}", status.message())])
+        }
         Err(status) => Err(status.into()),
     }
 }
@@ -90,9 +84,7 @@ fn read(headers: &HeaderMap) -> Result<Option<Login>> {
         .collect();
     let text = Data::new(BASE64.decode(header).unwrap_or_default());
     let login: Login = serde_json::from_slice(text.bytes()).map_err(|_| {
-        ApiError::invalid(format!(
-            "invalid {HEADER}: expected a JSON object in base64"
-        ))
+        ApiError::invalid(format!("invalid {HEADER}: expected a JSON object in base64"))
     })?;
     let parts = [&login.username, &login.identitytoken, &login.registrytoken];
     let is_given = parts.iter().any(|text| !text.is_empty());
@@ -111,10 +103,7 @@ async fn store(cluster: &Cluster, name: &str, registry: &str, data: &Data) -> Re
         Err(status) if status.code() == Code::NotFound => {}
         answer => return answer.map(drop),
     }
-    let label = wire::Label {
-        key: LOGIN_LABEL.to_owned(),
-        value: registry.to_owned(),
-    };
+    let label = wire::Label { key: LOGIN_LABEL.to_owned(), value: registry.to_owned() };
     let request = wire::CreateMaterialRequest {
         spec: Some(wire::MaterialSpec {
             name: name.to_owned(),

@@ -8,10 +8,7 @@ fn spec() -> wire::ServiceSpec {
         ..wire::Image::default()
     };
     wire::ServiceSpec {
-        task: Some(wire::TaskSpec {
-            image: Some(image),
-            ..wire::TaskSpec::default()
-        }),
+        task: Some(wire::TaskSpec { image: Some(image), ..wire::TaskSpec::default() }),
         ..wire::ServiceSpec::default()
     }
 }
@@ -53,10 +50,7 @@ async fn who_may_not_keep_a_login_still_gets_a_service() {
     let fake = FakeCluster::default().refuses("UpdateSecret", refusal);
     let login = headers(r#"{"username":"ci","password":"pw"}"#);
     let warnings = keep(&fake.connect(), &login, &spec()).await.unwrap();
-    assert!(
-        warnings[0].contains("limited to stack shop"),
-        "{warnings:?}"
-    );
+    assert!(warnings[0].contains("limited to stack shop"), "{warnings:?}");
     let token = headers(r#"{"registrytoken":"t"}"#);
     let warnings = keep(&fake.connect(), &token, &spec()).await.unwrap();
     assert!(warnings[0].contains("weft registry login"), "{warnings:?}");
@@ -65,11 +59,7 @@ async fn who_may_not_keep_a_login_still_gets_a_service() {
 #[tokio::test]
 async fn no_login_is_nothing_to_keep() {
     let cluster = FakeCluster::default().connect();
-    for headers in [
-        HeaderMap::new(),
-        headers("{}"),
-        headers(r#"{"username":""}"#),
-    ] {
+    for headers in [HeaderMap::new(), headers("{}"), headers(r#"{"username":""}"#)] {
         assert!(keep(&cluster, &headers, &spec()).await.unwrap().is_empty());
     }
     assert!(keep(&cluster, &headers("x"), &spec()).await.is_err());

@@ -20,11 +20,7 @@ mod task_calls;
 mod twin;
 mod unknown;
 
-pub use import::ImportError;
-pub use import::ImportOptions;
-pub use import::Imported;
-pub use import::Outcome;
-pub use import::import_swarm;
+pub use import::{ImportError, ImportOptions, Imported, Outcome, import_swarm};
 
 use crate::cluster::Cluster;
 use axum::Router;

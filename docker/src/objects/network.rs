@@ -1,20 +1,14 @@
 //! Converts networks, of which Docker has another form than of everything else in a cluster.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use crate::objects::amount::labels;
-use crate::objects::amount::wire_labels;
-use crate::objects::unknown::Unknown;
-use crate::objects::unknown::unsupported;
+use crate::error::{ApiError, Result};
+use crate::objects::amount::{labels, wire_labels};
+use crate::objects::unknown::{Unknown, unsupported};
 use crate::time::rfc3339;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use weft_proto::defaults;
-use weft_proto::spec::HOST_NETWORK;
-use weft_proto::spec::Labels;
-use weft_proto::wire;
+use weft_proto::spec::{HOST_NETWORK, Labels};
+use weft_proto::{defaults, wire};
 
 pub(super) const OVERLAY: &str = "overlay";
 pub(super) const SWARM: &str = "swarm";
@@ -86,10 +80,7 @@ impl From<wire::Network> for Network {
             auxiliary_addresses: reserved,
             unknown: Unknown::default(),
         };
-        let second = Pool {
-            subnet: network.subnet6,
-            ..Pool::default()
-        };
+        let second = Pool { subnet: network.subnet6, ..Pool::default() };
         let pools = [first, second].into_iter();
         let config: Vec<_> = pools.filter(|pool| !pool.subnet.is_empty()).collect();
         let has = |colon| config.iter().any(|pool| pool.subnet.contains(':') == colon);
@@ -102,11 +93,7 @@ impl From<wire::Network> for Network {
             driver: OVERLAY,
             enable_ipv4: has(false),
             enable_ipv6: has(true),
-            ipam: Ipam {
-                driver: "default".to_owned(),
-                config,
-                ..Ipam::default()
-            },
+            ipam: Ipam { driver: "default".to_owned(), config, ..Ipam::default() },
             internal: spec.internal,
             attachable: spec.attachable,
             ingress: false,
@@ -131,10 +118,7 @@ impl Network {
             }),
             ..wire::Network::default()
         };
-        Network {
-            driver: HOST_NETWORK,
-            ..network.into()
-        }
+        Network { driver: HOST_NETWORK, ..network.into() }
     }
 }
 

@@ -1,30 +1,18 @@
 //! Handles requests about networks.
 
-use crate::body::Body;
-use crate::body::Json;
-use crate::cluster::Cluster;
-use crate::cluster::STALE;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::body::{Body, Json};
+use crate::cluster::{Cluster, STALE};
+use crate::error::{ApiError, Result};
 use crate::filters::Filters;
 use crate::objects::amount::labels;
-use crate::objects::network::Network;
-use crate::objects::network::NewNetwork;
-use crate::objects::network::OVERLAY;
-use crate::objects::network::SWARM;
-use crate::objects::removal;
+use crate::objects::network::{Network, NewNetwork, OVERLAY, SWARM};
 use crate::objects::removal::Kind;
-use crate::objects::twin;
-use crate::objects::unknown;
+use crate::objects::{removal, twin, unknown};
 use axum::Router;
-use axum::extract::Path;
-use axum::extract::Query;
-use axum::extract::State;
+use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use axum::routing::get;
-use axum::routing::post;
-use serde::Deserialize;
-use serde::Serialize;
+use axum::routing::{get, post};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use weft_proto::spec::HOST_NETWORK;
 use weft_proto::wire;
@@ -43,10 +31,7 @@ struct ListQuery {
 }
 
 async fn fetch(cluster: &Cluster, target: &str) -> Result<Vec<wire::Network>> {
-    let request = wire::ListNetworksRequest {
-        target: target.to_owned(),
-        read: STALE,
-    };
+    let request = wire::ListNetworksRequest { target: target.to_owned(), read: STALE };
     let answer = cluster.control().list_networks(request).await?;
     Ok(answer.into_inner().networks)
 }
@@ -59,10 +44,7 @@ async fn list(
     let filters = Filters::parse(query.filters.as_deref(), &known)?;
     let mut networks = fetch(&cluster, "").await?;
     if let [unused, ..] = filters.values("dangling") {
-        let request = wire::ListServicesRequest {
-            target: String::new(),
-            read: STALE,
-        };
+        let request = wire::ListServicesRequest { target: String::new(), read: STALE };
         let services = cluster.control().list_services(request).await?;
         let services = services.into_inner().services;
         let unused = matches!(unused.as_str(), "1" | "true");
@@ -127,10 +109,7 @@ async fn create(
     let (name, own) = (spec.name.clone(), labels(&spec.labels));
     let id = match make(&cluster, spec).await {
         Err(refused) if twin::is_possible(&refused, &own) => {
-            let request = wire::ListNetworksRequest {
-                target: name,
-                read: None,
-            };
+            let request = wire::ListNetworksRequest { target: name, read: None };
             let found = cluster.control().list_networks(request).await?;
             let mut found = found.into_inner().networks.into_iter();
             let twin = found.find(|network| {
@@ -147,10 +126,7 @@ async fn create(
 
 /// Creates a network, and returns its ID.
 pub(super) async fn make(cluster: &Cluster, spec: wire::NetworkSpec) -> Result<String> {
-    let request = wire::CreateNetworkRequest {
-        spec: Some(spec),
-        request_id: String::new(),
-    };
+    let request = wire::CreateNetworkRequest { spec: Some(spec), request_id: String::new() };
     let answer = cluster.control().create_network(request).await?;
     Ok(answer.into_inner().network.unwrap_or_default().id)
 }

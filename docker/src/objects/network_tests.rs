@@ -40,18 +40,9 @@ fn subnet_gateway_and_reserved_addresses_come_back() {
     };
     let shown = serde_json::to_value(Network::from(network)).unwrap();
     assert_eq!(shown["IPAM"]["Config"], config);
-    assert_eq!(
-        (&shown["Driver"], &shown["Scope"]),
-        (&json!("overlay"), &json!("swarm"))
-    );
-    assert_eq!(
-        (&shown["EnableIPv4"], &shown["EnableIPv6"]),
-        (&json!(true), &json!(true))
-    );
-    assert_eq!(
-        (&shown["Options"], &shown["Labels"]),
-        (&json!({}), &json!({}))
-    );
+    assert_eq!((&shown["Driver"], &shown["Scope"]), (&json!("overlay"), &json!("swarm")));
+    assert_eq!((&shown["EnableIPv4"], &shown["EnableIPv6"]), (&json!(true), &json!(true)));
+    assert_eq!((&shown["Options"], &shown["Labels"]), (&json!({}), &json!({})));
 }
 
 #[test]

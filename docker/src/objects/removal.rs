@@ -6,10 +6,8 @@
 use crate::cluster::Cluster;
 use crate::error::Result;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tonic::Code;
-use tonic::Status;
+use tokio::time::{Instant, sleep};
+use tonic::{Code, Status};
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 

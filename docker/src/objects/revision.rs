@@ -3,13 +3,11 @@
 //! In Swarm mode, the version of a service also grows with each step of its rolling update, so changes
 //! fail while one is under way. This number only depends on what a client can change.
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::object_meta::ObjectMeta;
 use axum::http::StatusCode;
 use serde::Serialize;
-use std::hash::DefaultHasher;
-use std::hash::Hasher;
+use std::hash::{DefaultHasher, Hasher};
 use weft_proto::wire;
 
 /// Clients in JavaScript read no greater number exactly.

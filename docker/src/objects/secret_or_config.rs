@@ -1,17 +1,13 @@
 //! Converts secrets and configs.
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::object_meta::ObjectMeta;
-use crate::objects::amount::labels;
-use crate::objects::amount::wire_labels;
+use crate::objects::amount::{labels, wire_labels};
 use crate::objects::revision;
-use crate::objects::unknown::Unknown;
-use crate::objects::unknown::unsupported;
+use crate::objects::unknown::{Unknown, unsupported};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::object::Data;
 use weft_proto::spec::Labels;
 use weft_proto::wire;
@@ -68,10 +64,8 @@ impl SecretOrConfig {
     pub(super) fn show(object: wire::Material) -> Result<(SecretOrConfig, u64)> {
         let stored = object.spec.unwrap_or_default();
         let current = object.versions.last();
-        let templating = stored.template.then(|| Driver {
-            name: GOLANG.to_owned(),
-            options: Labels::new(),
-        });
+        let templating =
+            stored.template.then(|| Driver { name: GOLANG.to_owned(), options: Labels::new() });
         let mut spec = Spec {
             name: stored.name,
             labels: labels(&stored.labels),
@@ -80,11 +74,8 @@ impl SecretOrConfig {
         };
         let number = revision::of(&(&spec, current.map(|version| version.number)))?;
         spec.data = current.map_or(String::new(), |version| STANDARD.encode(&version.data));
-        let shown = SecretOrConfig {
-            id: object.id,
-            meta: revision::shown(object.meta, number),
-            spec,
-        };
+        let shown =
+            SecretOrConfig { id: object.id, meta: revision::shown(object.meta, number), spec };
         Ok((shown, number))
     }
 }
@@ -93,11 +84,7 @@ impl Spec {
     /// Reads the spec of a new one.
     pub(super) fn read(&self) -> Result<wire::MaterialSpec> {
         self.unknown.refuse("Spec")?;
-        if let Some(driver) = self
-            .driver
-            .as_ref()
-            .filter(|driver| !driver.name.is_empty())
-        {
+        if let Some(driver) = self.driver.as_ref().filter(|driver| !driver.name.is_empty()) {
             return Err(unsupported(&format!("secrets of driver {}", driver.name)));
         }
         Ok(wire::MaterialSpec {
@@ -126,10 +113,7 @@ impl Spec {
     pub(super) fn check_change(&self, old: &Spec) -> Result<()> {
         let new = self.read()?;
         if !new.name.is_empty() && new.name != old.name {
-            let problem = format!(
-                "{} cannot be renamed to {}: create another",
-                old.name, new.name
-            );
+            let problem = format!("{} cannot be renamed to {}: create another", old.name, new.name);
             return Err(ApiError::invalid(problem));
         }
         if new.template != old.is_template()? {

@@ -1,30 +1,18 @@
 //! Handles requests about secrets and configs, which differ in their kind only.
 
-use crate::body::Body;
-use crate::body::Json;
-use crate::cluster::Cluster;
-use crate::cluster::STALE;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::body::{Body, Json};
+use crate::cluster::{Cluster, STALE};
+use crate::error::{ApiError, Result};
 use crate::filters::Filters;
 use crate::objects::amount::wire_labels;
-use crate::objects::removal;
 use crate::objects::removal::Kind;
-use crate::objects::revision;
-use crate::objects::secret_or_config::SecretOrConfig;
-use crate::objects::secret_or_config::Spec;
-use crate::objects::twin;
-use crate::objects::unknown;
+use crate::objects::secret_or_config::{SecretOrConfig, Spec};
+use crate::objects::{removal, revision, twin, unknown};
 use axum::Router;
-use axum::extract::Extension;
-use axum::extract::Path;
-use axum::extract::Query;
-use axum::extract::State;
+use axum::extract::{Extension, Path, Query, State};
 use axum::http::StatusCode;
-use axum::routing::get;
-use axum::routing::post;
-use serde::Deserialize;
-use serde::Serialize;
+use axum::routing::{get, post};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
@@ -172,9 +160,8 @@ async fn update(
     }
     sent.check_change(&old.spec)?;
     let data = sent.data()?.bytes().to_vec();
-    let labels = (sent.labels != old.spec.labels).then(|| wire::MaterialLabels {
-        labels: wire_labels(&sent.labels),
-    });
+    let labels = (sent.labels != old.spec.labels)
+        .then(|| wire::MaterialLabels { labels: wire_labels(&sent.labels) });
     if data.is_empty() && labels.is_none() {
         return Ok(());
     }

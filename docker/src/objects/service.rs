@@ -3,12 +3,8 @@
 use crate::error::Result;
 use crate::object_meta::ObjectMeta;
 use crate::objects::addresses::Networks;
-use crate::objects::revision;
-use crate::objects::spec::EndpointSpec;
-use crate::objects::spec::Mode;
-use crate::objects::spec::Port;
-use crate::objects::spec::ServiceSpec;
-use crate::objects::stopped;
+use crate::objects::spec::{EndpointSpec, Mode, Port, ServiceSpec};
+use crate::objects::{revision, stopped};
 use crate::time::rfc3339;
 use serde::Serialize;
 use weft_proto::wire;
@@ -115,9 +111,7 @@ impl Service {
             job_status: is_job.then(|| {
                 let run = service.run.unwrap_or_default();
                 JobStatus {
-                    job_iteration: Iteration {
-                        index: run.iteration,
-                    },
+                    job_iteration: Iteration { index: run.iteration },
                     last_execution: at(run.started_ms),
                 }
             }),
@@ -190,12 +184,8 @@ mod tests {
     use serde_json::Value;
 
     fn shown(service: wire::Service, running: u32) -> Value {
-        let listing = wire::ServiceListing {
-            service: Some(service),
-            running,
-            wanted: 3,
-            completed: 0,
-        };
+        let listing =
+            wire::ServiceListing { service: Some(service), running, wanted: 3, completed: 0 };
         let network = wire::Network {
             id: "net".to_owned(),
             subnet: "10.0.1.0/24".to_owned(),
@@ -214,10 +204,7 @@ mod tests {
                 started_ms: 1,
                 ..wire::UpdateStatus::default()
             });
-            wire::Service {
-                update,
-                ..wire::Service::default()
-            }
+            wire::Service { update, ..wire::Service::default() }
         };
         assert_eq!(shown(with(State::Completed), 1).get("UpdateStatus"), None);
         let state = |state, running| shown(with(state), running)["UpdateStatus"]["State"].clone();
@@ -235,10 +222,7 @@ mod tests {
                 ended_ms,
                 message: "1 of 3 tasks failed".to_owned(),
             };
-            let service = wire::Service {
-                update: Some(update),
-                ..wire::Service::default()
-            };
+            let service = wire::Service { update: Some(update), ..wire::Service::default() };
             shown(service, 3).get("UpdateStatus").cloned()
         };
         assert_eq!(paused(Some(2)).unwrap()["State"], "paused");
@@ -248,10 +232,7 @@ mod tests {
     #[test]
     fn what_clients_cannot_do_without_is_always_there() {
         let job = wire::ServiceSpec {
-            replicated_job: Some(wire::ReplicatedJobMode {
-                completions: 3,
-                max_concurrent: 0,
-            }),
+            replicated_job: Some(wire::ReplicatedJobMode { completions: 3, max_concurrent: 0 }),
             ..wire::ServiceSpec::default()
         };
         let service = shown(
@@ -268,10 +249,7 @@ mod tests {
         for (path, value) in [
             ("/Spec/Labels", "{}"),
             ("/Spec/EndpointSpec/Mode", "\"vip\""),
-            (
-                "/Spec/TaskTemplate/ContainerSpec/Image",
-                "\"weft.local/process\"",
-            ),
+            ("/Spec/TaskTemplate/ContainerSpec/Image", "\"weft.local/process\""),
             ("/Spec/Mode/ReplicatedJob/MaxConcurrent", "3"),
             ("/Endpoint/Spec/Mode", "\"vip\""),
             ("/Endpoint/Ports", "[]"),

@@ -1,36 +1,22 @@
 //! Handles requests about services.
 
-use crate::body::Body;
-use crate::body::Json;
-use crate::cluster::Cluster;
-use crate::cluster::STALE;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::body::{Body, Json};
+use crate::cluster::{Cluster, STALE};
+use crate::error::{ApiError, Result};
 use crate::filters::Filters;
 use crate::objects::addresses::Networks;
-use crate::objects::login;
-use crate::objects::revision;
 use crate::objects::service::Service;
 use crate::objects::spec::ServiceSpec;
-use crate::objects::stopped;
-use crate::objects::twin;
-use crate::objects::unknown;
+use crate::objects::{login, revision, stopped, twin, unknown};
 use crate::query::Flag;
 use axum::Router;
-use axum::extract::Path;
-use axum::extract::Query;
-use axum::extract::State;
-use axum::http::HeaderMap;
-use axum::http::StatusCode;
-use axum::routing::get;
-use axum::routing::post;
-use serde::Deserialize;
-use serde::Serialize;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::routing::{get, post};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tonic::Code;
-use tonic::Status;
-use weft_proto::spec;
-use weft_proto::wire;
+use tonic::{Code, Status};
+use weft_proto::{spec, wire};
 
 /// How often a change is tried again when the service changed between reading and writing it. Its own
 /// rolling update does that a few times a second.
@@ -61,14 +47,8 @@ pub(super) async fn fetch(
     let (mut services, mut networks) = (cluster.control(), cluster.control());
     let target = target.to_owned();
     let (services, networks) = futures::try_join!(
-        services.list_services(wire::ListServicesRequest {
-            target,
-            read: STALE,
-        }),
-        networks.list_networks(wire::ListNetworksRequest {
-            target: String::new(),
-            read: STALE,
-        }),
+        services.list_services(wire::ListServicesRequest { target, read: STALE }),
+        networks.list_networks(wire::ListNetworksRequest { target: String::new(), read: STALE }),
     )?;
     let networks = networks.into_inner().networks.into();
     Ok((services.into_inner().services, networks))
@@ -127,10 +107,7 @@ async fn create(
         spec.name = invented_name(image, cluster.now().as_millis().unsigned_abs());
     }
     warnings.extend(login::keep(&cluster, &headers, &spec).await?);
-    let request = wire::CreateServiceRequest {
-        spec: Some(spec),
-        request_id: String::new(),
-    };
+    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: String::new() };
     let id = match cluster.control().create_service(request).await {
         Ok(answer) => {
             let answer = answer.into_inner();
@@ -165,10 +142,7 @@ async fn made_at_once(
 }
 
 async fn fresh(cluster: &Cluster, target: &str) -> Result<Option<wire::Service>> {
-    let request = wire::ListServicesRequest {
-        target: target.to_owned(),
-        read: None,
-    };
+    let request = wire::ListServicesRequest { target: target.to_owned(), read: None };
     let found = cluster.control().list_services(request).await?;
     let found = found.into_inner().services.into_iter().next();
     Ok(found.and_then(|listing| listing.service))
@@ -178,10 +152,8 @@ async fn fresh(cluster: &Cluster, target: &str) -> Result<Option<wire::Service>>
 fn invented_name(image: &str, now: u64) -> String {
     let last = image.rsplit('/').next().unwrap_or_default();
     let plain = last.split([':', '@']).next().unwrap_or_default();
-    let plain: String = plain
-        .chars()
-        .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
-        .collect();
+    let plain: String =
+        plain.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
     let suffix = format!("-{now:x}");
     let plain: String = plain.chars().take(NAME_MAX - suffix.len()).collect();
     format!("{plain}{suffix}")
@@ -234,9 +206,7 @@ async fn update(
             false => {
                 let mut warnings = Vec::new();
                 let mut spec = match has_fixed_address(&stored) {
-                    true => with_network_ids(&cluster, &sent)
-                        .await?
-                        .lay(&stored, &mut warnings)?,
+                    true => with_network_ids(&cluster, &sent).await?.lay(&stored, &mut warnings)?,
                     false => sent.lay(&stored, &mut warnings)?,
                 };
                 stopped::keep_replicas(&service, &mut spec);
@@ -297,10 +267,7 @@ fn has_fixed_address(stored: &wire::ServiceSpec) -> bool {
 /// Names networks by ID, as stored specs do.
 async fn with_network_ids(cluster: &Cluster, sent: &ServiceSpec) -> Result<ServiceSpec> {
     let mut sent = sent.clone();
-    let request = wire::ListNetworksRequest {
-        target: String::new(),
-        read: STALE,
-    };
+    let request = wire::ListNetworksRequest { target: String::new(), read: STALE };
     let known = cluster.control().list_networks(request).await?.into_inner();
     sent.task_template.set_network_ids(&known.networks);
     Ok(sent)
@@ -340,10 +307,7 @@ async fn roll_back(cluster: &Cluster, service: &wire::Service) -> Result<Vec<Str
 }
 
 async fn remove(State(cluster): State<Cluster>, Path(id): Path<String>) -> Result<()> {
-    let request = wire::RemoveServiceRequest {
-        target: id,
-        request_id: String::new(),
-    };
+    let request = wire::RemoveServiceRequest { target: id, request_id: String::new() };
     cluster.control().remove_service(request).await?;
     Ok(())
 }

@@ -4,14 +4,11 @@ use crate::object_meta::ObjectMeta;
 use crate::objects::addresses::Networks;
 use crate::objects::amount::labels;
 use crate::objects::service::Iteration;
-use crate::objects::spec::Mode;
-use crate::objects::spec::Port;
-use crate::objects::spec::TaskSpec;
+use crate::objects::spec::{Mode, Port, TaskSpec};
 use crate::time::rfc3339;
 use serde::Serialize;
 use weft_proto::spec::Labels;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire;
 
 #[derive(Clone, Debug, Serialize)]
@@ -134,15 +131,11 @@ impl Task {
                     pid: 0,
                     exit_code: status.exit_code.unwrap_or_default(),
                 },
-                port_status: PortStatus {
-                    ports: ports.map(Port::of_host).collect(),
-                },
+                port_status: PortStatus { ports: ports.map(Port::of_host).collect() },
             },
             desired_state: desired(task.desired_state, mode),
             networks_attachments: attachments.collect(),
-            job_iteration: mode.is_job().then_some(Iteration {
-                index: task.iteration,
-            }),
+            job_iteration: mode.is_job().then_some(Iteration { index: task.iteration }),
             spec: (&spec).into(),
         }
     }

@@ -1,21 +1,16 @@
 //! Handles requests about tasks.
 
 use crate::body::Json;
-use crate::cluster::Cluster;
-use crate::cluster::STALE;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::cluster::{Cluster, STALE};
+use crate::error::{ApiError, Result};
 use crate::filters::Filters;
 use crate::objects::addresses::Networks;
 use crate::objects::amount::labels;
 use crate::objects::service_calls;
 use crate::objects::spec::Mode;
-use crate::objects::task::Task;
-use crate::objects::task::desired;
+use crate::objects::task::{Task, desired};
 use axum::Router;
-use axum::extract::Path;
-use axum::extract::Query;
-use axum::extract::State;
+use axum::extract::{Path, Query, State};
 use axum::routing::get;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -34,9 +29,7 @@ const KNOWN: [&str; 8] = [
 ];
 
 pub(super) fn routes() -> Router<Cluster> {
-    Router::new()
-        .route("/tasks", get(list))
-        .route("/tasks/{id}", get(inspect))
+    Router::new().route("/tasks", get(list)).route("/tasks/{id}", get(inspect))
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -85,11 +78,8 @@ async fn fetch(cluster: &Cluster, services: &[String]) -> Result<Found> {
         networks: Networks::default(),
     };
     for target in targets {
-        let request = wire::ListTasksRequest {
-            service: target.clone(),
-            node: String::new(),
-            read: STALE,
-        };
+        let request =
+            wire::ListTasksRequest { service: target.clone(), node: String::new(), read: STALE };
         let mut control = cluster.control();
         let tasks = async { Ok::<_, ApiError>(control.list_tasks(request).await?) };
         let (tasks, (services, networks)) =
@@ -130,9 +120,8 @@ fn fits(
         && filters.any("name", |start| full_name().starts_with(start))
         && filters.any("node", is_on)
         && filters.any("runtime", |runtime| runtime == "container")
-        && filters.any("_up-to-date", |wanted| {
-            is_current() == matches!(wanted.as_str(), "1" | "true")
-        })
+        && filters
+            .any("_up-to-date", |wanted| is_current() == matches!(wanted.as_str(), "1" | "true"))
         && filters.labels("label", &labels(spec.map_or(&[], |spec| &spec.labels)))
 }
 

@@ -4,8 +4,7 @@
 use crate::error::ApiError;
 use crate::objects::amount::labels;
 use axum::http::StatusCode;
-use weft_proto::spec::DOCKER_STACK_LABEL;
-use weft_proto::spec::Labels;
+use weft_proto::spec::{DOCKER_STACK_LABEL, Labels};
 use weft_proto::wire;
 
 /// Checks whether an object with these labels may have been refused for that reason.

@@ -1,9 +1,7 @@
 //! Refuses fields of requests that Weft does not know, if they are set to something.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use serde::Deserialize;
-use serde::Serialize;
+use crate::error::{ApiError, Result};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -95,15 +93,10 @@ mod tests {
         }
         impl Default for Lists {
             fn default() -> Self {
-                Lists {
-                    names: vec!["default".to_owned()],
-                }
+                Lists { names: vec!["default".to_owned()] }
             }
         }
-        assert_eq!(
-            read::<Lists>(json!({"names": null})).unwrap(),
-            Lists::default()
-        );
+        assert_eq!(read::<Lists>(json!({"names": null})).unwrap(), Lists::default());
         assert!(read::<Lists>(json!({"names": 1})).is_err());
     }
 }

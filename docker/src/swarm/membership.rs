@@ -1,21 +1,16 @@
 //! Creates a cluster, joins this node to one, and takes it out again.
 
-use crate::body::Body;
-use crate::body::Json;
-use crate::cluster::Cluster;
-use crate::cluster::STALE;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::body::{Body, Json};
+use crate::cluster::{Cluster, STALE};
+use crate::error::{ApiError, Result};
 use crate::node::Availability;
 use crate::query::Flag;
 use crate::swarm::spec::SwarmSpec;
-use axum::extract::Query;
-use axum::extract::State;
+use axum::extract::{Query, State};
 use serde::Deserialize;
 use std::time::Duration;
 use tokio::time::sleep;
-use weft_proto::defaults::CERTIFICATE_TTLS;
-use weft_proto::defaults::SUBNET_PREFIX;
+use weft_proto::defaults::{CERTIFICATE_TTLS, SUBNET_PREFIX};
 use weft_proto::wire;
 
 /// How often an approval is asked for before the client is told to come back; as long as Docker waits
@@ -83,10 +78,7 @@ impl InitRequest {
             ingress_pool: String::new(),
             force_new_cluster: self.force_new_cluster,
             autolock: self.auto_lock_managers || self.spec.encryption_config.auto_lock_managers,
-            data_ports: Some(wire::DataPorts {
-                vxlan: self.data_path_port,
-                wireguard: 0,
-            }),
+            data_ports: Some(wire::DataPorts { vxlan: self.data_path_port, wireguard: 0 }),
             availability: availability(&self.availability)?,
         })
     }
@@ -217,9 +209,7 @@ pub(super) async fn leave(
     if info.state == "none" {
         return Err(ApiError::unavailable("This node is not part of a swarm"));
     }
-    let request = wire::LeaveRequest {
-        force: query.force.is_on(),
-    };
+    let request = wire::LeaveRequest { force: query.force.is_on() };
     let note = cluster.node()?.leave(request).await?.into_inner().note;
     if !note.is_empty() {
         tracing::info!(note, "this node left its cluster");
@@ -255,15 +245,9 @@ mod tests {
     fn what_a_cluster_cannot_have_is_refused() {
         for (text, words) in [
             (r#"{"SubnetSize":26}"#, "SubnetSize"),
-            (
-                r#"{"Spec":{"CAConfig":{"NodeCertExpiry":9000000000}}}"#,
-                "NodeCertExpiry",
-            ),
+            (r#"{"Spec":{"CAConfig":{"NodeCertExpiry":9000000000}}}"#, "NodeCertExpiry"),
             (r#"{"ListenAddr":"192.0.2.1:2377"}"#, "ListenAddr"),
-            (
-                r#"{"Availability":"busy"}"#,
-                "expected active, pause or drain",
-            ),
+            (r#"{"Availability":"busy"}"#, "expected active, pause or drain"),
         ] {
             let refused = read(text).unwrap_err();
             assert!(refused.message.contains(words), "{refused}");

@@ -14,8 +14,7 @@ use crate::cluster::Cluster;
 use crate::error::Result;
 use axum::Router;
 use axum::extract::State;
-use axum::routing::get;
-use axum::routing::post;
+use axum::routing::{get, post};
 use serde::Serialize;
 use weft_proto::wire;
 
@@ -57,11 +56,8 @@ async fn inspect(State(cluster): State<Cluster>) -> Result<Json<Swarm>> {
 
 /// The standing join token of a role; with `rotate` a new one.
 async fn join_token(cluster: &Cluster, role: wire::NodeRole, rotate: bool) -> Result<String> {
-    let request = wire::GetJoinTokenRequest {
-        role: role.into(),
-        rotate,
-        request_id: String::new(),
-    };
+    let request =
+        wire::GetJoinTokenRequest { role: role.into(), rotate, request_id: String::new() };
     let answer = cluster.control().get_join_token(request).await?;
     Ok(answer.into_inner().token)
 }

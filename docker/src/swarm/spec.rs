@@ -1,9 +1,7 @@
 //! Defines the settings of a swarm, and refuses those that Weft does not have.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use serde::Deserialize;
-use serde::Serialize;
+use crate::error::{ApiError, Result};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -90,9 +88,7 @@ impl SwarmSpec {
                 node_cert_expiry: certificate_ttl_ms.saturating_mul(1_000_000),
                 ..CaConfig::default()
             },
-            encryption_config: EncryptionConfig {
-                auto_lock_managers: autolock,
-            },
+            encryption_config: EncryptionConfig { auto_lock_managers: autolock },
             ..SwarmSpec::default()
         }
     }
@@ -114,34 +110,25 @@ impl SwarmSpec {
                 "Orchestration.TaskHistoryRetentionLimit",
                 history.is_some_and(|limit| limit != defaults::TASK_HISTORY),
             ),
-            (
-                "Raft.SnapshotInterval",
-                !matches!(raft.snapshot_interval, 0 | 10_000),
-            ),
+            ("Raft.SnapshotInterval", !matches!(raft.snapshot_interval, 0 | 10_000)),
             ("Raft.KeepOldSnapshots", raft.keep_old_snapshots != 0),
             (
                 "Raft.LogEntriesForSlowFollowers",
                 !matches!(raft.log_entries_for_slow_followers, 0 | 500),
             ),
-            (
-                "Raft.ElectionTick",
-                !matches!(raft.election_tick, 0 | 3 | 10),
-            ),
+            ("Raft.ElectionTick", !matches!(raft.election_tick, 0 | 3 | 10)),
             ("Raft.HeartbeatTick", !matches!(raft.heartbeat_tick, 0 | 1)),
             (
                 "Dispatcher.HeartbeatPeriod",
                 ![0, heartbeat].contains(&self.dispatcher.heartbeat_period),
             ),
             ("CAConfig.ExternalCAs", !self.ca.external_cas.is_empty()),
-            (
-                "TaskDefaults.LogDriver",
-                self.task_defaults.log_driver.is_some(),
-            ),
+            ("TaskDefaults.LogDriver", self.task_defaults.log_driver.is_some()),
         ];
         match refused.into_iter().find(|(_, refused)| *refused) {
-            Some((field, _)) => Err(ApiError::unsupported(format!(
-                "Weft has no setting {field}: leave it out"
-            ))),
+            Some((field, _)) => {
+                Err(ApiError::unsupported(format!("Weft has no setting {field}: leave it out")))
+            }
             None => Ok(()),
         }
     }
@@ -176,15 +163,9 @@ mod tests {
     #[test]
     fn settings_that_weft_lacks_are_refused_by_name() {
         for (text, field) in [
-            (
-                r#"{"Orchestration":{"TaskHistoryRetentionLimit":9}}"#,
-                "TaskHistoryRetentionLimit",
-            ),
+            (r#"{"Orchestration":{"TaskHistoryRetentionLimit":9}}"#, "TaskHistoryRetentionLimit"),
             (r#"{"Dispatcher":{"HeartbeatPeriod":1}}"#, "HeartbeatPeriod"),
-            (
-                r#"{"CAConfig":{"ExternalCAs":[{"URL":"x"}]}}"#,
-                "ExternalCAs",
-            ),
+            (r#"{"CAConfig":{"ExternalCAs":[{"URL":"x"}]}}"#, "ExternalCAs"),
         ] {
             let refused = read(text).check().unwrap_err();
             assert_eq!(refused.status.as_u16(), 501);

@@ -1,12 +1,10 @@
 //! Unlocks this manager after a restart, and returns the key for it.
 
-use crate::body::Body;
-use crate::body::Json;
+use crate::body::{Body, Json};
 use crate::cluster::Cluster;
 use crate::error::Result;
 use axum::extract::State;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
 /// Not `Debug`: the key must not get into logs.
@@ -20,13 +18,7 @@ pub(super) struct UnlockKey {
 pub(super) async fn unlock_key(State(cluster): State<Cluster>) -> Result<Json<UnlockKey>> {
     let request = wire::GetClusterRequest { read: None };
     let mut unlock_key = String::new();
-    if cluster
-        .control()
-        .get_cluster(request)
-        .await?
-        .get_ref()
-        .autolock
-    {
+    if cluster.control().get_cluster(request).await?.get_ref().autolock {
         let request = wire::GetUnlockKeyRequest { rotate: false };
         let answer = cluster.control().get_unlock_key(request).await?;
         unlock_key = answer.into_inner().unlock_key;
@@ -38,9 +30,7 @@ pub(super) async fn unlock(
     State(cluster): State<Cluster>,
     Body(key): Body<UnlockKey>,
 ) -> Result<()> {
-    let request = wire::UnlockRequest {
-        unlock_key: key.unlock_key,
-    };
+    let request = wire::UnlockRequest { unlock_key: key.unlock_key };
     cluster.node()?.unlock(request).await?;
     Ok(())
 }

@@ -6,8 +6,7 @@ use crate::error::Result;
 use crate::query::Flag;
 use crate::swarm::join_token;
 use crate::swarm::spec::SwarmSpec;
-use axum::extract::Query;
-use axum::extract::State;
+use axum::extract::{Query, State};
 use serde::Deserialize;
 use weft_proto::wire;
 
@@ -43,9 +42,7 @@ pub(super) async fn update(
     }
     let autolock = spec.encryption_config.auto_lock_managers;
     if autolock != present.autolock {
-        control
-            .set_autolock(wire::SetAutolockRequest { autolock })
-            .await?;
+        control.set_autolock(wire::SetAutolockRequest { autolock }).await?;
     }
     if query.rotate_worker_token.is_on() {
         join_token(&cluster, wire::NodeRole::Worker, true).await?;

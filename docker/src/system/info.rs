@@ -3,8 +3,7 @@
 use crate::body::Json;
 use crate::cluster::Cluster;
 use crate::engine;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::system::machine::Machine;
 use crate::system::swarm_state::SwarmState;
 use crate::time::rfc3339;
@@ -12,9 +11,7 @@ use crate::version::SERVER_VERSION;
 use axum::body::to_bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
-use serde_json::Map;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Map, Value, json};
 use weft_proto::wire;
 
 /// Limit of the engine's own answer, which has some KB.
@@ -29,10 +26,7 @@ pub(super) async fn info(State(cluster): State<Cluster>) -> Result<Json<Value>> 
     let swarm = SwarmState::ask(&cluster, local).await;
     let swarm = serde_json::to_value(swarm);
     let swarm = swarm.map_err(|err| {
-        ApiError::new(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            format!("cannot write JSON: {err}"),
-        )
+        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("cannot write JSON: {err}"))
     })?;
     info.insert("Swarm".to_owned(), swarm);
     Ok(Json(Value::Object(info)))

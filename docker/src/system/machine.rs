@@ -52,9 +52,7 @@ fn value<'a>(release: &'a str, key: &str) -> Option<&'a str> {
 
 /// Reads the total memory, which the kernel writes in KiB.
 fn memory(meminfo: &str) -> u64 {
-    let total = meminfo
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"));
+    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
     let number = total.and_then(|total| total.split_whitespace().next()?.parse::<u64>().ok());
     number.unwrap_or_default().saturating_mul(1024)
 }
@@ -67,10 +65,7 @@ mod tests {
     fn files_of_the_system_are_read_as_they_are_written() {
         let release =
             "NAME=Debian\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\nVERSION_ID='12'\n";
-        assert_eq!(
-            value(release, "PRETTY_NAME"),
-            Some("Debian GNU/Linux 12 (bookworm)")
-        );
+        assert_eq!(value(release, "PRETTY_NAME"), Some("Debian GNU/Linux 12 (bookworm)"));
         assert_eq!(value(release, "VERSION_ID"), Some("12"));
         assert_eq!(value(release, "VERSION"), None);
         assert_eq!(memory("MemFree: 1 kB\nMemTotal:       16 kB\n"), 16384);

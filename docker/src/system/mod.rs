@@ -8,15 +8,13 @@ use crate::body::Json;
 use crate::cluster::Cluster;
 use crate::system::machine::Machine;
 use crate::system::swarm_state::LocalNodeState;
-use crate::version::ApiVersion;
-use crate::version::SERVER_VERSION;
+use crate::version::{ApiVersion, SERVER_VERSION};
 use axum::Router;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
 use axum::routing::get;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
 pub(crate) fn routes() -> Router<Cluster> {
     Router::new()
@@ -35,10 +33,7 @@ async fn ping(State(cluster): State<Cluster>) -> impl IntoResponse {
     });
     let headers = [
         ("Swarm", swarm),
-        (
-            header::CACHE_CONTROL.as_str(),
-            "no-cache, no-store, must-revalidate",
-        ),
+        (header::CACHE_CONTROL.as_str(), "no-cache, no-store, must-revalidate"),
         (header::PRAGMA.as_str(), "no-cache"),
     ];
     (headers, "OK")

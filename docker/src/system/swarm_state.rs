@@ -1,7 +1,6 @@
 //! Describes the node's place in its cluster, as `docker info` shows it.
 
-use crate::cluster::Cluster;
-use crate::cluster::STALE;
+use crate::cluster::{Cluster, STALE};
 use crate::swarm::ClusterInfo;
 use serde::Serialize;
 use tonic::Code;
@@ -92,10 +91,10 @@ impl SwarmState {
 
     /// What the daemon knows itself.
     fn of(local: wire::InfoResponse) -> Self {
-        let managers = local.manager_addrs.into_iter().map(|addr| RemoteManager {
-            node_id: String::new(),
-            addr,
-        });
+        let managers = local
+            .manager_addrs
+            .into_iter()
+            .map(|addr| RemoteManager { node_id: String::new(), addr });
         let managers: Vec<_> = managers.collect();
         SwarmState {
             node_id: local.node_id,

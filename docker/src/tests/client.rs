@@ -51,29 +51,17 @@ async fn dockers_command_line_shows_nodes_and_tokens_and_changes_nodes() {
     let fake = two_nodes();
     let served = Served::start(fake.connect());
     let info = served.docker(&["info"]).await;
-    for words in [
-        "Swarm: active",
-        "Is Manager: true",
-        "Nodes: 2",
-        "Node Address: 192.0.2.1",
-    ] {
+    for words in ["Swarm: active", "Is Manager: true", "Nodes: 2", "Node Address: 192.0.2.1"] {
         assert!(info.contains(words), "{info}");
     }
     let nodes = served.docker(&["node", "ls"]).await;
-    assert!(
-        nodes.contains(" *   n1") && nodes.contains("Leader"),
-        "{nodes}"
-    );
-    let node = served
-        .docker(&["node", "inspect", "--pretty", "self"])
-        .await;
+    assert!(nodes.contains(" *   n1") && nodes.contains("Leader"), "{nodes}");
+    let node = served.docker(&["node", "inspect", "--pretty", "self"]).await;
     assert!(node.contains("n1") && node.contains("disk=ssd"), "{node}");
     let join = served.docker(&["swarm", "join-token", "worker"]).await;
     let command = "docker swarm join --token WEFT-1-secret 192.0.2.1:2377";
     assert!(join.contains(command), "{join}");
-    served
-        .docker(&["node", "update", "--availability", "drain", "n2"])
-        .await;
+    served.docker(&["node", "update", "--availability", "drain", "n2"]).await;
     let asked: Vec<wire::UpdateNodeRequest> = fake.asked("UpdateNode");
     assert_eq!(asked[0].availability(), wire::Availability::Drain);
     assert_eq!(asked[0].version, 7);

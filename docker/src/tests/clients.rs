@@ -1,10 +1,7 @@
 //! Replays what programs that are built on Docker's API send, and reads what they read of the answers.
 
 use super::client::Served;
-use super::services::WEB;
-use super::services::cluster_with_web;
-use super::services::query;
-use super::services::task;
+use super::services::{WEB, cluster_with_web, query, task};
 use super::*;
 use serde_json::json;
 
@@ -13,10 +10,8 @@ const NODE: &str = "n1id";
 /// Two nodes, and a service with one task that runs.
 fn cluster() -> FakeCluster {
     let mut running = task("t1", 1, "httpd");
-    running.addresses = vec![wire::TaskAddress {
-        network_id: "net".to_owned(),
-        addr: "10.0.1.5".to_owned(),
-    }];
+    running.addresses =
+        vec![wire::TaskAddress { network_id: "net".to_owned(), addr: "10.0.1.5".to_owned() }];
     let tasks = wire::ListTasksResponse {
         tasks: vec![running],
         nodes: vec![node(NODE, "n1")],
@@ -91,26 +86,14 @@ async fn swarm_cronjob_starts_a_job_by_a_forced_update() {
 #[tokio::test]
 async fn shepherd_compares_images_before_and_after_an_update() {
     let served = Served::start(cluster().connect());
-    let version = served
-        .docker(&["version", "-f", "{{.Server.Version}}"])
-        .await;
+    let version = served.docker(&["version", "-f", "{{.Server.Version}}"]).await;
     assert!(version.as_str() > "17.05", "{version}");
-    let names = [
-        "service",
-        "ls",
-        "--quiet",
-        "--filter",
-        "label=traefik.enable",
-    ];
-    let names = served
-        .docker(&[&names[..], &["--format", "{{.Name}}"]].concat())
-        .await;
+    let names = ["service", "ls", "--quiet", "--filter", "label=traefik.enable"];
+    let names = served.docker(&[&names[..], &["--format", "{{.Name}}"]].concat()).await;
     assert_eq!(names.trim(), "web");
     for spec in ["Spec", "PreviousSpec"] {
         let image = format!("{{{{.{spec}.TaskTemplate.ContainerSpec.Image}}}}");
-        let image = served
-            .docker(&["service", "inspect", "web", "-f", &image])
-            .await;
+        let image = served.docker(&["service", "inspect", "web", "-f", &image]).await;
         assert_eq!(image.trim(), "weft.local/process", "{spec}");
     }
 }
@@ -118,20 +101,12 @@ async fn shepherd_compares_images_before_and_after_an_update() {
 #[tokio::test]
 async fn terraform_finds_the_mode_of_an_endpoint_and_no_containers_to_wait_for() {
     let cluster = cluster().connect();
-    let service = read(
-        &cluster,
-        &format!("/v1.41/services/{WEB}?insertDefaults=false"),
-    )
-    .await;
+    let service = read(&cluster, &format!("/v1.41/services/{WEB}?insertDefaults=false")).await;
     assert_eq!(service["Endpoint"]["Spec"]["Mode"], "vip");
     let filter = query(&json!({"service": {"web": true}}).to_string());
     let task = read(&cluster, &format!("/v1.41/tasks?filters={filter}")).await[0].clone();
     assert_eq!(task["Status"]["ContainerStatus"]["ContainerID"], "");
     let removed = ask(&cluster, "GET", "/v1.41/containers/x/json", "").await;
     assert_eq!(removed.status, StatusCode::NOT_FOUND);
-    assert!(
-        removed.text.contains("No such container"),
-        "{}",
-        removed.text
-    );
+    assert!(removed.text.contains("No such container"), "{}", removed.text);
 }

@@ -3,10 +3,8 @@
 use super::*;
 use crate::engine::Engine;
 use std::path::Path;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::UnixListener;
-use tokio::net::UnixStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
 
 /// Engine with an old version that echoes: paths as JSON, and upgraded connections byte by byte.
@@ -49,18 +47,8 @@ async fn requests_about_containers_reach_the_engine_in_a_version_that_it_speaks(
     // The context of a build has no limit.
     let context = "x".repeat(6 << 20);
     for (method, path, body, reached) in [
-        (
-            "GET",
-            "/v1.44/containers/json?all=1",
-            "",
-            "/v1.41/containers/json?all=1",
-        ),
-        (
-            "GET",
-            "/v1.30/images/a/b/json",
-            "",
-            "/v1.30/images/a/b/json",
-        ),
+        ("GET", "/v1.44/containers/json?all=1", "", "/v1.41/containers/json?all=1"),
+        ("GET", "/v1.30/images/a/b/json", "", "/v1.30/images/a/b/json"),
         ("GET", "/volumes", "", "/volumes"),
         ("POST", "/v1.44/build?t=a", &context, "/v1.41/build?t=a"),
     ] {
@@ -115,10 +103,7 @@ async fn a_terminal_is_connected_to_its_container_until_both_sides_hang_up() {
 async fn networks_of_the_engine_stand_beside_those_of_the_cluster() {
     let network = wire::Network {
         id: "w1".to_owned(),
-        spec: Some(wire::NetworkSpec {
-            name: "shop".to_owned(),
-            ..wire::NetworkSpec::default()
-        }),
+        spec: Some(wire::NetworkSpec { name: "shop".to_owned(), ..wire::NetworkSpec::default() }),
         ..wire::Network::default()
     };
     let found = wire::ListNetworksResponse {
@@ -129,12 +114,7 @@ async fn networks_of_the_engine_stand_beside_those_of_the_cluster() {
     let fake = two_nodes().answers("ListNetworks", &found);
     let cluster = fake.connect_with(engine_in(dir.path()));
     let networks = ask(&cluster, "GET", "/v1.44/networks", "").await.json();
-    let names: Vec<_> = networks
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|n| &n["Name"])
-        .collect();
+    let names: Vec<_> = networks.as_array().unwrap().iter().map(|n| &n["Name"]).collect();
     assert_eq!(names, ["shop", "bridge"]);
     // As docker compose creates one.
     let new = r#"{"Name":"app_default","Driver":""}"#;

@@ -12,11 +12,8 @@ mod stacks;
 use crate::cluster::Cluster;
 use crate::fake::FakeCluster;
 use crate::server::routes;
-use axum::body::Body;
-use axum::body::to_bytes;
-use axum::http::HeaderMap;
-use axum::http::Request;
-use axum::http::StatusCode;
+use axum::body::{Body, to_bytes};
+use axum::http::{HeaderMap, Request, StatusCode};
 use serde_json::Value;
 use tower::ServiceExt;
 use weft_proto::wire;
@@ -36,11 +33,8 @@ impl Answer {
 }
 
 async fn ask(cluster: &Cluster, method: &str, path: &str, body: &str) -> Answer {
-    let request = Request::builder()
-        .method(method)
-        .uri(path)
-        .body(Body::from(body.to_owned()))
-        .unwrap();
+    let request =
+        Request::builder().method(method).uri(path).body(Body::from(body.to_owned())).unwrap();
     let answer = routes(cluster.clone()).oneshot(request).await.unwrap();
     let (parts, body) = answer.into_parts();
     let body = to_bytes(body, usize::MAX).await.unwrap();
@@ -52,10 +46,7 @@ async fn ask(cluster: &Cluster, method: &str, path: &str, body: &str) -> Answer 
 }
 
 fn label(key: &str, value: &str) -> wire::Label {
-    wire::Label {
-        key: key.to_owned(),
-        value: value.to_owned(),
-    }
+    wire::Label { key: key.to_owned(), value: value.to_owned() }
 }
 
 fn node(id: &str, hostname: &str) -> wire::Node {
@@ -117,10 +108,7 @@ fn two_nodes() -> FakeCluster {
             certificate_ttl_ms: 86_400_000,
             ..wire::ClusterSettings::default()
         }),
-        meta: Some(wire::Meta {
-            version: 3,
-            ..wire::Meta::default()
-        }),
+        meta: Some(wire::Meta { version: 3, ..wire::Meta::default() }),
         ..wire::GetClusterResponse::default()
     };
     let token = wire::GetJoinTokenResponse {

@@ -27,12 +27,7 @@ async fn errors_are_json_and_have_the_headers_too() {
         ("PATCH", "/nodes", 404, "page not found"),
         ("GET", "/v1.99/info", 400, "client version 1.99 is too new"),
         ("GET", "/nodes/zz", 404, "node zz not found"),
-        (
-            "GET",
-            "/nodes?filters=%7B%22colour%22%3A%5B%22red%22%5D%7D",
-            400,
-            "colour",
-        ),
+        ("GET", "/nodes?filters=%7B%22colour%22%3A%5B%22red%22%5D%7D", 400, "colour"),
         ("POST", "/nodes/n1/update", 400, "invalid Availability"),
     ] {
         let refused = ask(&cluster, method, path, "").await;
@@ -96,11 +91,7 @@ async fn an_update_of_a_node_brings_the_version_that_the_client_saw() {
         .refuses("UpdateNode", outdated);
     let late = ask(&fake.connect(), "POST", "/nodes/c3/update?version=6", spec).await;
     assert_eq!(late.status, StatusCode::INTERNAL_SERVER_ERROR);
-    assert!(
-        late.text.contains("update out of sequence"),
-        "{}",
-        late.text
-    );
+    assert!(late.text.contains("update out of sequence"), "{}", late.text);
 }
 
 #[tokio::test]
@@ -111,19 +102,13 @@ async fn ansible_finds_all_settings_of_the_swarm_and_sends_them_back_unchanged()
     assert_eq!(swarm["Version"]["Index"], 3);
     assert_eq!(swarm["JoinTokens"]["Worker"], "WEFT-1-secret");
     assert!(swarm["Spec"]["TaskDefaults"].is_object());
-    assert_eq!(
-        swarm["Spec"]["CAConfig"]["NodeCertExpiry"],
-        86_400_000_000_000_u64
-    );
+    assert_eq!(swarm["Spec"]["CAConfig"]["NodeCertExpiry"], 86_400_000_000_000_u64);
     let spec = swarm["Spec"].to_string();
     let path = "/swarm/update?version=3&rotateWorkerToken=true&rotateManagerToken=false";
     let done = ask(&cluster, "POST", path, &spec).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
     let updates: Vec<wire::UpdateClusterRequest> = fake.asked("UpdateCluster");
-    assert_eq!(
-        (updates[0].version, updates[0].certificate_ttl_ms),
-        (3, None)
-    );
+    assert_eq!((updates[0].version, updates[0].certificate_ttl_ms), (3, None));
     let tokens: Vec<wire::GetJoinTokenRequest> = fake.asked("GetJoinToken");
     let rotated: Vec<_> = tokens.iter().filter(|token| token.rotate).collect();
     assert_eq!(rotated.len(), 1);
@@ -154,10 +139,7 @@ async fn a_node_without_a_cluster_is_told_by_dockers_code_and_sentence() {
     let mut status = Status::failed_precondition("this node is not part of a cluster");
     let metadata = status.metadata_mut();
     metadata.insert(NOT_A_MANAGER, MetadataValue::from_static("1"));
-    let info = wire::InfoResponse {
-        state: "none".to_owned(),
-        ..wire::InfoResponse::default()
-    };
+    let info = wire::InfoResponse { state: "none".to_owned(), ..wire::InfoResponse::default() };
     let fake = FakeCluster::default()
         .refuses("GetCluster", status.clone())
         .refuses("ListNodes", status)
@@ -176,10 +158,7 @@ async fn a_node_without_a_cluster_is_told_by_dockers_code_and_sentence() {
 
 #[tokio::test]
 async fn logs_and_events_are_streamed_until_they_end() {
-    let service = wire::Service {
-        id: "s1".to_owned(),
-        ..wire::Service::default()
-    };
+    let service = wire::Service { id: "s1".to_owned(), ..wire::Service::default() };
     let found = wire::ListServicesResponse {
         services: vec![wire::ServiceListing {
             service: Some(service),
@@ -194,10 +173,7 @@ async fn logs_and_events_are_streamed_until_they_end() {
     };
     let network = wire::Network {
         id: "w1".to_owned(),
-        spec: Some(wire::NetworkSpec {
-            name: "shop".to_owned(),
-            ..wire::NetworkSpec::default()
-        }),
+        spec: Some(wire::NetworkSpec { name: "shop".to_owned(), ..wire::NetworkSpec::default() }),
         ..wire::Network::default()
     };
     let kind = wire::object::Kind::Network(network);
@@ -205,22 +181,14 @@ async fn logs_and_events_are_streamed_until_they_end() {
     let change = wire::WatchChange {
         revision: 9,
         at_ms: 1_600_000_000_000,
-        steps: vec![wire::WatchStep {
-            kind: Some(put),
-            before: None,
-        }],
+        steps: vec![wire::WatchStep { kind: Some(put), before: None }],
         ..wire::WatchChange::default()
     };
     let progress = wire::WatchProgress { revision: 9 };
-    let events = [
-        wire::watch_event::Kind::Change(change),
-        wire::watch_event::Kind::Progress(progress),
-    ];
+    let events =
+        [wire::watch_event::Kind::Change(change), wire::watch_event::Kind::Progress(progress)];
     let events = events.map(|kind| wire::WatchEvent { kind: Some(kind) });
-    let present = wire::GetClusterResponse {
-        revision: 9,
-        ..wire::GetClusterResponse::default()
-    };
+    let present = wire::GetClusterResponse { revision: 9, ..wire::GetClusterResponse::default() };
     let fake = FakeCluster::default()
         .answers("ListServices", &found)
         .answers("GetCluster", &present)
@@ -228,20 +196,14 @@ async fn logs_and_events_are_streamed_until_they_end() {
         .streams("Watch", &events);
     let cluster = fake.connect();
     let logs = ask(&cluster, "GET", "/v1.44/services/web/logs?stdout=1", "").await;
-    assert_eq!(
-        logs.headers["Content-Type"],
-        "application/vnd.docker.multiplexed-stream"
-    );
+    assert_eq!(logs.headers["Content-Type"], "application/vnd.docker.multiplexed-stream");
     assert_eq!(logs.text, "\u{1}\0\0\0\0\0\0\u{6}hello\n");
     let path = "/events?since=1500000000&until=1650000000";
     let events = ask(&cluster, "GET", path, "").await;
     assert_eq!(events.text.lines().count(), 1, "{}", events.text);
     assert_eq!(events.json()["Actor"]["Attributes"]["type"], "overlay");
     let asked: Vec<wire::WatchRequest> = fake.asked("Watch");
-    assert_eq!(
-        (asked[0].since_ms, asked[0].until_revision),
-        (1_500_000_000_000, 9)
-    );
+    assert_eq!((asked[0].since_ms, asked[0].until_revision), (1_500_000_000_000, 9));
 }
 
 #[tokio::test]

@@ -10,17 +10,11 @@ fn found(name: &str) -> wire::ListMaterialsResponse {
             labels: vec![label("a", "1")],
             template: false,
         }),
-        versions: vec![wire::MaterialVersion {
-            number: 1,
-            ..wire::MaterialVersion::default()
-        }],
+        versions: vec![wire::MaterialVersion { number: 1, ..wire::MaterialVersion::default() }],
         ..wire::Material::default()
     };
     wire::ListMaterialsResponse {
-        materials: vec![wire::MaterialListing {
-            material: Some(object),
-            used_by: Vec::new(),
-        }],
+        materials: vec![wire::MaterialListing { material: Some(object), used_by: Vec::new() }],
         ..wire::ListMaterialsResponse::default()
     }
 }
@@ -32,10 +26,7 @@ async fn labels_and_data_change_and_the_same_labels_do_not() {
         .answers("UpdateSecret", &wire::UpdateMaterialResponse::default());
     let cluster = fake.connect();
     let secret = ask(&cluster, "GET", "/secrets/pw", "").await.json();
-    let path = format!(
-        "/secrets/pwid/update?version={}",
-        secret["Version"]["Index"]
-    );
+    let path = format!("/secrets/pwid/update?version={}", secret["Version"]["Index"]);
     for spec in [
         r#"{"Name":"pw","Labels":{"a":"1"}}"#,
         r#"{"Name":"pw","Labels":{"a":"2"}}"#,
@@ -48,19 +39,14 @@ async fn labels_and_data_change_and_the_same_labels_do_not() {
     assert_eq!(asked.len(), 2, "the first one changes nothing");
     let labels = asked[0].labels.clone().unwrap().labels;
     assert_eq!((labels, asked[0].data.len()), (vec![label("a", "2")], 0));
-    assert_eq!(
-        (&asked[1].labels, asked[1].data.as_slice()),
-        (&None, &b"new"[..])
-    );
+    assert_eq!((&asked[1].labels, asked[1].data.as_slice()), (&None, &b"new"[..]));
     let old = ask(&cluster, "POST", "/secrets/pwid/update?version=1", "{}").await;
     assert!(old.text.contains("update out of sequence"));
 }
 
 #[tokio::test]
 async fn secrets_are_found_by_all_names_of_a_stack_at_once() {
-    let cluster = FakeCluster::default()
-        .answers("ListConfigs", &found("site"))
-        .connect();
+    let cluster = FakeCluster::default().answers("ListConfigs", &found("site")).connect();
     for (filter, count) in [
         (r#"{"name":{"site":true,"other":true}}"#, 1),
         (r#"{"names":["sit"]}"#, 0),
@@ -71,10 +57,7 @@ async fn secrets_are_found_by_all_names_of_a_stack_at_once() {
         let list = ask(&cluster, "GET", &path, "").await.json();
         assert_eq!(list.as_array().unwrap().len(), count, "{filter}");
     }
-    assert_eq!(
-        ask(&cluster, "GET", "/configs", "").await.json()[0]["ID"],
-        "pwid"
-    );
+    assert_eq!(ask(&cluster, "GET", "/configs", "").await.json()[0]["ID"], "pwid");
 }
 
 #[tokio::test]

@@ -2,8 +2,7 @@
 
 use super::*;
 use tonic::Status;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 
 pub(super) const WEB: &str = "4zv3k7c1m0b9x8w2q5t6r7y8u";
 
@@ -22,15 +21,9 @@ pub(super) fn web(replicas: u32, version: u64) -> wire::ListServicesResponse {
     };
     let service = wire::Service {
         id: WEB.to_owned(),
-        meta: Some(wire::Meta {
-            version,
-            ..wire::Meta::default()
-        }),
+        meta: Some(wire::Meta { version, ..wire::Meta::default() }),
         spec: Some(spec),
-        vips: vec![wire::VirtualIp {
-            network_id: "net".to_owned(),
-            addr: "10.0.1.2".to_owned(),
-        }],
+        vips: vec![wire::VirtualIp { network_id: "net".to_owned(), addr: "10.0.1.2".to_owned() }],
         ..wire::Service::default()
     };
     wire::ListServicesResponse {
@@ -54,16 +47,11 @@ fn networks() -> wire::ListNetworksResponse {
         }),
         ..wire::Network::default()
     };
-    wire::ListNetworksResponse {
-        networks: vec![network],
-        ..wire::ListNetworksResponse::default()
-    }
+    wire::ListNetworksResponse { networks: vec![network], ..wire::ListNetworksResponse::default() }
 }
 
 pub(super) fn cluster_with_web() -> FakeCluster {
-    FakeCluster::default()
-        .answers("ListServices", &web(2, 7))
-        .answers("ListNetworks", &networks())
+    FakeCluster::default().answers("ListServices", &web(2, 7)).answers("ListNetworks", &networks())
 }
 
 pub(super) fn query(filters: &str) -> String {
@@ -128,10 +116,7 @@ async fn a_stopped_service_has_no_replicas_and_keeps_their_number() {
     let mut service = ask(&cluster, "GET", "/services/web", "").await.json();
     assert_eq!(service["Spec"]["Mode"]["Replicated"]["Replicas"], 0);
     assert_eq!(service["UpdateStatus"]["State"], "completed");
-    let path = format!(
-        "/services/web/update?version={}",
-        service["Version"]["Index"]
-    );
+    let path = format!("/services/web/update?version={}", service["Version"]["Index"]);
     for (sent, replicas) in [(0, 3), (5, 5)] {
         service["Spec"]["Mode"]["Replicated"]["Replicas"] = sent.into();
         let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
@@ -173,10 +158,7 @@ async fn an_update_of_a_spec_that_somebody_else_changed_is_refused_unless_both_w
     let fake = cluster_with_web().answers("ListServices", &web(3, 9));
     let cluster = fake.connect();
     let service = ask(&cluster, "GET", "/services/web", "").await.json();
-    let path = format!(
-        "/services/web/update?version={}",
-        service["Version"]["Index"]
-    );
+    let path = format!("/services/web/update?version={}", service["Version"]["Index"]);
     let refused = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
     assert_eq!(refused.status, StatusCode::INTERNAL_SERVER_ERROR);
     assert!(refused.text.contains("update out of sequence"));
@@ -188,10 +170,7 @@ async fn an_update_of_a_spec_that_somebody_else_changed_is_refused_unless_both_w
     spec["Mode"]["Replicated"]["Replicas"] = 3.into();
     let done = ask(&cluster, "POST", &path, &spec.to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    assert!(
-        fake.asked::<wire::UpdateServiceRequest>("UpdateService")
-            .is_empty()
-    );
+    assert!(fake.asked::<wire::UpdateServiceRequest>("UpdateService").is_empty());
 }
 
 #[tokio::test]
@@ -230,10 +209,7 @@ async fn a_service_without_a_name_gets_one_and_what_is_left_out_is_said() {
 #[tokio::test]
 async fn dockers_command_line_puts_a_service_on_the_network_of_its_nodes() {
     let fake = FakeCluster::default()
-        .refuses(
-            "ListNetworks",
-            Status::not_found("there is no network host"),
-        )
+        .refuses("ListNetworks", Status::not_found("there is no network host"))
         .answers("CreateService", &wire::CreateServiceResponse::default());
     let cluster = fake.connect();
     let network = ask(&cluster, "GET", "/networks/host?scope=swarm", "").await;
@@ -256,10 +232,7 @@ async fn what_weft_cannot_do_is_refused_by_its_name() {
     let cluster = FakeCluster::default().connect();
     for (field, name) in [
         (r#""Isolation":"hyperv""#, "Isolation"),
-        (
-            r#""Privileges":{"CredentialSpec":{"File":"x"}}"#,
-            "CredentialSpec",
-        ),
+        (r#""Privileges":{"CredentialSpec":{"File":"x"}}"#, "CredentialSpec"),
         (r#""Future":{"Strict":true}"#, "ContainerSpec.Future"),
     ] {
         let spec =
@@ -299,36 +272,20 @@ async fn tasks_are_filtered_by_what_waiting_clients_ask_for() {
     };
     let cluster = cluster_with_web().answers("ListTasks", &tasks).connect();
     for (filters, found) in [
-        (
-            r#"{"_up-to-date":{"true":true},"service":{"web":true}}"#,
-            "t1",
-        ),
+        (r#"{"_up-to-date":{"true":true},"service":{"web":true}}"#, "t1"),
         (r#"{"name":["web.2"]}"#, "t2"),
-        (
-            r#"{"node":["n1"],"desired-state":["running","accepted"]}"#,
-            "t1 t2",
-        ),
+        (r#"{"node":["n1"],"desired-state":["running","accepted"]}"#, "t1 t2"),
         (r#"{"desired-state":["shutdown"]}"#, ""),
         (r#"{"label":["traefik.enable"]}"#, "t1 t2"),
         (r#"{"label":["com.docker.stack.namespace=shop"]}"#, ""),
     ] {
         let path = format!("/tasks?filters={}", query(filters));
         let tasks = ask(&cluster, "GET", &path, "").await.json();
-        let ids = tasks
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|task| task["ID"].as_str().unwrap());
+        let ids = tasks.as_array().unwrap().iter().map(|task| task["ID"].as_str().unwrap());
         assert_eq!(ids.collect::<Vec<_>>().join(" "), found, "{filters}");
     }
     let one = ask(&cluster, "GET", "/tasks/t2", "").await.json();
     assert_eq!(one["Slot"], 2);
-    assert_eq!(
-        ask(&cluster, "GET", "/tasks/t", "").await.status,
-        StatusCode::BAD_REQUEST
-    );
-    assert_eq!(
-        ask(&cluster, "GET", "/tasks/x", "").await.status,
-        StatusCode::NOT_FOUND
-    );
+    assert_eq!(ask(&cluster, "GET", "/tasks/t", "").await.status, StatusCode::BAD_REQUEST);
+    assert_eq!(ask(&cluster, "GET", "/tasks/x", "").await.status, StatusCode::NOT_FOUND);
 }

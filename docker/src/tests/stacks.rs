@@ -40,17 +40,11 @@ fn material(id: &str, name: &str) -> wire::ListMaterialsResponse {
             labels: vec![label("com.docker.stack.namespace", "shop")],
             template: false,
         }),
-        versions: vec![wire::MaterialVersion {
-            number: 1,
-            ..wire::MaterialVersion::default()
-        }],
+        versions: vec![wire::MaterialVersion { number: 1, ..wire::MaterialVersion::default() }],
         ..wire::Material::default()
     };
     wire::ListMaterialsResponse {
-        materials: vec![wire::MaterialListing {
-            material: Some(object),
-            used_by: Vec::new(),
-        }],
+        materials: vec![wire::MaterialListing { material: Some(object), used_by: Vec::new() }],
         ..wire::ListMaterialsResponse::default()
     }
 }
@@ -92,23 +86,11 @@ fn id(n: u128) -> String {
 async fn deploy(fake: &FakeCluster) {
     let served = Served::start(fake.connect());
     let dir = served.dir.path();
-    for (file, text) in [
-        ("stack.yaml", STACK),
-        ("pw", "hunter2"),
-        ("site", "port 80"),
-    ] {
+    for (file, text) in [("stack.yaml", STACK), ("pw", "hunter2"), ("site", "port 80")] {
         fs::write(dir.join(file), text).unwrap();
     }
     let file = dir.join("stack.yaml").display().to_string();
-    let words = [
-        "stack",
-        "deploy",
-        "--resolve-image",
-        "never",
-        "-c",
-        &file,
-        "shop",
-    ];
+    let words = ["stack", "deploy", "--resolve-image", "never", "-c", &file, "shop"];
     served.docker(&words).await;
 }
 
@@ -140,11 +122,8 @@ async fn a_stack_that_is_deployed_again_changes_nothing() {
     assert_eq!((made.task.files.len(), made.task.mounts.len()), (2, 2));
     assert_eq!(made.task.limits.nano_cpus, 500_000_000);
 
-    let service = wire::Service {
-        id: id(4),
-        spec: Some((&made).into()),
-        ..wire::Service::default()
-    };
+    let service =
+        wire::Service { id: id(4), spec: Some((&made).into()), ..wire::Service::default() };
     let services = wire::ListServicesResponse {
         services: vec![wire::ServiceListing {
             service: Some(service),
@@ -186,24 +165,12 @@ async fn what_another_deployment_of_the_stack_has_just_made_counts_as_made() {
         network
     };
     for (path, body, status) in [
-        (
-            "/services/create",
-            service["Spec"].clone(),
-            StatusCode::CREATED,
-        ),
+        ("/services/create", service["Spec"].clone(), StatusCode::CREATED),
         ("/services/create", other, StatusCode::CONFLICT),
         ("/networks/create", network("shop"), StatusCode::CREATED),
         ("/networks/create", network("blog"), StatusCode::CONFLICT),
-        (
-            "/secrets/create",
-            named("shop_pw", "shop"),
-            StatusCode::CREATED,
-        ),
-        (
-            "/secrets/create",
-            named("shop_pw", "blog"),
-            StatusCode::CONFLICT,
-        ),
+        ("/secrets/create", named("shop_pw", "shop"), StatusCode::CREATED),
+        ("/secrets/create", named("shop_pw", "blog"), StatusCode::CONFLICT),
     ] {
         let answer = ask(&cluster, "POST", path, &body.to_string()).await;
         assert_eq!(answer.status, status, "{body}: {}", answer.text);
@@ -216,23 +183,13 @@ async fn what_another_deployment_of_the_stack_has_just_made_counts_as_made() {
 async fn a_stack_is_removed_without_errors() {
     let network = wire::RemoveNetworkResponse::default();
     let fake = prepared(&wire::ListServicesResponse::default())
-        .refuses(
-            "RemoveNetwork",
-            Status::failed_precondition("still stopping"),
-        )
+        .refuses("RemoveNetwork", Status::failed_precondition("still stopping"))
         .answers("RemoveNetwork", &network)
         .answers("RemoveSecret", &wire::RemoveMaterialResponse::default())
         .answers("RemoveConfig", &wire::RemoveMaterialResponse::default());
     let served = Served::start(fake.connect());
     served.docker(&["stack", "rm", "shop"]).await;
     let removed: Vec<wire::RemoveNetworkRequest> = fake.asked("RemoveNetwork");
-    assert_eq!(
-        (removed.len(), removed[0].target.as_str()),
-        (2, id(1).as_str())
-    );
-    assert_eq!(
-        fake.asked::<wire::RemoveMaterialRequest>("RemoveSecret")
-            .len(),
-        1
-    );
+    assert_eq!((removed.len(), removed[0].target.as_str()), (2, id(1).as_str()));
+    assert_eq!(fake.asked::<wire::RemoveMaterialRequest>("RemoveSecret").len(), 1);
 }

@@ -1,25 +1,13 @@
 //! Tests that a service which a client reads and sends back unchanged is unchanged, over HTTP and with
 //! every spec that Weft can hold.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test that cannot read an answer fails"
-)]
+#![expect(clippy::unwrap_used, reason = "a test that cannot read an answer fails")]
 
-use axum::body::Body;
-use axum::body::to_bytes;
-use axum::http::Request;
-use axum::http::StatusCode;
+use axum::body::{Body, to_bytes};
+use axum::http::{Request, StatusCode};
 use proptest::prelude::*;
 use serde_json::Value;
 use tower::ServiceExt;
-use weft_proto::addr;
-use weft_proto::defaults;
-use weft_proto::key;
-use weft_proto::name;
-use weft_proto::object;
-use weft_proto::spec;
-use weft_proto::time;
-use weft_proto::wire;
+use weft_proto::{addr, defaults, key, name, object, spec, time, wire};
 
 #[expect(dead_code, reason = "more kinds of objects than are needed here")]
 mod convert;
@@ -57,15 +45,10 @@ async fn ask(cluster: &weft_docker::Cluster, method: &str, path: &str, body: Str
 
 /// Reads a service and sends it back; returns what is to be stored.
 async fn read_and_send_back(stored: &wire::ServiceSpec) -> wire::ServiceSpec {
-    let service = wire::Service {
-        id: ID.to_owned(),
-        spec: Some(stored.clone()),
-        ..wire::Service::default()
-    };
-    let listing = wire::ServiceListing {
-        service: Some(service),
-        ..wire::ServiceListing::default()
-    };
+    let service =
+        wire::Service { id: ID.to_owned(), spec: Some(stored.clone()), ..wire::Service::default() };
+    let listing =
+        wire::ServiceListing { service: Some(service), ..wire::ServiceListing::default() };
     let services = wire::ListServicesResponse {
         services: vec![listing],
         ..wire::ListServicesResponse::default()
@@ -76,10 +59,7 @@ async fn read_and_send_back(stored: &wire::ServiceSpec) -> wire::ServiceSpec {
         .answers("UpdateService", &wire::UpdateServiceResponse::default());
     let cluster = fake.connect();
     let shown = ask(&cluster, "GET", &format!("/services/{ID}"), String::new()).await;
-    let update = format!(
-        "/services/{ID}/update?version={}",
-        shown["Version"]["Index"]
-    );
+    let update = format!("/services/{ID}/update?version={}", shown["Version"]["Index"]);
     ask(&cluster, "POST", &update, shown["Spec"].to_string()).await;
     let mut asked: Vec<wire::UpdateServiceRequest> = fake.asked("UpdateService");
     asked.remove(0).spec.unwrap()

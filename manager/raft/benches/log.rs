@@ -10,12 +10,9 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
-use weft_raft::DataKey;
-use weft_raft::DataKeys;
-use weft_raft::Sealing;
+use std::time::{Duration, Instant};
 use weft_raft::log_bench::BenchLog;
+use weft_raft::{DataKey, DataKeys, Sealing};
 
 const COMMAND: usize = 256;
 const ROUNDS: usize = 10;
@@ -38,20 +35,12 @@ struct Subject {
 fn main() {
     // `cargo bench` adds flags for harnesses that know them.
     let dir = std::env::args().skip(1).find(|arg| !arg.starts_with('-'));
-    let dir = dir
-        .map_or_else(tempfile::tempdir, tempfile::tempdir_in)
-        .unwrap();
+    let dir = dir.map_or_else(tempfile::tempdir, tempfile::tempdir_in).unwrap();
     let keys = DataKeys::new(DataKey::new(1, [1; 32]), Vec::new());
-    let subject = |name, sealing| Subject {
-        name,
-        sealing,
-        alone: Vec::new(),
-        together: Vec::new(),
-    };
-    let mut subjects = [
-        subject("sealed", Sealing::with(Arc::new(keys))),
-        subject("plain", Sealing::default()),
-    ];
+    let subject =
+        |name, sealing| Subject { name, sealing, alone: Vec::new(), together: Vec::new() };
+    let mut subjects =
+        [subject("sealed", Sealing::with(Arc::new(keys))), subject("plain", Sealing::default())];
     let mut raw = one_client(dir.path(), &mut subjects);
     for round in 0..ROUNDS {
         let order: Vec<usize> = match round % 2 {
@@ -129,9 +118,7 @@ fn measure(subject: &mut Subject, dir: &Path) {
         pending.wait().unwrap();
         done += 1;
     }
-    subject
-        .together
-        .push(f64::from(done) / begin.elapsed().as_secs_f64());
+    subject.together.push(f64::from(done) / begin.elapsed().as_secs_f64());
 }
 
 fn percentile(samples: &mut [Duration], percent: usize) -> Duration {

@@ -8,15 +8,8 @@
 
 use crate::key_file::KeyWrap;
 use crate::seal::SealError;
-use aws_lc_rs::aead::AES_256_GCM;
-use aws_lc_rs::aead::Aad;
-use aws_lc_rs::aead::LessSafeKey;
-use aws_lc_rs::aead::NONCE_LEN;
-use aws_lc_rs::aead::Nonce;
-use aws_lc_rs::aead::UnboundKey;
-use aws_lc_rs::hkdf::HKDF_SHA256;
-use aws_lc_rs::hkdf::KeyType;
-use aws_lc_rs::hkdf::Prk;
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk};
 use std::fmt;
 use zeroize::Zeroizing;
 
@@ -43,9 +36,7 @@ impl UnlockKeyWrap {
         let secret = Prk::new_less_safe(HKDF_SHA256, unlock_key);
         let mut mark = [0; 4];
         let info = [MARK_PURPOSE];
-        let filled = secret
-            .expand(&info, Bytes(mark.len()))
-            .and_then(|okm| okm.fill(&mut mark));
+        let filled = secret.expand(&info, Bytes(mark.len())).and_then(|okm| okm.fill(&mut mark));
         filled.map_err(|_| SealError::new("no mark could be derived"))?;
         let name = format!("{LOCKED}{:08x}", u32::from_be_bytes(mark));
         Ok(UnlockKeyWrap { secret, name })

@@ -29,11 +29,7 @@ pub(crate) struct CheckQuorum {
 
 impl CheckQuorum {
     pub(crate) fn new(status: watch::Receiver<RaftStatus>, pace: DiskPace) -> Self {
-        CheckQuorum {
-            status,
-            leading_since: Mutex::new(None),
-            pace,
-        }
+        CheckQuorum { status, leading_since: Mutex::new(None), pace }
     }
 
     pub(crate) fn may_send(&self, now: Instant) -> bool {
@@ -70,8 +66,7 @@ fn sends_after(silence: Duration, lease: Duration) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member::Member;
-    use crate::member::RaftId;
+    use crate::member::{Member, RaftId};
     use weft_proto::NodeId;
 
     const LEASE: Duration = Duration::from_millis(600);

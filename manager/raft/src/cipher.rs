@@ -9,17 +9,9 @@
 //! Each derived key is used once. With random nonces alone, a key would reach its safe limit after
 //! some billions of writes, which a busy manager makes within months.
 
-use crate::seal::EncryptionContext;
-use crate::seal::SealError;
-use crate::seal::Sealer;
-use aws_lc_rs::aead::AES_256_GCM;
-use aws_lc_rs::aead::Aad;
-use aws_lc_rs::aead::LessSafeKey;
-use aws_lc_rs::aead::NONCE_LEN;
-use aws_lc_rs::aead::Nonce;
-use aws_lc_rs::aead::UnboundKey;
-use aws_lc_rs::hkdf::HKDF_SHA256;
-use aws_lc_rs::hkdf::Prk;
+use crate::seal::{EncryptionContext, SealError, Sealer};
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::hkdf::{HKDF_SHA256, Prk};
 use std::fmt;
 use zeroize::Zeroizing;
 
@@ -38,10 +30,7 @@ pub struct DataKey {
 impl DataKey {
     /// Makes a key out of its number and its bytes.
     pub fn new(id: u32, bytes: [u8; 32]) -> Self {
-        DataKey {
-            id,
-            bytes: Zeroizing::new(bytes),
-        }
+        DataKey { id, bytes: Zeroizing::new(bytes) }
     }
 
     /// Generates a random key.
@@ -170,27 +159,20 @@ fn no_randomness(_: aws_lc_rs::error::Unspecified) -> SealError {
 mod tests {
     use super::*;
     use crate::records::RecordError;
-    use crate::seal::Part;
-    use crate::seal::Sealing;
+    use crate::seal::{Part, Sealing};
     use std::sync::Arc;
     use weft_proto::wire;
 
     fn sealing(keys: DataKeys, cluster: &str, raft_id: u64) -> Sealing {
-        Sealing::with(Arc::new(keys)).of(&wire::RaftIdentity {
-            cluster: cluster.to_owned(),
-            raft_id,
-        })
+        Sealing::with(Arc::new(keys))
+            .of(&wire::RaftIdentity { cluster: cluster.to_owned(), raft_id })
     }
 
     fn keys(byte: u8) -> DataKeys {
         DataKeys::new(DataKey::new(1, [byte; 32]), Vec::new())
     }
 
-    const PART: Part = Part::Frame {
-        log: [1; 16],
-        segment: 1,
-        sequence: 7,
-    };
+    const PART: Part = Part::Frame { log: [1; 16], segment: 1, sequence: 7 };
 
     #[test]
     fn what_is_sealed_opens_only_in_its_place_and_with_its_key() {
@@ -199,40 +181,18 @@ mod tests {
         assert!(!sealed.windows(5).any(|w| w == b"plain"));
         assert_eq!(mine.open(PART, true, &sealed).unwrap().as_ref(), b"plain");
         let elsewhere = [
-            Part::Frame {
-                log: [1; 16],
-                segment: 1,
-                sequence: 8,
-            },
-            Part::Frame {
-                log: [1; 16],
-                segment: 2,
-                sequence: 7,
-            },
-            Part::Frame {
-                log: [2; 16],
-                segment: 1,
-                sequence: 7,
-            },
-            Part::Snapshot {
-                term: 1,
-                index: 1,
-                piece: 7,
-            },
+            Part::Frame { log: [1; 16], segment: 1, sequence: 8 },
+            Part::Frame { log: [1; 16], segment: 2, sequence: 7 },
+            Part::Frame { log: [2; 16], segment: 1, sequence: 7 },
+            Part::Snapshot { term: 1, index: 1, piece: 7 },
             Part::SnapshotEnd,
         ];
         let refused = |sealing: &Sealing, part| {
-            matches!(
-                sealing.open(part, true, &sealed),
-                Err(RecordError::Unseal(_))
-            )
+            matches!(sealing.open(part, true, &sealed), Err(RecordError::Unseal(_)))
         };
         assert!(elsewhere.into_iter().all(|part| refused(&mine, part)));
-        for other in [
-            sealing(keys(2), "a", 1),
-            sealing(keys(1), "b", 1),
-            sealing(keys(1), "a", 2),
-        ] {
+        for other in [sealing(keys(2), "a", 1), sealing(keys(1), "b", 1), sealing(keys(1), "a", 2)]
+        {
             assert!(refused(&other, PART));
         }
     }
@@ -256,10 +216,7 @@ mod tests {
         let old = DataKey::new(1, [1; 32]);
         let before = DataKeys::new(old.clone(), Vec::new());
         let after = DataKeys::new(DataKey::new(2, [2; 32]), vec![old]);
-        let sealed = sealing(before, "a", 1)
-            .seal(PART, b"plain")
-            .unwrap()
-            .into_owned();
+        let sealed = sealing(before, "a", 1).seal(PART, b"plain").unwrap().into_owned();
         let after = sealing(after, "a", 1);
         assert_eq!(after.open(PART, true, &sealed).unwrap().as_ref(), b"plain");
     }

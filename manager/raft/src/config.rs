@@ -2,8 +2,7 @@
 
 use crate::member::Member;
 use crate::seal::Sealing;
-use openraft::SnapshotPolicy;
-use openraft::StepDownPolicy;
+use openraft::{SnapshotPolicy, StepDownPolicy};
 use std::path::PathBuf;
 use std::time::Duration;
 use weft_proto::ClusterId;
@@ -145,28 +144,18 @@ impl RaftConfig {
     }
 
     fn validate(&self) -> Result<(), ConfigError> {
-        let Timing {
-            heartbeat,
-            election_min,
-            election_max,
-        } = self.timing;
+        let Timing { heartbeat, election_min, election_max } = self.timing;
         if heartbeat < Duration::from_millis(1)
             || election_min < heartbeat * 2
             || election_max <= election_min
         {
-            return Err(ConfigError::Timing {
-                timing: self.timing,
-            });
+            return Err(ConfigError::Timing { timing: self.timing });
         }
         if self.max_command == 0 || self.max_command > MAX_COMMAND {
-            return Err(ConfigError::MaxCommand {
-                asked: self.max_command,
-            });
+            return Err(ConfigError::MaxCommand { asked: self.max_command });
         }
         if self.snapshot_every == 0 || self.snapshot_every > 1_000_000 {
-            return Err(ConfigError::SnapshotEvery {
-                asked: self.snapshot_every,
-            });
+            return Err(ConfigError::SnapshotEvery { asked: self.snapshot_every });
         }
         Ok(())
     }
@@ -206,9 +195,7 @@ impl RaftConfig {
             removed_leader_step_down: StepDownPolicy::After(150),
             ..Default::default()
         };
-        config.validate().map_err(|e| ConfigError::Engine {
-            reason: e.to_string(),
-        })
+        config.validate().map_err(|e| ConfigError::Engine { reason: e.to_string() })
     }
 }
 
@@ -254,15 +241,9 @@ mod tests {
         assert!(matches!(tight.engine(), Err(ConfigError::Timing { .. })));
         let mut large = config();
         large.max_command = MAX_COMMAND + 1;
-        assert!(matches!(
-            large.engine(),
-            Err(ConfigError::MaxCommand { .. })
-        ));
+        assert!(matches!(large.engine(), Err(ConfigError::MaxCommand { .. })));
         let mut never = config();
         never.snapshot_every = 0;
-        assert!(matches!(
-            never.engine(),
-            Err(ConfigError::SnapshotEvery { .. })
-        ));
+        assert!(matches!(never.engine(), Err(ConfigError::SnapshotEvery { .. })));
     }
 }

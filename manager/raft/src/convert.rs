@@ -3,18 +3,11 @@
 
 use crate::log_reversion::Watermarks;
 use crate::member::RaftId;
-use crate::types::Command;
-use crate::types::Entry;
-use crate::types::LeaderId;
-use crate::types::LogId;
-use crate::types::Membership;
-use crate::types::Payload;
-use crate::types::Peer;
-use crate::types::SnapshotMeta;
-use crate::types::StoredMembership;
-use crate::types::Vote;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::types::{
+    Command, Entry, LeaderId, LogId, Membership, Payload, Peer, SnapshotMeta, StoredMembership,
+    Vote,
+};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::wire;
 use wire::raft_entry::Payload as WirePayload;
@@ -29,17 +22,11 @@ pub struct ConvertError {
 
 impl ConvertError {
     fn missing(field: &'static str) -> Self {
-        ConvertError {
-            field,
-            problem: "is missing".to_owned(),
-        }
+        ConvertError { field, problem: "is missing".to_owned() }
     }
 
     fn wrong(field: &'static str, problem: impl std::fmt::Display) -> Self {
-        ConvertError {
-            field,
-            problem: problem.to_string(),
-        }
+        ConvertError { field, problem: problem.to_string() }
     }
 }
 
@@ -57,17 +44,11 @@ pub(crate) fn vote_to_wire(vote: &Vote) -> wire::RaftVote {
 }
 
 pub(crate) fn vote_from_wire(vote: wire::RaftVote) -> Vote {
-    Vote {
-        leader_id: leader(vote.term, vote.node),
-        committed: vote.committed,
-    }
+    Vote { leader_id: leader(vote.term, vote.node), committed: vote.committed }
 }
 
 fn leader(term: u64, node: u64) -> LeaderId {
-    LeaderId {
-        term,
-        node_id: RaftId(node),
-    }
+    LeaderId { term, node_id: RaftId(node) }
 }
 
 pub(crate) fn log_id_to_wire(log_id: &LogId) -> wire::RaftLogId {
@@ -79,10 +60,7 @@ pub(crate) fn log_id_to_wire(log_id: &LogId) -> wire::RaftLogId {
 }
 
 pub(crate) fn log_id_from_wire(log_id: wire::RaftLogId) -> LogId {
-    LogId {
-        leader_id: leader(log_id.term, log_id.node),
-        index: log_id.index,
-    }
+    LogId { leader_id: leader(log_id.term, log_id.node), index: log_id.index }
 }
 
 pub(crate) fn entry_to_wire(entry: &Entry) -> wire::RaftEntry {
@@ -95,49 +73,36 @@ pub(crate) fn entry_to_wire(entry: &Entry) -> wire::RaftEntry {
         Payload::Normal(command) => marks_to_wire(&command.marks),
         Payload::Blank | Payload::Membership(_) => Vec::new(),
     };
-    wire::RaftEntry {
-        log_id: Some(log_id_to_wire(&entry.log_id)),
-        payload: Some(payload),
-        marks,
-    }
+    wire::RaftEntry { log_id: Some(log_id_to_wire(&entry.log_id)), payload: Some(payload), marks }
 }
 
 pub(crate) fn entry_from_wire(entry: wire::RaftEntry) -> Result<Entry, ConvertError> {
     let payload = match required("entry.payload", entry.payload)? {
         WirePayload::Blank(wire::RaftBlank {}) => Payload::Blank,
-        WirePayload::Command(bytes) => Payload::Normal(Command {
-            bytes,
-            marks: Arc::new(marks_from_wire(&entry.marks)),
-        }),
+        WirePayload::Command(bytes) => {
+            Payload::Normal(Command { bytes, marks: Arc::new(marks_from_wire(&entry.marks)) })
+        }
         WirePayload::Membership(membership) => {
             Payload::Membership(membership_from_wire(membership)?)
         }
     };
-    Ok(Entry {
-        log_id: log_id_from_wire(required("entry.log_id", entry.log_id)?),
-        payload,
-    })
+    Ok(Entry { log_id: log_id_from_wire(required("entry.log_id", entry.log_id)?), payload })
 }
 
 pub(crate) fn marks_to_wire(marks: &Watermarks) -> Vec<wire::RaftMark> {
-    let marks = marks.iter().map(|(member, index)| wire::RaftMark {
-        raft_id: member.0,
-        index: *index,
-    });
+    let marks =
+        marks.iter().map(|(member, index)| wire::RaftMark { raft_id: member.0, index: *index });
     marks.collect()
 }
 
 pub(crate) fn marks_from_wire(marks: &[wire::RaftMark]) -> Watermarks {
     let marks = marks.iter();
-    marks
-        .map(|mark| (RaftId(mark.raft_id), mark.index))
-        .collect()
+    marks.map(|mark| (RaftId(mark.raft_id), mark.index)).collect()
 }
 
 pub(crate) fn membership_to_wire(membership: &Membership) -> wire::RaftMembership {
-    let voters = |ids: &BTreeSet<RaftId>| wire::RaftVoters {
-        raft_ids: ids.iter().map(|id| id.0).collect(),
-    };
+    let voters =
+        |ids: &BTreeSet<RaftId>| wire::RaftVoters { raft_ids: ids.iter().map(|id| id.0).collect() };
     wire::RaftMembership {
         configs: membership.get_joint_config().iter().map(voters).collect(),
         members: membership
@@ -156,14 +121,9 @@ pub(crate) fn membership_from_wire(
 ) -> Result<Membership, ConvertError> {
     let mut members = BTreeMap::new();
     for member in membership.members {
-        let node_id = member
-            .node_id
-            .parse()
-            .map_err(|e| ConvertError::wrong("member.node_id", e))?;
-        let addr = member
-            .addr
-            .parse()
-            .map_err(|e| ConvertError::wrong("member.addr", e))?;
+        let node_id =
+            member.node_id.parse().map_err(|e| ConvertError::wrong("member.node_id", e))?;
+        let addr = member.addr.parse().map_err(|e| ConvertError::wrong("member.addr", e))?;
         members.insert(RaftId(member.raft_id), Peer { node_id, addr });
     }
     let configs = membership

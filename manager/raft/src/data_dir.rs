@@ -7,22 +7,17 @@
 //! ```
 
 use crate::config::RaftConfig;
-use crate::disk::Directory;
-use crate::disk::sync_dir;
-use crate::error::Damage;
-use crate::error::StartError;
+use crate::disk::{Directory, sync_dir};
+use crate::error::{Damage, StartError};
 use crate::loaded_log::LoadedLog;
 use crate::log_engine::LogEngine;
 use crate::log_reversion;
 use crate::seal::Sealing;
-use crate::snapshot::CURRENT;
-use crate::snapshot::SnapshotStore;
-use crate::wal::Sizes;
-use crate::wal::Wal;
+use crate::snapshot::{CURRENT, SnapshotStore};
+use crate::wal::{Sizes, Wal};
 use std::fs::File;
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use weft_proto::wire;
 
@@ -45,19 +40,13 @@ pub fn has_log(dir: &Path) -> bool {
 }
 
 pub(crate) fn owner(config: &RaftConfig) -> wire::RaftIdentity {
-    wire::RaftIdentity {
-        cluster: config.cluster.to_string(),
-        raft_id: config.me.raft_id.0,
-    }
+    wire::RaftIdentity { cluster: config.cluster.to_string(), raft_id: config.me.raft_id.0 }
 }
 
 /// Opens and checks a member's directory; creates it when it is new. Blocks on the disk.
 pub(crate) fn open_dir(config: &RaftConfig) -> Result<OpenedDir, StartError> {
     let dir = &config.dir;
-    let lock = lock(dir).map_err(|source| StartError::OpenLog {
-        dir: dir.clone(),
-        source,
-    })?;
+    let lock = lock(dir).map_err(|source| StartError::OpenLog { dir: dir.clone(), source })?;
     if log_reversion::is_marked_reverted(dir) {
         return Err(StartError::Damaged {
             file: WAL_DIR.to_owned(),
@@ -98,23 +87,15 @@ pub(crate) fn open_with(
     if let Some(purged) = loaded.purged
         && kept < Some(purged)
     {
-        return Err(StartError::MissingSnapshot {
-            purged: purged.index,
-        });
+        return Err(StartError::MissingSnapshot { purged: purged.index });
     }
-    Ok(OpenedDir {
-        engine,
-        loaded,
-        snapshots: Arc::new(snapshots),
-    })
+    Ok(OpenedDir { engine, loaded, snapshots: Arc::new(snapshots) })
 }
 
 pub(crate) fn open_snapshots(dir: &Path, sealing: Sealing) -> Result<SnapshotStore, StartError> {
     let path = snapshot_dir(dir);
-    let disk = Directory::open(&path).map_err(|source| StartError::OpenSnapshot {
-        path: path.clone(),
-        source,
-    })?;
+    let disk = Directory::open(&path)
+        .map_err(|source| StartError::OpenSnapshot { path: path.clone(), source })?;
     SnapshotStore::open(Arc::new(disk), &path, sealing)
 }
 
@@ -137,9 +118,7 @@ fn create_log(dir: &Path, owner: &wire::RaftIdentity, sealing: &Sealing) -> Resu
         .map_err(|_| failed(io::Error::other("the machine gives no random numbers")))?;
     let (engine, _) = Wal::open(Arc::new(disk), owner, sealing, Sizes::default(), Some(name))?;
     drop(engine);
-    std::fs::rename(&new, dir.join(WAL_DIR))
-        .and_then(|()| sync_dir(dir))
-        .map_err(failed)
+    std::fs::rename(&new, dir.join(WAL_DIR)).and_then(|()| sync_dir(dir)).map_err(failed)
 }
 
 /// Locks the directory against other processes for as long as the file is open.

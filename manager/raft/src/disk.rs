@@ -1,14 +1,10 @@
 //! Abstracts a directory of files with explicit fsync, for the log and the snapshots. It is a trait
 //! so that tests can simulate a power failure between any two calls.
 
-use std::fmt;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
-use std::os::unix::fs::FileExt;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::fs::{File, OpenOptions};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 /// A directory. Names and contents become durable separately: a file that was synced is still lost
 /// if its directory entry was not.
@@ -88,9 +84,7 @@ impl Disk for Directory {
 
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
         let mut options = OpenOptions::new();
-        Ok(Box::new(
-            options.read(true).write(true).open(self.0.join(name))?,
-        ))
+        Ok(Box::new(options.read(true).write(true).open(self.0.join(name))?))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

@@ -11,8 +11,7 @@ use parking_lot::Mutex;
 use std::sync::Weak;
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 
 /// Writes between a vote and the first heartbeat of its leader: the voter's own, which may have to
 /// wait for one that is under way, and the leader's.
@@ -59,11 +58,7 @@ impl ElectionPause {
     pub(crate) fn vote_written(&self, took: Duration, elected: bool) {
         let mut state = self.state.lock();
         state.attempts = if elected { 0 } else { state.attempts + 1 };
-        let pause = if elected {
-            pause_after_election(took)
-        } else {
-            pause(took, state.attempts)
-        };
+        let pause = if elected { pause_after_election(took) } else { pause(took, state.attempts) };
         let Some(pause) = pause else {
             return;
         };

@@ -1,8 +1,7 @@
 //! Defines the errors of this crate, and whether and where a failed call can be retried.
 
 use crate::config::ConfigError;
-use crate::member::Member;
-use crate::member::RaftId;
+use crate::member::{Member, RaftId};
 use crate::records::RecordError;
 use std::io;
 use std::path::PathBuf;
@@ -237,9 +236,7 @@ impl ProposeError {
     /// Returns the retry policy. Unless it is [`Retry::Never`], keep the command's id.
     pub fn retry(&self) -> Retry {
         match self {
-            ProposeError::NotLeader {
-                leader: Some(leader),
-            } => Retry::At(*leader),
+            ProposeError::NotLeader { leader: Some(leader) } => Retry::At(*leader),
             ProposeError::NotLeader { leader: None }
             | ProposeError::Unknown { .. }
             | ProposeError::Stopped
@@ -350,8 +347,5 @@ pub enum WaitError {
 }
 
 fn known(leader: &Option<Member>) -> String {
-    leader.map_or_else(
-        || ", and knows none".to_owned(),
-        |leader| format!(": {leader} is"),
-    )
+    leader.map_or_else(|| ", and knows none".to_owned(), |leader| format!(": {leader} is"))
 }

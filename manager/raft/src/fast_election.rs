@@ -13,25 +13,19 @@
 //! timeout remains for that case.
 
 use crate::config::Timing;
-use crate::member::Member;
-use crate::member::RaftId;
-use crate::node::Inner;
-use crate::node::RaftNode;
+use crate::member::{Member, RaftId};
+use crate::node::{Inner, RaftNode};
 use crate::peers::Dialer;
 use crate::status::RaftStatus;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Timeout for a refused connection: it takes one round trip.
 const REFUSAL: Duration = Duration::from_millis(200);
@@ -184,10 +178,8 @@ mod tests {
     #[test]
     fn no_two_members_stand_at_once() {
         let all = [1, 2, 3, 5, 9];
-        let mut turns: Vec<Duration> = [1, 3, 5, 9]
-            .iter()
-            .flat_map(|me| turns_of(*me, &all).unwrap())
-            .collect();
+        let mut turns: Vec<Duration> =
+            [1, 3, 5, 9].iter().flat_map(|me| turns_of(*me, &all).unwrap()).collect();
         turns.sort_unstable();
         for pair in turns.windows(2) {
             assert!(pair[1] - pair[0] >= TIMING.heartbeat, "{turns:?}");
@@ -208,9 +200,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_free_port_refuses_and_a_listener_does_not() {
-        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0))
-            .await
-            .unwrap();
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let addr = listener.local_addr().unwrap();
         assert!(!connection_refused(addr).await);
         drop(listener);
@@ -219,9 +209,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_listener_that_closes_a_moment_after_the_dial_refuses_too() {
-        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0))
-            .await
-            .unwrap();
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let addr = listener.local_addr().unwrap();
         let dying = tokio::spawn(async move {
             drop(listener.accept().await);

@@ -12,8 +12,7 @@
 //! A *mark* is a frame without a body that records a completed fsync: everything up to this
 //! sequence number is durable. It lies where the next frame will be written.
 
-use crate::log_engine::Meta;
-use crate::log_engine::Op;
+use crate::log_engine::{Meta, Op};
 
 pub(crate) const HEAD: usize = 24;
 const MAGIC: [u8; 4] = *b"WFRM";
@@ -111,14 +110,8 @@ pub(crate) fn parse_at(segment_id: SegmentId, segment: &[u8], at: usize) -> Foun
             body: &body[..len],
             next: at + HEAD + padded,
         },
-        MARK => Found::Mark {
-            sequence,
-            closed: false,
-        },
-        flags if flags == MARK | CLOSED => Found::Mark {
-            sequence,
-            closed: true,
-        },
+        MARK => Found::Mark { sequence, closed: false },
+        flags if flags == MARK | CLOSED => Found::Mark { sequence, closed: true },
         _ => Found::Nothing,
     }
 }
@@ -131,12 +124,10 @@ pub(crate) fn has_later_frame(
     from: usize,
     sequence: u64,
 ) -> bool {
-    (from..segment.len())
-        .step_by(ALIGN)
-        .any(|at| match parse_at(segment_id, segment, at) {
-            Found::Frame { sequence: s, .. } | Found::Mark { sequence: s, .. } => s >= sequence,
-            Found::Nothing => false,
-        })
+    (from..segment.len()).step_by(ALIGN).any(|at| match parse_at(segment_id, segment, at) {
+        Found::Frame { sequence: s, .. } | Found::Mark { sequence: s, .. } => s >= sequence,
+        Found::Nothing => false,
+    })
 }
 
 fn checksum(segment_id: SegmentId, head: &[u8], body: &[u8]) -> u32 {
@@ -185,16 +176,9 @@ pub(crate) fn decode(mut body: &[u8]) -> Option<Vec<Op>> {
     while let Some((kind, rest)) = body.split_first() {
         body = rest;
         let op = match kind {
-            b'E' => Op::Entry {
-                index: number(&mut body)?,
-                record: record(&mut body)?,
-            },
-            b'T' => Op::Truncate {
-                first: number(&mut body)?,
-            },
-            b'P' => Op::Purge {
-                upto: number(&mut body)?,
-            },
+            b'E' => Op::Entry { index: number(&mut body)?, record: record(&mut body)? },
+            b'T' => Op::Truncate { first: number(&mut body)? },
+            b'P' => Op::Purge { upto: number(&mut body)? },
             other => Op::Meta {
                 name: Meta::ALL.into_iter().find(|meta| letter(*meta) == *other)?,
                 record: record(&mut body)?,

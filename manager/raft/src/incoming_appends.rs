@@ -4,8 +4,7 @@ use crate::fast_election::BrokenStream;
 use crate::member::RaftId;
 use crate::server::append_request;
 use crate::types::TypeConfig;
-use futures::Stream;
-use futures::stream;
+use futures::{Stream, stream};
 use openraft::raft::AppendEntriesRequest;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -31,14 +30,7 @@ impl IncomingAppends {
         from: Option<RaftId>,
         breaks: BrokenStreamSender,
     ) -> IncomingAppends {
-        IncomingAppends {
-            first: Some(first),
-            rest,
-            guard: Guard {
-                from,
-                breaks: Some(breaks),
-            },
-        }
+        IncomingAppends { first: Some(first), rest, guard: Guard { from, breaks: Some(breaks) } }
     }
 
     /// Returns the requests. A broken stream just ends; what came before it is answered.
@@ -100,10 +92,7 @@ mod tests {
 
     fn guard() -> (Guard, watch::Receiver<Option<BrokenStream>>) {
         let (breaks, told) = watch::channel(None);
-        let guard = Guard {
-            from: Some(RaftId(3)),
-            breaks: Some(Arc::new(breaks)),
-        };
+        let guard = Guard { from: Some(RaftId(3)), breaks: Some(Arc::new(breaks)) };
         (guard, told)
     }
 

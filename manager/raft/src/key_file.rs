@@ -10,8 +10,7 @@
 //! needed.
 
 use crate::autolock::LOCKED;
-use crate::cipher::DataKey;
-use crate::cipher::DataKeys;
+use crate::cipher::{DataKey, DataKeys};
 use crate::disk::sync_dir;
 use crate::seal::SealError;
 use std::collections::BTreeSet;
@@ -20,8 +19,7 @@ use std::fs::OpenOptions;
 use std::io;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
 const HEADER: &str = "weft data keys 1";
@@ -138,10 +136,7 @@ impl KeySet {
         let highest = self.data.all().map(DataKey::id).max().unwrap_or(IDENTITY);
         let fresh = DataKey::generate(highest.saturating_add(1))?;
         let older = self.data.all().cloned().collect();
-        Ok(KeySet {
-            identity: self.identity.clone(),
-            data: DataKeys::new(fresh, older),
-        })
+        Ok(KeySet { identity: self.identity.clone(), data: DataKeys::new(fresh, older) })
     }
 
     /// Drops the older data keys that are no longer in use.
@@ -171,10 +166,7 @@ impl KeySet {
             Ok(text) => Zeroizing::new(text),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(source) => {
-                return Err(KeyFileError::Read {
-                    path: path.to_owned(),
-                    source,
-                });
+                return Err(KeyFileError::Read { path: path.to_owned(), source });
             }
         };
         let path = path.to_owned();
@@ -194,9 +186,7 @@ impl KeySet {
             None => &PlainKeyWrap,
         };
         let parsed = parse(&text, way);
-        parsed
-            .map(Some)
-            .map_err(|(line, source)| KeyFileError::Line { path, line, source })
+        parsed.map(Some).map_err(|(line, source)| KeyFileError::Line { path, line, source })
     }
 
     /// Writes the file atomically and durably, readable by its owner only (mode 0600).
@@ -206,27 +196,17 @@ impl KeySet {
     pub fn write(&self, path: &Path, wrap: &dyn KeyWrap) -> Result<(), KeyFileError> {
         let text = render(self, wrap).map_err(io::Error::other);
         text.and_then(|text| write(path, &text))
-            .map_err(|source| KeyFileError::Write {
-                path: path.to_owned(),
-                source,
-            })
+            .map_err(|source| KeyFileError::Write { path: path.to_owned(), source })
     }
 }
 
 /// Replaces a file atomically and durably: writes another one, syncs and renames it.
 fn write(path: &Path, text: &str) -> io::Result<()> {
-    let dir = path
-        .parent()
-        .ok_or_else(|| io::Error::other("a file has a directory"))?;
+    let dir = path.parent().ok_or_else(|| io::Error::other("a file has a directory"))?;
     std::fs::create_dir_all(dir)?;
     let new = path.with_extension("key.new");
     let mut options = OpenOptions::new();
-    let mut file = options
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&new)?;
+    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     std::fs::rename(&new, path)?;
@@ -284,10 +264,7 @@ fn parse(text: &str, wrap: &dyn KeyWrap) -> Result<KeySet, (usize, Option<SealEr
         Some(identity) => identity,
         None => DataKey::generate(IDENTITY).map_err(|e| (2, Some(e)))?,
     };
-    Ok(KeySet {
-        identity,
-        data: DataKeys::new(sealing, keys),
-    })
+    Ok(KeySet { identity, data: DataKeys::new(sealing, keys) })
 }
 
 fn unhex(text: &str) -> Option<Zeroizing<Vec<u8>>> {
@@ -336,14 +313,10 @@ mod tests {
     fn a_locked_file_opens_with_its_unlock_key_only_and_says_what_it_needs() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("raft.key");
-        let (mine, other) = (
-            UnlockKeyWrap::new(&[1; 32]).unwrap(),
-            UnlockKeyWrap::new(&[2; 32]).unwrap(),
-        );
+        let (mine, other) =
+            (UnlockKeyWrap::new(&[1; 32]).unwrap(), UnlockKeyWrap::new(&[2; 32]).unwrap());
         set().write(&path, &mine).unwrap();
-        let read = KeySet::read(&path, &[&PlainKeyWrap, &mine])
-            .unwrap()
-            .unwrap();
+        let read = KeySet::read(&path, &[&PlainKeyWrap, &mine]).unwrap().unwrap();
         assert_eq!(bytes(&read), bytes(&set()));
         let locked = KeySet::read(&path, &[&PlainKeyWrap]).unwrap_err();
         assert!(matches!(locked, KeyFileError::Locked { .. }), "{locked:?}");

@@ -2,22 +2,14 @@
 //! begin with the number of their key, so nothing has to be decrypted.
 
 use crate::cipher::key_of;
-use crate::frame;
 use crate::frame::Found;
-use crate::records;
 use crate::records::Kind;
-use crate::segment;
 use crate::segment::Name;
-use crate::snapshot::CURRENT;
-use crate::snapshot::MAGIC;
-use crate::snapshot::PIECE_HEAD;
-use crate::snapshot::TAIL;
-use crate::snapshot::UNFINISHED;
-use crate::snapshot::piece_checksum;
+use crate::snapshot::{CURRENT, MAGIC, PIECE_HEAD, TAIL, UNFINISHED, piece_checksum};
+use crate::{frame, records, segment};
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 /// Returns the numbers of the data keys that the log and the snapshot in `dir` are sealed with.
 /// While the member runs: at least those that were in use when this began. Blocks on the disk.
@@ -61,17 +53,12 @@ fn absent_is_empty<T>(read: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 fn unknown(what: &str) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!("{what} is not understood"),
-    )
+    io::Error::new(io::ErrorKind::InvalidData, format!("{what} is not understood"))
 }
 
 fn of_segment(number: u64, bytes: &[u8], keys: &mut BTreeSet<u32>) -> io::Result<()> {
     let (head, mut at) = segment::decode(number, bytes).map_err(io::Error::other)?;
-    while let Found::Frame {
-        sealed, body, next, ..
-    } = frame::parse_at(head.segment_id, bytes, at)
+    while let Found::Frame { sealed, body, next, .. } = frame::parse_at(head.segment_id, bytes, at)
     {
         if sealed {
             keys.insert(key_of(body).map_err(io::Error::other)?);
@@ -114,17 +101,13 @@ fn of_snapshot(bytes: &[u8], keys: &mut BTreeSet<u32>) -> Option<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cipher::DataKey;
-    use crate::cipher::DataKeys;
+    use crate::cipher::{DataKey, DataKeys};
     use crate::config::RaftConfig;
-    use crate::member::Member;
-    use crate::member::RaftId;
-    use crate::recovery::force_new_cluster;
-    use crate::recovery::new_cluster_with_state;
+    use crate::member::{Member, RaftId};
+    use crate::recovery::{force_new_cluster, new_cluster_with_state};
     use crate::seal::Sealing;
     use std::sync::Arc;
-    use weft_proto::ClusterId;
-    use weft_proto::NodeId;
+    use weft_proto::{ClusterId, NodeId};
 
     fn config(dir: &Path, sealing: u32, older: &[u32]) -> RaftConfig {
         let me = Member {

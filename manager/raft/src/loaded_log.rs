@@ -1,17 +1,11 @@
 //! Loads and verifies the log when a member starts.
 
-use crate::convert::log_id_from_wire;
-use crate::convert::vote_from_wire;
+use crate::convert::{log_id_from_wire, vote_from_wire};
 use crate::error::StartError;
-use crate::log_engine::Contents;
-use crate::log_engine::Meta;
-use crate::record_codec;
-use crate::records;
-use crate::records::Kind;
-use crate::records::RecordError;
-use crate::types::Entry;
-use crate::types::LogId;
-use crate::types::Vote;
+use crate::log_engine::{Contents, Meta};
+use crate::records::{Kind, RecordError};
+use crate::types::{Entry, LogId, Vote};
+use crate::{record_codec, records};
 use std::collections::BTreeMap;
 
 /// The whole log, verified record by record.
@@ -29,9 +23,7 @@ impl LoadedLog {
     pub(crate) fn load(contents: &Contents) -> Result<LoadedLog, StartError> {
         let mut loaded = LoadedLog::default();
         for (name, record) in &contents.metas {
-            loaded
-                .meta(*name, record)
-                .map_err(|source| damaged(name.name().to_owned(), source))?;
+            loaded.meta(*name, record).map_err(|source| damaged(name.name().to_owned(), source))?;
         }
         // Entries that were purged, but kept by a crash, are skipped.
         let first = loaded.first();

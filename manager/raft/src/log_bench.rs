@@ -1,17 +1,14 @@
 //! Exposes the log's writer without consensus, to benchmark the disk.
 #![doc(hidden)]
 
-use crate::disk::Directory;
-use crate::disk::Disk;
+use crate::disk::{Directory, Disk};
 use crate::fatal_error::Fault;
 use crate::log_engine::Op;
 use crate::records;
 use crate::records::Kind;
 use crate::seal::Sealing;
-use crate::wal::Sizes;
-use crate::wal::Wal;
-use crate::writer::Completion;
-use crate::writer::Writer;
+use crate::wal::{Sizes, Wal};
+use crate::writer::{Completion, Writer};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -43,18 +40,11 @@ impl BenchLog {
     /// Creates a log in the empty directory `dir`.
     pub fn open(dir: &Path, sealing: &Sealing) -> io::Result<BenchLog> {
         let disk: Arc<dyn Disk> = Arc::new(Directory::open(dir)?);
-        let owner = wire::RaftIdentity {
-            cluster: "probe".to_owned(),
-            raft_id: 1,
-        };
+        let owner = wire::RaftIdentity { cluster: "probe".to_owned(), raft_id: 1 };
         let opened = Wal::open(disk, &owner, sealing, Sizes::default(), Some([1; 16]));
         let (wal, _) = opened.map_err(io::Error::other)?;
         let (writer, thread) = Writer::start(Box::new(wal), Fault::new())?;
-        Ok(BenchLog {
-            writer,
-            thread,
-            next: 0,
-        })
+        Ok(BenchLog { writer, thread, next: 0 })
     }
 
     /// Queues one command; commands that are queued together share one fsync (group commit).

@@ -15,8 +15,7 @@
 //! watermarks in the last command, when that command's leader was restarted too.
 
 use crate::member::RaftId;
-use crate::types::LogId;
-use crate::types::Vote;
+use crate::types::{LogId, Vote};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -79,11 +78,7 @@ impl MatchIndexes {
     pub(crate) fn record(&self, follower: RaftId, leader_vote: Vote, index: u64) {
         let mut known = self.0.lock();
         let (of, last) = known.entry(follower).or_insert((leader_vote, index));
-        *last = if *of == leader_vote {
-            index.max(*last)
-        } else {
-            index
-        };
+        *last = if *of == leader_vote { index.max(*last) } else { index };
         *of = leader_vote;
     }
 
@@ -132,13 +127,7 @@ mod tests {
     use crate::types::LeaderId;
 
     fn leader_vote(term: u64) -> Vote {
-        Vote {
-            leader_id: LeaderId {
-                term,
-                node_id: RaftId(1),
-            },
-            committed: true,
-        }
+        Vote { leader_id: LeaderId { term, node_id: RaftId(1) }, committed: true }
     }
 
     #[test]
@@ -160,10 +149,7 @@ mod tests {
         known.raise([(RaftId(1), 5), (RaftId(2), 4)]);
         let before = known.all();
         known.raise([(RaftId(1), 3), (RaftId(2), 6)]);
-        assert_eq!(
-            (known.of(RaftId(1)), known.of(RaftId(2))),
-            (Some(5), Some(6))
-        );
+        assert_eq!((known.of(RaftId(1)), known.of(RaftId(2))), (Some(5), Some(6)));
         assert_eq!(before.get(&RaftId(2)), Some(&4), "what was written stays");
         known.retain(|member| member == RaftId(2));
         assert_eq!(*known.all(), Watermarks::from([(RaftId(2), 6)]));
@@ -171,23 +157,13 @@ mod tests {
 
     #[test]
     fn a_log_is_reverted_when_it_ends_before_the_match_index_that_the_leader_knows() {
-        let last = |index| {
-            Some(LogId {
-                leader_id: leader_vote(1).leader_id,
-                index,
-            })
-        };
+        let last = |index| Some(LogId { leader_id: leader_vote(1).leader_id, index });
         let mine = Some(leader_vote(2));
         assert!(has_reverted(mine, last(6), leader_vote(2), Some(7)));
         assert!(has_reverted(None, None, leader_vote(2), Some(0)));
         assert!(!has_reverted(mine, last(7), leader_vote(2), Some(7)));
         assert!(!has_reverted(mine, last(6), leader_vote(2), None));
         // A later leader may have replaced what an earlier one wrote.
-        assert!(!has_reverted(
-            Some(leader_vote(3)),
-            last(6),
-            leader_vote(2),
-            Some(7)
-        ));
+        assert!(!has_reverted(Some(leader_vote(3)), last(6), leader_vote(2), Some(7)));
     }
 }

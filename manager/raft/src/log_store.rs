@@ -6,18 +6,10 @@ use crate::election_pause::ElectionPause;
 use crate::loaded_log::LoadedLog;
 use crate::log_engine::Op;
 use crate::record_codec;
-use crate::types::Entry;
-use crate::types::LogId;
-use crate::types::Payload;
-use crate::types::TypeConfig;
-use crate::types::Vote;
-use crate::writer::Completion;
-use crate::writer::Writer;
-use openraft::LogState;
-use openraft::OptionalSend;
-use openraft::RaftLogReader;
-use openraft::storage::IOFlushed;
-use openraft::storage::RaftLogStorage;
+use crate::types::{Entry, LogId, Payload, TypeConfig, Vote};
+use crate::writer::{Completion, Writer};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -61,20 +53,14 @@ impl LogStore {
             purged: loaded.purged,
             committed: loaded.committed,
         };
-        LogStore {
-            memory: Arc::new(RwLock::new(memory)),
-            writer,
-            pause,
-        }
+        LogStore { memory: Arc::new(RwLock::new(memory)), writer, pause }
     }
 }
 
 impl LogStore {
     /// Returns a reader.
     pub(crate) fn reader(&self) -> LogReader {
-        LogReader {
-            memory: Arc::clone(&self.memory),
-        }
+        LogReader { memory: Arc::clone(&self.memory) }
     }
 }
 
@@ -201,9 +187,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         {
             let mut memory = self.memory.write();
             memory.written += entries.iter().map(weight).sum::<u64>();
-            memory
-                .entries
-                .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
+            memory.entries.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
         }
         self.writer.submit(ops, Completion::Appended(callback));
         Ok(())
@@ -227,8 +211,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             purged
         };
         // If a crash loses this, entries are only kept for longer.
-        self.writer
-            .submit(record_codec::purge_ops(&purged).to_vec(), Completion::Lazy);
+        self.writer.submit(record_codec::purge_ops(&purged).to_vec(), Completion::Lazy);
         Ok(())
     }
 }

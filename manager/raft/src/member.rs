@@ -34,12 +34,6 @@ pub struct Member {
 
 impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "member {} ({} at {})",
-            self.raft_id,
-            self.node_id.short(),
-            self.addr
-        )
+        write!(f, "member {} ({} at {})", self.raft_id, self.node_id.short(), self.addr)
     }
 }

@@ -2,23 +2,17 @@
 //! idempotent.
 
 use crate::error::MembershipError;
-use crate::member::Member;
-use crate::member::RaftId;
+use crate::member::{Member, RaftId};
 use crate::node::RaftNode;
 use crate::proposal::leader_of;
 use crate::status::RaftStatus;
 use crate::types::Peer;
 use async_recursion::async_recursion as boxed;
 use openraft::ChangeMembers;
-use openraft::errors::ChangeMembershipError;
-use openraft::errors::ClientWriteError;
-use openraft::errors::RaftError;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::timeout;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Maximum lag of a learner that may be promoted, in entries: the rest takes one message.
 const CAUGHT_UP: u64 = 64;
@@ -37,10 +31,7 @@ impl RaftNode {
         match status.members.get(&member.raft_id) {
             Some(known) if *known == member => return Ok(()),
             Some(owner) if owner.node_id != member.node_id => {
-                return Err(MembershipError::Taken {
-                    id: member.raft_id,
-                    owner: *owner,
-                });
+                return Err(MembershipError::Taken { id: member.raft_id, owner: *owner });
             }
             Some(_) => return self.update_addr(member).await,
             None => {}
@@ -65,16 +56,11 @@ impl RaftNode {
         while let Some(behind) = behind(&self.inner().status(), id) {
             self.leading()?;
             if Instant::now() >= deadline {
-                return Err(MembershipError::Behind {
-                    id,
-                    behind,
-                    waited: within,
-                });
+                return Err(MembershipError::Behind { id, behind, waited: within });
             }
             tokio::time::sleep(POLL).await;
         }
-        self.change(Change::AddVoterIds(BTreeSet::from([id])), true)
-            .await
+        self.change(Change::AddVoterIds(BTreeSet::from([id])), true).await
     }
 
     /// Removes a member, voter or learner; does nothing if it is gone already. A leader may remove
@@ -82,10 +68,7 @@ impl RaftNode {
     #[boxed]
     pub async fn remove(&self, id: RaftId) -> Result<(), MembershipError> {
         let status = self.inner().status();
-        let change = match (
-            status.voters.contains(&id),
-            status.members.contains_key(&id),
-        ) {
+        let change = match (status.voters.contains(&id), status.members.contains_key(&id)) {
             (true, _) if status.voters.len() == 1 => {
                 return Err(MembershipError::LastVoter { id });
             }
@@ -101,10 +84,7 @@ impl RaftNode {
     pub async fn update_addr(&self, member: Member) -> Result<(), MembershipError> {
         let id = member.raft_id;
         let status = self.inner().status();
-        let known = status
-            .members
-            .get(&id)
-            .ok_or(MembershipError::Unknown { id })?;
+        let known = status.members.get(&id).ok_or(MembershipError::Unknown { id })?;
         if known.node_id != member.node_id {
             return Err(MembershipError::Taken { id, owner: *known });
         }
@@ -132,9 +112,7 @@ impl RaftNode {
             .trigger()
             .transfer_leader(to)
             .await
-            .map_err(|fatal| MembershipError::Stopped {
-                reason: inner.stop_reason(&fatal),
-            })?;
+            .map_err(|fatal| MembershipError::Stopped { reason: inner.stop_reason(&fatal) })?;
         let leads = |status: &RaftStatus| status.leader.is_some_and(|l| l.raft_id == to);
         let mut changes = self.status();
         let limit = Instant::now() + inner.lease() * 4;
@@ -164,22 +142,18 @@ impl RaftNode {
         if status.is_leader {
             return Ok(());
         }
-        Err(MembershipError::NotLeader {
-            leader: status.leader,
-        })
+        Err(MembershipError::NotLeader { leader: status.leader })
     }
 
     /// Makes one membership change, after waiting for one that is in progress and for the
     /// confirmation of a new leader.
     async fn change(&self, change: Change, retain: bool) -> Result<(), MembershipError> {
         let limit = self.inner().propose_timeout;
-        timeout(limit, self.change_when_possible(change, retain))
-            .await
-            .unwrap_or_else(|_| {
-                Err(MembershipError::Unfinished {
-                    reason: format!("no majority agreed within {limit:?}"),
-                })
+        timeout(limit, self.change_when_possible(change, retain)).await.unwrap_or_else(|_| {
+            Err(MembershipError::Unfinished {
+                reason: format!("no majority agreed within {limit:?}"),
             })
+        })
     }
 
     async fn change_when_possible(
@@ -194,9 +168,7 @@ impl RaftNode {
             let refused = match result {
                 Ok(_) => return Ok(()),
                 Err(RaftError::Fatal(fatal)) => {
-                    return Err(MembershipError::Stopped {
-                        reason: inner.stop_reason(&fatal),
-                    });
+                    return Err(MembershipError::Stopped { reason: inner.stop_reason(&fatal) });
                 }
                 Err(RaftError::APIError(refused)) => refused,
             };
@@ -214,9 +186,7 @@ impl RaftNode {
                 other @ (ClientWriteError::LogEntryDiscarded(_)
                 | ClientWriteError::ChangeMembershipError(_)
                 | ClientWriteError::PreconditionFailed(_)) => {
-                    return Err(MembershipError::Unfinished {
-                        reason: other.to_string(),
-                    });
+                    return Err(MembershipError::Unfinished { reason: other.to_string() });
                 }
             }
             tokio::time::sleep(POLL).await;
@@ -244,9 +214,8 @@ fn check_eligible(status: &RaftStatus, id: RaftId, now: Instant) -> Result<(), S
         return Err("it is not a voter".to_owned());
     }
     let follower = status.followers.get(&id).copied().unwrap_or_default();
-    let in_touch = follower
-        .last_ack
-        .is_some_and(|ack| now.saturating_duration_since(ack) < status.lease);
+    let in_touch =
+        follower.last_ack.is_some_and(|ack| now.saturating_duration_since(ack) < status.lease);
     if !in_touch {
         return Err("it does not answer".to_owned());
     }

@@ -1,48 +1,31 @@
 //! Sends this member's RPCs to the others, as openraft's network.
 
 use crate::config::MESSAGE_BYTES;
-use crate::convert::entry_to_wire;
-use crate::convert::log_id_from_wire;
-use crate::convert::log_id_to_wire;
-use crate::convert::vote_from_wire;
-use crate::convert::vote_to_wire;
+use crate::convert::{
+    entry_to_wire, log_id_from_wire, log_id_to_wire, vote_from_wire, vote_to_wire,
+};
 use crate::member::RaftId;
-use crate::peers::Peers;
-use crate::peers::Purpose;
+use crate::peers::{Peers, Purpose};
 use crate::runtime::with_own_limit;
-use crate::types::Peer;
-use crate::types::RpcError;
-use crate::types::TypeConfig;
+use crate::types::{Peer, RpcError, TypeConfig};
 use futures::Stream;
-use openraft::OptionalSend;
-use openraft::RaftNetworkFactory;
-use openraft::errors::NetworkError;
-use openraft::errors::Unreachable;
-use openraft::network::Backoff;
-use openraft::network::NetBackoff;
-use openraft::network::NetStreamAppend;
-use openraft::network::NetTransferLeader;
-use openraft::network::NetVote;
-use openraft::network::RPCOption;
-use openraft::raft::AppendEntriesRequest;
-use openraft::raft::StreamAppendResult;
-use openraft::raft::TransferLeaderError;
-use openraft::raft::TransferLeaderRequest;
-use openraft::raft::TransferLeaderResponse;
-use openraft::raft::VoteRequest;
-use openraft::raft::VoteResponse;
-use openraft_rt::BoxFuture;
-use openraft_rt::BoxStream;
+use openraft::errors::{NetworkError, Unreachable};
+use openraft::network::{
+    Backoff, NetBackoff, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
+};
+use openraft::raft::{
+    AppendEntriesRequest, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::{OptionalSend, RaftNetworkFactory};
+use openraft_rt::{BoxFuture, BoxStream};
 use std::error::Error;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::timeout;
-use tonic::Code;
-use tonic::Response;
-use tonic::Status;
+use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
+use tonic::{Code, Response, Status};
 use weft_proto::wire;
 use wire::raft_client::RaftClient;
 use wire::raft_transfer_reply::Refusal;
@@ -64,12 +47,7 @@ pub(crate) struct Network {
 impl Network {
     fn client(&self, target: RaftId, peer: Peer, purpose: Purpose) -> Client {
         self.peers.update_addresses([&peer.member(target)]);
-        Client {
-            peers: Arc::clone(&self.peers),
-            target,
-            purpose,
-            heartbeat: None,
-        }
+        Client { peers: Arc::clone(&self.peers), target, purpose, heartbeat: None }
     }
 }
 
@@ -113,8 +91,7 @@ impl Client {
 
     fn report<T>(&self, purpose: Purpose, result: &Result<T, RpcError>) {
         let failure = result.as_ref().err();
-        self.peers
-            .report(self.target, purpose, failure, Instant::now());
+        self.peers.report(self.target, purpose, failure, Instant::now());
     }
 
     /// Makes a unary call with the timeout `limit`.
@@ -163,9 +140,7 @@ impl NetVote<TypeConfig> for Client {
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let mut client = self.connect(Purpose::Control)?;
         let request = self.vote_request(&rpc);
-        let reply = self
-            .unary(option.soft_ttl(), client.pre_vote(request))
-            .await?;
+        let reply = self.unary(option.soft_ttl(), client.pre_vote(request)).await?;
         vote_reply(reply)
     }
 }
@@ -193,12 +168,9 @@ impl NetTransferLeader<TypeConfig> for Client {
             to: req.to_node_id().0,
             last_log_id: req.last_log_id().map(log_id_to_wire),
         };
-        let reply = self
-            .unary(option.soft_ttl(), client.transfer_leader(request))
-            .await?;
+        let reply = self.unary(option.soft_ttl(), client.transfer_leader(request)).await?;
         let required = |vote: Option<wire::RaftVote>| {
-            vote.map(vote_from_wire)
-                .ok_or_else(|| broken("a refusal without votes"))
+            vote.map(vote_from_wire).ok_or_else(|| broken("a refusal without votes"))
         };
         Ok(match reply.refusal {
             None => Ok(()),

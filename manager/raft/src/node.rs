@@ -1,40 +1,27 @@
 //! Starts, runs and stops one member of the cluster.
 
-use crate::background::compaction;
-use crate::background::heartbeat_timer;
-use crate::background::watchdog;
+use crate::background::{compaction, heartbeat_timer, watchdog};
 use crate::check_quorum::CheckQuorum;
 use crate::config::RaftConfig;
-use crate::data_dir::OpenedDir;
-use crate::data_dir::open_dir;
+use crate::data_dir::{OpenedDir, open_dir};
 use crate::election_pause::ElectionPause;
-use crate::error::BootstrapError;
-use crate::error::StartError;
+use crate::error::{BootstrapError, StartError};
 use crate::fast_election;
 use crate::fast_election::BrokenStream;
 use crate::fatal_error::Fault;
 use crate::log_reversion::WatermarkTracker;
-use crate::log_store::LogReader;
-use crate::log_store::LogStore;
+use crate::log_store::{LogReader, LogStore};
 use crate::member::Member;
 use crate::network::Network;
-use crate::peers::Dialer;
-use crate::peers::Peers;
-use crate::server::RaftService;
-use crate::server::ReversionCheck;
+use crate::peers::{Dialer, Peers};
+use crate::server::{RaftService, ReversionCheck};
 use crate::snapshot::SnapshotStore;
-use crate::state_machine::Adapter;
-use crate::state_machine::StateMachine;
-use crate::status::RaftStatus;
-use crate::status::Reporter;
-use crate::types::Peer;
-use crate::types::Raft;
-use crate::types::TypeConfig;
+use crate::state_machine::{Adapter, StateMachine};
+use crate::status::{RaftStatus, Reporter};
+use crate::types::{Peer, Raft, TypeConfig};
 use crate::writer::Writer;
 use async_recursion::async_recursion as boxed;
-use openraft::errors::Fatal;
-use openraft::errors::InitializeError;
-use openraft::errors::RaftError;
+use openraft::errors::{Fatal, InitializeError, RaftError};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -43,8 +30,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 use weft_proto::ClusterId;
 use weft_proto::metrics::Histogram;
@@ -170,9 +156,7 @@ impl RaftNode {
         let raft = Raft::new(
             config.me.raft_id,
             Arc::new(settings),
-            Network {
-                peers: Arc::clone(&peers),
-            },
+            Network { peers: Arc::clone(&peers) },
             log,
             Adapter::new(
                 app,
@@ -190,18 +174,12 @@ impl RaftNode {
                 if let Some(thread) = thread {
                     join(thread).await;
                 }
-                return Err(StartError::Recover {
-                    reason: fatal.to_string(),
-                });
+                return Err(StartError::Recover { reason: fatal.to_string() });
             }
         };
-        let reporter = Reporter::new(
-            raft.clone(),
-            Arc::clone(&status),
-            Arc::clone(&peers),
-            fault.clone(),
-        )
-        .await;
+        let reporter =
+            Reporter::new(raft.clone(), Arc::clone(&status), Arc::clone(&peers), fault.clone())
+                .await;
         let mut tasks = JoinSet::new();
         tasks.spawn(reporter.run());
         let inner = Arc::new(Inner {
@@ -280,18 +258,14 @@ impl RaftNode {
     pub async fn bootstrap(&self) -> Result<(), BootstrapError> {
         let inner = &self.inner;
         let members = BTreeMap::from([(inner.me.raft_id, Peer::from(inner.me))]);
-        inner
-            .raft
-            .initialize(members)
-            .await
-            .map_err(|error| match error {
-                RaftError::APIError(
-                    InitializeError::NotAllowed(_) | InitializeError::NotInMembers(_),
-                ) => BootstrapError::AlreadyInitialised,
-                RaftError::Fatal(fatal) => BootstrapError::Stopped {
-                    reason: inner.stop_reason(&fatal),
-                },
-            })?;
+        inner.raft.initialize(members).await.map_err(|error| match error {
+            RaftError::APIError(
+                InitializeError::NotAllowed(_) | InitializeError::NotInMembers(_),
+            ) => BootstrapError::AlreadyInitialised,
+            RaftError::Fatal(fatal) => {
+                BootstrapError::Stopped { reason: inner.stop_reason(&fatal) }
+            }
+        })?;
         // Alone it is elected at once; if the disk is slow, the first proposal waits instead.
         let mut status = self.status();
         let leading = status.wait_for(|status| status.is_leader);

@@ -2,18 +2,14 @@
 
 use crate::check_quorum::CheckQuorum;
 use crate::fast_election;
-use crate::log_reversion::MatchIndexes;
-use crate::log_reversion::WatermarkTracker;
-use crate::member::Member;
-use crate::member::RaftId;
+use crate::log_reversion::{MatchIndexes, WatermarkTracker};
+use crate::member::{Member, RaftId};
 use crate::types::RpcError;
 use crate::writer::disk_pace::DiskPace;
-use absence::Absences;
-use absence::Notice;
+use absence::{Absences, Notice};
 use futures::future::BoxFuture;
 use heartbeat_acks::HeartbeatAcks;
-use parking_lot::Mutex;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
@@ -21,8 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::transport::Channel;
-use weft_proto::ClusterId;
-use weft_proto::wire;
+use weft_proto::{ClusterId, wire};
 
 mod absence;
 mod heartbeat_acks;
@@ -158,11 +153,7 @@ impl Peers {
             return Some(pooled.channel.clone());
         }
         let channel = self.dialer.channel(&member);
-        let pooled = Pooled {
-            addr: member.addr,
-            channel: channel.clone(),
-            failing_since: None,
-        };
+        let pooled = Pooled { addr: member.addr, channel: channel.clone(), failing_since: None };
         pool.insert((id, purpose), pooled);
         Some(channel)
     }

@@ -1,26 +1,17 @@
 //! Proposes commands, and confirms linearizable reads.
 
-use crate::error::ProposeError;
-use crate::error::ReadError;
-use crate::error::WaitError;
+use crate::error::{ProposeError, ReadError, WaitError};
 use crate::node::RaftNode;
-use crate::types::Command;
-use crate::types::LeaderId;
-use crate::types::TypeConfig;
+use crate::types::{Command, LeaderId, TypeConfig};
 use async_recursion::async_recursion as boxed;
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::ClientWriteError;
-use openraft::errors::Fatal;
-use openraft::errors::ForwardReason;
-use openraft::errors::ForwardToLeader;
-use openraft::errors::LinearizableReadError;
-use openraft::errors::RaftError;
+use openraft::errors::{
+    ClientWriteError, Fatal, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
+};
 use openraft::impls::ProgressResponder;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::timeout;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Interval between two attempts of a new leader that no majority has confirmed yet.
 const RETRY: Duration = Duration::from_millis(10);
@@ -59,23 +50,15 @@ impl RaftNode {
     async fn write(&self, command: Vec<u8>, term: Option<u64>) -> Result<Applied, ProposeError> {
         let inner = self.inner();
         if command.len() > inner.max_command {
-            return Err(ProposeError::TooLarge {
-                size: command.len(),
-                limit: inner.max_command,
-            });
+            return Err(ProposeError::TooLarge { size: command.len(), limit: inner.max_command });
         }
         let limit = inner.propose_timeout;
-        let command = Command {
-            bytes: command.into(),
-            marks: inner.marks.all(),
-        };
-        timeout(limit, self.write_once_confirmed(command, term))
-            .await
-            .unwrap_or_else(|_| {
-                Err(ProposeError::Unknown {
-                    reason: format!("no majority acknowledged it within {limit:?}"),
-                })
+        let command = Command { bytes: command.into(), marks: inner.marks.all() };
+        timeout(limit, self.write_once_confirmed(command, term)).await.unwrap_or_else(|_| {
+            Err(ProposeError::Unknown {
+                reason: format!("no majority acknowledged it within {limit:?}"),
             })
+        })
     }
 
     /// Retries while a new leader still waits for its confirmation by a majority, which takes some
@@ -107,30 +90,20 @@ impl RaftNode {
         let (responder, result) = ProgressResponder::complete_only();
         let mut write = inner.raft.write(command).responder(responder);
         if let Some(term) = term {
-            write = write.with_leader(LeaderId {
-                term,
-                node_id: inner.me.raft_id,
-            });
+            write = write.with_leader(LeaderId { term, node_id: inner.me.raft_id });
         }
         write.await.map_err(|fatal| self.propose_failed(&fatal))?;
-        let written = result
-            .await
-            .map_err(|_| self.propose_failed(&Fatal::Stopped))?;
+        let written = result.await.map_err(|_| self.propose_failed(&Fatal::Stopped))?;
         match written {
-            Ok(written) => Ok(Applied {
-                index: written.log_id.index,
-                response: written.data,
-            }),
-            Err(ClientWriteError::ForwardToLeader(forward)) => Err(ProposeError::NotLeader {
-                leader: leader_of(&forward),
-            }),
+            Ok(written) => Ok(Applied { index: written.log_id.index, response: written.data }),
+            Err(ClientWriteError::ForwardToLeader(forward)) => {
+                Err(ProposeError::NotLeader { leader: leader_of(&forward) })
+            }
             Err(
                 error @ (ClientWriteError::LogEntryDiscarded(_)
                 | ClientWriteError::ChangeMembershipError(_)
                 | ClientWriteError::PreconditionFailed(_)),
-            ) => Err(ProposeError::Unknown {
-                reason: error.to_string(),
-            }),
+            ) => Err(ProposeError::Unknown { reason: error.to_string() }),
         }
     }
 
@@ -139,9 +112,9 @@ impl RaftNode {
             Some(reason) => ProposeError::Failed { reason },
             None => match fatal {
                 Fatal::Stopped => ProposeError::Stopped,
-                Fatal::StorageError(_) | Fatal::Panicked => ProposeError::Failed {
-                    reason: fatal.to_string(),
-                },
+                Fatal::StorageError(_) | Fatal::Panicked => {
+                    ProposeError::Failed { reason: fatal.to_string() }
+                }
             },
         }
     }
@@ -156,9 +129,7 @@ impl RaftNode {
         // Within one lease either a majority replies or the leadership is lost. The caller gets an
         // error then, and may retry.
         let limit = inner.lease();
-        timeout(limit, self.confirmed_index())
-            .await
-            .unwrap_or(Err(ReadError::NoQuorum))
+        timeout(limit, self.confirmed_index()).await.unwrap_or(Err(ReadError::NoQuorum))
     }
 
     async fn confirmed_index(&self) -> Result<u64, ReadError> {
@@ -168,14 +139,10 @@ impl RaftNode {
         let linearizer = inner.raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
         let linearizer = linearizer.map_err(|error| match error {
             RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
-                ReadError::NotLeader {
-                    leader: leader_of(&forward),
-                }
+                ReadError::NotLeader { leader: leader_of(&forward) }
             }
             RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => ReadError::NoQuorum,
-            RaftError::Fatal(fatal) => ReadError::Stopped {
-                reason: inner.stop_reason(&fatal),
-            },
+            RaftError::Fatal(fatal) => ReadError::Stopped { reason: inner.stop_reason(&fatal) },
         })?;
         let read = *linearizer.read_log_id().log_id();
         let metrics = inner.raft.metrics();
@@ -203,10 +170,7 @@ impl RaftNode {
             }
         });
         reached.await.unwrap_or_else(|_| {
-            Err(WaitError::Deadline {
-                index,
-                applied: *inner.progress.borrow(),
-            })
+            Err(WaitError::Deadline { index, applied: *inner.progress.borrow() })
         })
     }
 }

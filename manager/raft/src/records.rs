@@ -198,21 +198,14 @@ mod tests {
     use weft_proto::wire;
 
     fn vote() -> wire::RaftVote {
-        wire::RaftVote {
-            term: 7,
-            node: 3,
-            committed: true,
-        }
+        wire::RaftVote { term: 7, node: 3, committed: true }
     }
 
     #[test]
     fn a_sealed_record_opens_only_in_its_own_place_and_kind() {
         let sealed = encode(Kind::Vote, 5, &vote());
         assert_eq!(parse(Kind::Vote, 5, &sealed), Ok(vote()));
-        assert_eq!(
-            parse::<wire::RaftVote>(Kind::Vote, 6, &sealed),
-            Err(RecordError::Checksum)
-        );
+        assert_eq!(parse::<wire::RaftVote>(Kind::Vote, 6, &sealed), Err(RecordError::Checksum));
         assert!(matches!(
             parse::<wire::RaftVote>(Kind::Purged, 5, &sealed),
             Err(RecordError::Kind { .. })

@@ -1,22 +1,14 @@
 //! Recovers a cluster that has lost its quorum for good (disaster recovery).
 
 use crate::config::RaftConfig;
-use crate::data_dir::OpenedDir;
-use crate::data_dir::open_dir;
+use crate::data_dir::{OpenedDir, open_dir};
 use crate::error::StartError;
 use crate::log_engine::Op;
 use crate::record_codec;
-use crate::types::Entry;
-use crate::types::LeaderId;
-use crate::types::LogId;
-use crate::types::Membership;
-use crate::types::Payload;
-use crate::types::Peer;
-use crate::types::SnapshotMeta;
-use crate::types::StoredMembership;
-use crate::types::Vote;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::types::{
+    Entry, LeaderId, LogId, Membership, Payload, Peer, SnapshotMeta, StoredMembership, Vote,
+};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::sync::Arc;
 
@@ -28,11 +20,7 @@ use std::sync::Arc;
 /// Entries that were not acknowledged by a majority become part of the state; entries that only
 /// lost members had are lost. Then start the member as usual; it elects itself. Blocks on the disk.
 pub fn force_new_cluster(config: &RaftConfig) -> Result<(), StartError> {
-    let OpenedDir {
-        mut engine,
-        loaded,
-        snapshots,
-    } = open_dir(config)?;
+    let OpenedDir { mut engine, loaded, snapshots } = open_dir(config)?;
     let in_snapshot = snapshots.current().and_then(|s| s.meta.last_log_id);
     let mut ops = Vec::new();
     if in_snapshot > loaded.last() {
@@ -40,32 +28,17 @@ pub fn force_new_cluster(config: &RaftConfig) -> Result<(), StartError> {
         ops.push(Op::Truncate { first: 0 });
         ops.extend(in_snapshot.iter().flat_map(record_codec::purge_ops));
     }
-    let last = in_snapshot
-        .max(loaded.last())
-        .ok_or(StartError::NothingToRecover)?;
+    let last = in_snapshot.max(loaded.last()).ok_or(StartError::NothingToRecover)?;
     let voted = loaded.vote.map_or(0, |vote| vote.leader_id.term);
-    let leader_id = LeaderId {
-        term: voted.max(last.leader_id.term) + 1,
-        node_id: config.me.raft_id,
-    };
-    let log_id = LogId {
-        leader_id,
-        index: last.index + 1,
-    };
+    let leader_id =
+        LeaderId { term: voted.max(last.leader_id.term) + 1, node_id: config.me.raft_id };
+    let log_id = LogId { leader_id, index: last.index + 1 };
     let membership = sole_voter(config)?;
-    let entry = Entry {
-        log_id,
-        payload: Payload::Membership(membership),
-    };
+    let entry = Entry { log_id, payload: Payload::Membership(membership) };
     ops.push(record_codec::entry_op(&entry));
     ops.push(record_codec::committed_op(Some(&log_id)));
-    ops.push(record_codec::vote_op(&Vote {
-        leader_id,
-        committed: true,
-    }));
-    engine
-        .commit(ops, true)
-        .map_err(|source| StartError::WriteLog { source })
+    ops.push(record_codec::vote_op(&Vote { leader_id, committed: true }));
+    engine.commit(ops, true).map_err(|source| StartError::WriteLog { source })
 }
 
 /// Creates a cluster of this member alone, in a new data directory, from a backup: `state` is the
@@ -78,17 +51,9 @@ pub fn new_cluster_with_state(
 ) -> Result<(), StartError> {
     let opened = open_dir(config)?;
     if opened.loaded.last().is_some() || opened.snapshots.current().is_some() {
-        return Err(StartError::Recover {
-            reason: "the directory is in use already".to_owned(),
-        });
+        return Err(StartError::Recover { reason: "the directory is in use already".to_owned() });
     }
-    let last = LogId {
-        leader_id: LeaderId {
-            term: 1,
-            node_id: config.me.raft_id,
-        },
-        index,
-    };
+    let last = LogId { leader_id: LeaderId { term: 1, node_id: config.me.raft_id }, index };
     let meta = SnapshotMeta {
         last_log_id: Some(last),
         last_membership: StoredMembership::new(Some(last), sole_voter(config)?),
@@ -98,10 +63,7 @@ pub fn new_cluster_with_state(
         writer.write_all(state)?;
         opened.snapshots.install(&writer.finish()?)
     };
-    written().map_err(|source| StartError::OpenSnapshot {
-        path: config.dir.clone(),
-        source,
-    })?;
+    written().map_err(|source| StartError::OpenSnapshot { path: config.dir.clone(), source })?;
     // Unlocks the directory.
     drop(opened);
     force_new_cluster(config)
@@ -111,7 +73,5 @@ pub fn new_cluster_with_state(
 fn sole_voter(config: &RaftConfig) -> Result<Membership, StartError> {
     let voters = vec![BTreeSet::from([config.me.raft_id])];
     let members = BTreeMap::from([(config.me.raft_id, Peer::from(config.me))]);
-    Membership::new(voters, members).map_err(|e| StartError::Recover {
-        reason: e.to_string(),
-    })
+    Membership::new(voters, members).map_err(|e| StartError::Recover { reason: e.to_string() })
 }

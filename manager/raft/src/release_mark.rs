@@ -5,11 +5,8 @@
 //! the mark has number 0.
 
 use crate::data_dir::WAL_DIR;
-use crate::disk::Directory;
-use crate::disk::Disk;
-use crate::disk::read_all;
-use crate::error::Damage;
-use crate::error::StartError;
+use crate::disk::{Directory, Disk, read_all};
+use crate::error::{Damage, StartError};
 use crate::records::RecordError;
 use crate::segment;
 use std::io;

@@ -1,22 +1,15 @@
 //! Replays the log's segments at start, and tells a torn tail, which a crash may leave, from
 //! corruption.
 
-use crate::disk::Disk;
-use crate::disk::read_all;
-use crate::error::Damage;
-use crate::error::StartError;
-use crate::frame;
+use crate::disk::{Disk, read_all};
+use crate::error::{Damage, StartError};
 use crate::frame::Found;
-use crate::log_engine::Contents;
-use crate::log_engine::Op;
+use crate::log_engine::{Contents, Op};
 use crate::member::RaftId;
-use crate::release_mark;
-use crate::seal::Part;
-use crate::seal::Sealing;
-use crate::segment;
-use crate::segment::Head;
-use crate::segment::Name;
+use crate::seal::{Part, Sealing};
+use crate::segment::{Head, Name};
 use crate::wal::Segment;
+use crate::{frame, release_mark, segment};
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use weft_proto::wire;
@@ -80,11 +73,7 @@ pub(crate) fn replay(
     let Some(last) = files.last() else {
         return Ok(None);
     };
-    let Tail {
-        end,
-        clean,
-        unproven,
-    } = replay.last(last)?;
+    let Tail { end, clean, unproven } = replay.last(last)?;
     let Some(segment) = replay.segments.pop_back() else {
         return Ok(None);
     };
@@ -144,11 +133,7 @@ fn open_all(disk: &dyn Disk, owner: &wire::RaftIdentity) -> Result<Vec<Opened>, 
         }
         let file = disk.open(&name).map_err(io)?;
         let bytes = read_all(file.as_ref()).map_err(io)?;
-        let damaged = |source| StartError::Damaged {
-            file: name.clone(),
-            at: 0,
-            source,
-        };
+        let damaged = |source| StartError::Damaged { file: name.clone(), at: 0, source };
         let (head, begin) =
             segment::decode(number, &bytes).map_err(|e| damaged(Damage::Record(e)))?;
         if head.owner != *owner {
@@ -239,29 +224,18 @@ impl Replay<'_> {
         stop: Option<usize>,
     ) -> Result<Stop<'f>, StartError> {
         let segment_id = file.head.segment_id;
-        let mut segment = Segment {
-            number: segment_id.segment,
-            last_entry: None,
-        };
+        let mut segment = Segment { number: segment_id.segment, last_entry: None };
         let mut at = file.begin;
         let mut mark = None;
         let mut last = None;
         while stop != Some(at) {
             match frame::parse_at(segment_id, &file.bytes, at) {
-                Found::Frame {
-                    sequence,
-                    sealed,
-                    body,
-                    next,
-                } => {
+                Found::Frame { sequence, sealed, body, next } => {
                     if sequence != self.sequence {
                         return Err(damaged(file, at, Damage::Order));
                     }
-                    let part = Part::Frame {
-                        log: segment_id.log,
-                        segment: segment_id.segment,
-                        sequence,
-                    };
+                    let part =
+                        Part::Frame { log: segment_id.log, segment: segment_id.segment, sequence };
                     let body = self.sealing.open(part, sealed, body);
                     let body = body.map_err(|e| damaged(file, at, Damage::Record(e)))?;
                     let ops = frame::decode(&body);

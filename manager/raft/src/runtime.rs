@@ -1,21 +1,16 @@
 //! Adapts tokio for openraft: calls may have time limits of their own, and a simulation controls
 //! randomness.
 
-use openraft_rt::AsyncRuntime;
-use openraft_rt::OptionalSend;
+use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
 use pin_project_lite::pin_project;
 use rand_openraft::SeedableRng;
 use rand_openraft::rngs::SmallRng;
 use std::cell::Cell;
 use std::fmt;
-use std::future::Future;
-use std::future::poll_fn;
-use std::pin::Pin;
-use std::pin::pin;
-use std::task::Context;
-use std::task::Poll;
-use std::task::ready;
+use std::future::{Future, poll_fn};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 thread_local! {
@@ -105,20 +100,14 @@ impl AsyncRuntime for Runtime {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        Timeout {
-            call: future,
-            limit: TokioRuntime::sleep(duration),
-        }
+        Timeout { call: future, limit: TokioRuntime::sleep(duration) }
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
         deadline: Self::Instant,
         future: F,
     ) -> Self::Timeout<R, F> {
-        Timeout {
-            call: future,
-            limit: TokioRuntime::sleep_until(deadline),
-        }
+        Timeout { call: future, limit: TokioRuntime::sleep_until(deadline) }
     }
 
     fn is_panic(join_error: &Self::JoinError) -> bool {
@@ -159,10 +148,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_call_with_a_limit_of_its_own_outlasts_openrafts() {
-        assert_eq!(
-            Runtime::timeout(LIMIT, sleep(LIMIT * 2)).await,
-            Err(Elapsed)
-        );
+        assert_eq!(Runtime::timeout(LIMIT, sleep(LIMIT * 2)).await, Err(Elapsed));
         let patient = with_own_limit(sleep(LIMIT * 2));
         assert_eq!(Runtime::timeout(LIMIT, patient).await, Ok(()));
         let both = async {

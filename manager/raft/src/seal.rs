@@ -4,9 +4,8 @@
 use crate::records::RecordError;
 use std::borrow::Cow;
 use std::error::Error;
-use std::fmt;
-use std::io;
 use std::sync::Arc;
+use std::{fmt, io};
 use weft_proto::wire;
 
 /// Encrypts everything that is written to the disk and decrypts it at start: commands, votes, log
@@ -34,11 +33,7 @@ pub struct EncryptionContext {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     /// A frame of the log: its log, segment and sequence number.
-    Frame {
-        log: [u8; 16],
-        segment: u64,
-        sequence: u64,
-    },
+    Frame { log: [u8; 16], segment: u64, sequence: u64 },
     /// A piece of a snapshot that ends at `index` of `term`; pieces count from 0.
     Snapshot { term: u64, index: u64, piece: u64 },
     /// The footer of a snapshot, which describes the pieces.
@@ -50,11 +45,7 @@ impl EncryptionContext {
     pub fn associated_data(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(96);
         match self.part {
-            Part::Frame {
-                log,
-                segment,
-                sequence,
-            } => {
+            Part::Frame { log, segment, sequence } => {
                 bytes.push(b'F');
                 bytes.extend(log);
                 bytes.extend(segment.to_be_bytes());
@@ -105,10 +96,7 @@ pub struct Sealing {
 impl Sealing {
     /// Seals everything with `sealer`.
     pub fn with(sealer: Arc<dyn Sealer>) -> Self {
-        Sealing {
-            sealer: Some(sealer),
-            ..Sealing::default()
-        }
+        Sealing { sealer: Some(sealer), ..Sealing::default() }
     }
 
     /// Binds the encryption to this member's directory: data sealed by another member does not
@@ -154,20 +142,12 @@ impl Sealing {
     }
 
     fn context(&self, part: Part) -> EncryptionContext {
-        EncryptionContext {
-            cluster: Arc::clone(&self.cluster),
-            raft_id: self.raft_id,
-            part,
-        }
+        EncryptionContext { cluster: Arc::clone(&self.cluster), raft_id: self.raft_id, part }
     }
 }
 
 impl fmt::Debug for Sealing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.is_on() {
-            "Sealing(on)"
-        } else {
-            "Sealing(off)"
-        })
+        f.write_str(if self.is_on() { "Sealing(on)" } else { "Sealing(off)" })
     }
 }

@@ -12,10 +12,8 @@
 
 use crate::convert::required;
 use crate::frame::SegmentId;
-use crate::records;
-use crate::records::Kind;
-use crate::records::RecordError;
-use crate::release_mark;
+use crate::records::{Kind, RecordError};
+use crate::{records, release_mark};
 use prost::Message;
 use weft_proto::wire;
 
@@ -74,12 +72,8 @@ pub(crate) fn encode(head: &Head) -> Vec<u8> {
         first_sequence: head.first_sequence,
         previous_end: head.previous_end,
     };
-    let record = records::wrap(
-        Kind::Segment,
-        head.segment_id.segment,
-        false,
-        &body.encode_to_vec(),
-    );
+    let record =
+        records::wrap(Kind::Segment, head.segment_id.segment, false, &body.encode_to_vec());
     with_magic(record)
 }
 
@@ -106,9 +100,7 @@ pub(crate) fn decode_mark(bytes: &[u8]) -> Result<u8, RecordError> {
 /// Returns the record of a head, and the offset of the first frame.
 fn head_record(bytes: &[u8]) -> Result<(&[u8], usize), RecordError> {
     let short = RecordError::Short { len: bytes.len() };
-    let (prefix, rest) = bytes
-        .split_first_chunk::<PREFIX>()
-        .ok_or_else(|| short.clone())?;
+    let (prefix, rest) = bytes.split_first_chunk::<PREFIX>().ok_or_else(|| short.clone())?;
     let (magic, len) = prefix.split_at(MAGIC.len());
     if magic != MAGIC {
         return Err(RecordError::Kind {
@@ -130,18 +122,13 @@ pub(crate) fn decode(number: u64, bytes: &[u8]) -> Result<(Head, usize), RecordE
     let head: wire::RaftSegmentHead = records::decode(body)?;
     let owner = required("head.owner", head.owner).map_err(RecordError::Field)?;
     let log = <[u8; 16]>::try_from(head.log.as_slice());
-    let log = log.map_err(|_| RecordError::Short {
-        len: head.log.len(),
-    })?;
+    let log = log.map_err(|_| RecordError::Short { len: head.log.len() })?;
     if head.number != number {
         return Err(RecordError::Checksum);
     }
     let head = Head {
         owner,
-        segment_id: SegmentId {
-            log,
-            segment: number,
-        },
+        segment_id: SegmentId { log, segment: number },
         first_sequence: head.first_sequence,
         previous_end: head.previous_end,
     };

@@ -2,14 +2,10 @@
 
 use crate::blocking::blocking;
 use crate::config::MESSAGE_BYTES;
-use crate::convert::ConvertError;
-use crate::convert::entry_from_wire;
-use crate::convert::log_id_from_wire;
-use crate::convert::log_id_to_wire;
-use crate::convert::meta_from_wire;
-use crate::convert::required;
-use crate::convert::vote_from_wire;
-use crate::convert::vote_to_wire;
+use crate::convert::{
+    ConvertError, entry_from_wire, log_id_from_wire, log_id_to_wire, meta_from_wire, required,
+    vote_from_wire, vote_to_wire,
+};
 use crate::error::Damage;
 use crate::fast_election::BrokenStream;
 use crate::fatal_error::Fault;
@@ -19,36 +15,22 @@ use crate::log_reversion::has_reverted;
 use crate::log_store::LogReader;
 use crate::member::RaftId;
 use crate::snapshot::SnapshotStore;
-use crate::types::LogId;
-use crate::types::Raft;
-use crate::types::Snapshot;
-use crate::types::TypeConfig;
-use futures::StreamExt;
-use futures::TryStreamExt;
-use futures::stream;
-use openraft::raft::AppendEntriesRequest;
-use openraft::raft::StreamAppendError;
-use openraft::raft::StreamAppendResult;
-use openraft::raft::TransferLeaderError;
-use openraft::raft::TransferLeaderRequest;
-use openraft::raft::VoteRequest;
-use openraft::raft::VoteResponse;
+use crate::types::{LogId, Raft, Snapshot, TypeConfig};
+use futures::{StreamExt, TryStreamExt, stream};
+use openraft::raft::{
+    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
+    TransferLeaderRequest, VoteRequest, VoteResponse,
+};
 use openraft_rt::BoxStream;
-use std::fmt;
-use std::io;
 use std::io::Write;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
-use tokio::sync::watch;
+use std::{fmt, io};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use tonic::Streaming;
-use weft_proto::ClusterId;
-use weft_proto::wire;
+use tonic::{Request, Response, Status, Streaming};
+use weft_proto::{ClusterId, wire};
 use wire::raft_append_reply::Outcome;
 use wire::raft_server;
 use wire::raft_server::RaftServer;
@@ -152,20 +134,11 @@ impl RaftService {
         broken: Arc<watch::Sender<Option<BrokenStream>>>,
         disk: ReversionCheck,
     ) -> RaftServer<RaftService> {
-        let serving = Serving {
-            raft,
-            me,
-            cluster,
-            snapshots,
-            installing: Semaphore::new(1),
-            broken,
-            disk,
-        };
-        RaftServer::new(RaftService {
-            serving: Arc::new(serving),
-        })
-        .max_decoding_message_size(MESSAGE_BYTES)
-        .max_encoding_message_size(MESSAGE_BYTES)
+        let serving =
+            Serving { raft, me, cluster, snapshots, installing: Semaphore::new(1), broken, disk };
+        RaftServer::new(RaftService { serving: Arc::new(serving) })
+            .max_decoding_message_size(MESSAGE_BYTES)
+            .max_encoding_message_size(MESSAGE_BYTES)
     }
 }
 
@@ -277,9 +250,7 @@ impl raft_server::Raft for RaftService {
         };
         self.serving.check(head.header.take())?;
         let Ok(_permit) = self.serving.installing.try_acquire() else {
-            return Err(Status::resource_exhausted(
-                "another snapshot is being received",
-            ));
+            return Err(Status::resource_exhausted("another snapshot is being received"));
         };
         let vote = required("head.vote", head.vote.take()).map_err(invalid)?;
         let snapshots = Arc::clone(&self.serving.snapshots);
@@ -290,9 +261,7 @@ impl raft_server::Raft for RaftService {
             .install_full_snapshot(vote_from_wire(vote), snapshot)
             .await
             .map_err(stopped)?;
-        Ok(Response::new(wire::RaftSnapshotReply {
-            vote: Some(vote_to_wire(&installed.vote)),
-        }))
+        Ok(Response::new(wire::RaftSnapshotReply { vote: Some(vote_to_wire(&installed.vote)) }))
     }
 
     async fn transfer_leader(
@@ -326,12 +295,10 @@ async fn receive(
             head.size
         )));
     }
-    let (meta, marks) = required("head.meta", head.meta)
-        .and_then(meta_from_wire)
-        .map_err(invalid)?;
-    let mut writer = blocking(move || snapshots.begin(meta, Arc::new(marks)))
-        .await
-        .map_err(not_stored)?;
+    let (meta, marks) =
+        required("head.meta", head.meta).and_then(meta_from_wire).map_err(invalid)?;
+    let mut writer =
+        blocking(move || snapshots.begin(meta, Arc::new(marks))).await.map_err(not_stored)?;
     loop {
         let part = timeout(STALLED, parts.message())
             .await
@@ -370,15 +337,13 @@ pub(crate) fn append_request(
 
 fn append_reply(result: StreamAppendResult<TypeConfig>) -> wire::RaftAppendReply {
     let outcome = match result {
-        Ok(matched) => Outcome::Matched(wire::RaftMatched {
-            log_id: matched.as_ref().map(log_id_to_wire),
-        }),
+        Ok(matched) => {
+            Outcome::Matched(wire::RaftMatched { log_id: matched.as_ref().map(log_id_to_wire) })
+        }
         Err(StreamAppendError::Conflict(log_id)) => Outcome::Conflict(log_id_to_wire(&log_id)),
         Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(&vote)),
     };
-    wire::RaftAppendReply {
-        outcome: Some(outcome),
-    }
+    wire::RaftAppendReply { outcome: Some(outcome) }
 }
 
 fn vote_reply(reply: &VoteResponse<TypeConfig>) -> wire::RaftVoteReply {

@@ -13,12 +13,10 @@
 
 mod disk;
 
-pub use disk::SimDisk;
-pub use disk::SyncTime;
+pub use disk::{SimDisk, SyncTime};
 
 use crate::config::RaftConfig;
-use crate::data_dir::open_with;
-use crate::data_dir::owner;
+use crate::data_dir::{open_with, owner};
 use crate::error::StartError;
 use crate::loaded_log::LoadedLog;
 use crate::node::RaftNode;

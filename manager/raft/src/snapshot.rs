@@ -11,31 +11,22 @@
 mod read;
 mod write;
 
-use crate::convert::meta_from_wire;
-use crate::convert::meta_to_wire;
-use crate::convert::required;
-use crate::disk::Disk;
-use crate::disk::DiskFile;
+use crate::convert::{meta_from_wire, meta_to_wire, required};
+use crate::disk::{Disk, DiskFile};
 use crate::error::StartError;
 use crate::log_reversion::Watermarks;
 use crate::records;
-use crate::records::Kind;
-use crate::records::RecordError;
-use crate::seal::Part;
-use crate::seal::Sealing;
+use crate::records::{Kind, RecordError};
+use crate::seal::{Part, Sealing};
 use crate::snapshot::read::SnapshotReader;
 use crate::snapshot::write::SnapshotWriter;
-use crate::types::LogId;
-use crate::types::SnapshotMeta;
+use crate::types::{LogId, SnapshotMeta};
 use parking_lot::Mutex;
 use prost::Message;
-use std::fmt;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::{fmt, io};
 use weft_proto::wire;
 
 pub(crate) const MAGIC: [u8; 8] = *b"WEFTSNP2";
@@ -143,11 +134,8 @@ impl SnapshotStore {
         let number = self.unfinished.fetch_add(1, Ordering::Relaxed);
         let name = format!("{number}{UNFINISHED}");
         let file = self.disk.create(&name)?;
-        let unfinished = Unfinished {
-            disk: Arc::clone(&self.disk),
-            name,
-            placed: Mutex::new(false),
-        };
+        let unfinished =
+            Unfinished { disk: Arc::clone(&self.disk), name, placed: Mutex::new(false) };
         SnapshotWriter::new(meta, marks, self.sealing.clone(), file, unfinished)
     }
 
@@ -173,10 +161,7 @@ impl SnapshotStore {
         self.disk.rename(&unfinished.name, CURRENT)?;
         *placed = true;
         self.disk.sync_names()?;
-        *current = Some(SnapshotFile {
-            unfinished: None,
-            ..snapshot.clone()
-        });
+        *current = Some(SnapshotFile { unfinished: None, ..snapshot.clone() });
         Ok(true)
     }
 }
@@ -237,9 +222,7 @@ fn remove_unfinished(disk: &dyn Disk) -> io::Result<()> {
 /// Opens a snapshot file by its footer.
 pub(crate) fn open(file: Box<dyn DiskFile>, sealing: &Sealing) -> Result<SnapshotFile, Unreadable> {
     let file_size = file.size()?;
-    let short = || RecordError::Short {
-        len: usize::try_from(file_size).unwrap_or(usize::MAX),
-    };
+    let short = || RecordError::Short { len: usize::try_from(file_size).unwrap_or(usize::MAX) };
     let at = file_size.checked_sub(TAIL).ok_or_else(short)?;
     let mut tail = [0; 12];
     file.read_at(at, &mut tail)?;
@@ -259,9 +242,8 @@ pub(crate) fn open(file: Box<dyn DiskFile>, sealing: &Sealing) -> Result<Snapsho
     let (sealed, body) = records::unwrap(Kind::SnapshotEnd, 0, &record)?;
     let body = sealing.open(Part::SnapshotEnd, sealed, body)?;
     let end: wire::RaftSnapshotEnd = records::decode(&body)?;
-    let (meta, marks) = required("end.meta", end.meta)
-        .and_then(meta_from_wire)
-        .map_err(RecordError::Field)?;
+    let (meta, marks) =
+        required("end.meta", end.meta).and_then(meta_from_wire).map_err(RecordError::Field)?;
     let mut magic = [0; 8];
     file.read_at(0, &mut magic)?;
     if magic != MAGIC {
@@ -288,12 +270,8 @@ pub(crate) fn encode_end(
     pieces: u64,
     sealing: &Sealing,
 ) -> io::Result<Vec<u8>> {
-    let end = wire::RaftSnapshotEnd {
-        meta: Some(meta_to_wire(meta, marks)),
-        size,
-        checksum,
-        pieces,
-    };
+    let end =
+        wire::RaftSnapshotEnd { meta: Some(meta_to_wire(meta, marks)), size, checksum, pieces };
     let body = end.encode_to_vec();
     let body = sealing.seal(Part::SnapshotEnd, &body)?;
     let mut bytes = records::wrap(Kind::SnapshotEnd, 0, sealing.is_on(), &body);

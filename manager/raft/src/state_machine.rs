@@ -1,33 +1,20 @@
 //! Applies committed commands to the application's state machine, and adapts it to openraft.
 
 use crate::blocking::blocking;
-use crate::log_reversion::WatermarkTracker;
-use crate::log_reversion::Watermarks;
+use crate::log_reversion::{WatermarkTracker, Watermarks};
 use crate::member::RaftId;
-use crate::snapshot::SnapshotFile;
-use crate::snapshot::SnapshotStore;
-use crate::types::LogId;
-use crate::types::Payload;
-use crate::types::Snapshot;
-use crate::types::SnapshotMeta;
-use crate::types::StoredMembership;
-use crate::types::TypeConfig;
-use futures::Stream;
-use futures::StreamExt;
-use openraft::OptionalSend;
-use openraft::RaftSnapshotBuilder;
+use crate::snapshot::{SnapshotFile, SnapshotStore};
+use crate::types::{LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use futures::{Stream, StreamExt};
 use openraft::entry::RaftEntry;
-use openraft::storage::EntryResponder;
-use openraft::storage::RaftStateMachine;
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use std::error::Error;
-use std::fmt;
-use std::io;
-use std::io::Read;
-use std::io::Write;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::io::{Read, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::{fmt, io};
 use tokio::sync::watch;
 
 /// A captured state that serialises itself when called, piece by piece.
@@ -104,8 +91,7 @@ impl Adapter {
                 Vec::new()
             }
             Payload::Membership(membership) => {
-                self.marks
-                    .retain(|member| membership.get_node(&member).is_some());
+                self.marks.retain(|member| membership.get_node(&member).is_some());
                 self.membership = StoredMembership::new(Some(log_id), membership);
                 catch_panic("advance", || self.app.advance(index))?;
                 Vec::new()
@@ -208,9 +194,7 @@ pub(crate) struct Builder {
 
 impl fmt::Debug for Builder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Builder")
-            .field("meta", &self.meta)
-            .finish_non_exhaustive()
+        f.debug_struct("Builder").field("meta", &self.meta).finish_non_exhaustive()
     }
 }
 
@@ -239,9 +223,6 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
 impl From<SnapshotFile> for Snapshot {
     fn from(file: SnapshotFile) -> Self {
-        Snapshot {
-            meta: file.meta.clone(),
-            snapshot: file,
-        }
+        Snapshot { meta: file.meta.clone(), snapshot: file }
     }
 }

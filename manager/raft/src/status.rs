@@ -1,23 +1,18 @@
 //! Reports a member's status: leader, term, indexes, members, quorum.
 
 use crate::fatal_error::Fault;
-use crate::member::Member;
-use crate::member::RaftId;
+use crate::member::{Member, RaftId};
 use crate::peers::Peers;
-use crate::types::Metrics;
-use crate::types::Raft;
-use crate::types::ServerMetrics;
+use crate::types::{Metrics, Raft, ServerMetrics};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft_rt_tokio::TokioInstant as TheirInstant;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// Interval between two reports that only contain progress: a small part of a heartbeat interval, a
 /// delay that every reader of the progress tolerates anyway.
@@ -119,16 +114,12 @@ impl RaftStatus {
         fatal: Option<String>,
     ) -> Self {
         let membership = metrics.membership_config.membership();
-        let members: BTreeMap<RaftId, Member> = membership
-            .nodes()
-            .map(|(id, peer)| (*id, peer.member(*id)))
-            .collect();
+        let members: BTreeMap<RaftId, Member> =
+            membership.nodes().map(|(id, peer)| (*id, peer.member(*id))).collect();
         let index = |log_id: &Option<crate::types::LogId>| log_id.map(|id| id.index);
         RaftStatus {
             me: *members.get(&before.me.raft_id).unwrap_or(&before.me),
-            leader: metrics
-                .current_leader
-                .and_then(|id| members.get(&id).copied()),
+            leader: metrics.current_leader.and_then(|id| members.get(&id).copied()),
             is_leader: metrics.state == ServerState::Leader
                 && metrics.current_leader == Some(metrics.id),
             term: metrics.current_term,
@@ -140,9 +131,7 @@ impl RaftStatus {
             voters: membership.voter_ids().collect(),
             learners: membership.learner_ids().collect(),
             joint: membership.get_joint_config().len() > 1,
-            quorum_acked: metrics
-                .last_quorum_acked
-                .map(|at| clock.instant(at.into_inner())),
+            quorum_acked: metrics.last_quorum_acked.map(|at| clock.instant(at.into_inner())),
             followers: followers(metrics, clock),
             members,
             lease: before.lease,
@@ -190,10 +179,7 @@ struct Clock {
 
 impl Clock {
     fn new() -> Self {
-        Clock {
-            theirs: <TheirInstant as openraft::Instant>::now(),
-            ours: Instant::now(),
-        }
+        Clock { theirs: <TheirInstant as openraft::Instant>::now(), ours: Instant::now() }
     }
 
     fn instant(self, at: TheirInstant) -> Instant {
@@ -232,13 +218,7 @@ impl Reporter {
         // A reply means that openraft's loop runs; an error, that it ended, which the metrics
         // report.
         drop(raft.with_raft_state(|_| ()).await);
-        let reporter = Reporter {
-            raft,
-            status,
-            peers,
-            fault,
-            clock: Clock::new(),
-        };
+        let reporter = Reporter { raft, status, peers, fault, clock: Clock::new() };
         reporter.refresh(&reporter.raft.metrics().borrow_watched());
         reporter
     }
@@ -304,8 +284,7 @@ impl Reporter {
             *status = next;
             changed
         });
-        self.peers
-            .update_addresses(self.status.borrow().members.values());
+        self.peers.update_addresses(self.status.borrow().members.values());
         self.peers.marks.raise(marks(metrics));
     }
 }

@@ -1,8 +1,7 @@
 //! Instantiates openraft's type configuration, and gives short names to the types used here.
 
 use crate::log_reversion::Watermarks;
-use crate::member::Member;
-use crate::member::RaftId;
+use crate::member::{Member, RaftId};
 use crate::runtime::Runtime;
 use crate::snapshot::SnapshotFile;
 use crate::state_machine::Adapter;
@@ -24,10 +23,7 @@ pub(crate) struct Command {
 /// Makes a command without watermarks.
 impl From<Vec<u8>> for Command {
     fn from(bytes: Vec<u8>) -> Self {
-        Command {
-            bytes: bytes.into(),
-            marks: Arc::default(),
-        }
+        Command { bytes: bytes.into(), marks: Arc::default() }
     }
 }
 
@@ -52,20 +48,13 @@ pub(crate) struct Peer {
 
 impl Peer {
     pub(crate) fn member(self, raft_id: RaftId) -> Member {
-        Member {
-            raft_id,
-            node_id: self.node_id,
-            addr: self.addr,
-        }
+        Member { raft_id, node_id: self.node_id, addr: self.addr }
     }
 }
 
 impl From<Member> for Peer {
     fn from(member: Member) -> Self {
-        Peer {
-            node_id: member.node_id,
-            addr: member.addr,
-        }
+        Peer { node_id: member.node_id, addr: member.addr }
     }
 }
 
@@ -73,10 +62,7 @@ impl From<Member> for Peer {
 #[cfg(test)]
 impl Default for Peer {
     fn default() -> Self {
-        Peer {
-            node_id: NodeId::from_entropy(0),
-            addr: SocketAddr::from(([127, 0, 0, 1], 1)),
-        }
+        Peer { node_id: NodeId::from_entropy(0), addr: SocketAddr::from(([127, 0, 0, 1], 1)) }
     }
 }
 

@@ -4,25 +4,15 @@
 //! it has been synced. So a torn tail, behind the last whole frame, was never acknowledged, and any
 //! damage before a later frame or mark is corruption of acknowledged data.
 
-use crate::disk::Disk;
-use crate::disk::DiskFile;
-use crate::error::Damage;
-use crate::error::StartError;
-use crate::frame;
+use crate::disk::{Disk, DiskFile};
+use crate::error::{Damage, StartError};
 use crate::frame::SegmentId;
-use crate::log_engine::Contents;
-use crate::log_engine::LogEngine;
-use crate::log_engine::Meta;
-use crate::log_engine::Op;
-use crate::replay;
-use crate::replay::Replayed;
-use crate::replay::Unproven;
-use crate::seal::Part;
-use crate::seal::Sealing;
-use crate::segment;
+use crate::log_engine::{Contents, LogEngine, Meta, Op};
+use crate::replay::{Replayed, Unproven};
+use crate::seal::{Part, Sealing};
 use crate::segment::Head;
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use crate::{frame, replay, segment};
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
@@ -40,10 +30,7 @@ pub(crate) struct Sizes {
 
 impl Default for Sizes {
     fn default() -> Self {
-        Sizes {
-            segment: 8 << 20,
-            ahead: 1 << 20,
-        }
+        Sizes { segment: 8 << 20, ahead: 1 << 20 }
     }
 }
 
@@ -146,12 +133,7 @@ impl Wal {
             log,
             sealing,
             sizes,
-            active: Active {
-                segment: last,
-                file,
-                end,
-                size,
-            },
+            active: Active { segment: last, file, end, size },
             closed,
             sequence: next_sequence,
             metas: contents.metas.clone(),
@@ -183,12 +165,7 @@ impl Wal {
         sizes: Sizes,
         segment_id: SegmentId,
     ) -> io::Result<Wal> {
-        let head = Head {
-            owner: owner.clone(),
-            segment_id,
-            first_sequence: 0,
-            previous_end: 0,
-        };
+        let head = Head { owner: owner.clone(), segment_id, first_sequence: 0, previous_end: 0 };
         let active = create(disk.as_ref(), &head, &sealing, sizes, &[])?;
         Ok(Wal {
             disk,
@@ -209,10 +186,7 @@ impl Wal {
     }
 
     fn segment_id(&self) -> SegmentId {
-        SegmentId {
-            log: self.log,
-            segment: self.active.segment.number,
-        }
+        SegmentId { log: self.log, segment: self.active.segment.number }
     }
 
     /// Syncs the frame of all held changes (group commit), which is written first unless it is.
@@ -290,10 +264,7 @@ impl Wal {
         let before = self.segment_id();
         let head = Head {
             owner: self.owner.clone(),
-            segment_id: SegmentId {
-                log: self.log,
-                segment: before.segment + 1,
-            },
+            segment_id: SegmentId { log: self.log, segment: before.segment + 1 },
             first_sequence: self.sequence,
             previous_end: self.active.end,
         };
@@ -314,13 +285,11 @@ impl Wal {
 
     /// Returns the metadata as changes, for the beginning of a segment.
     fn state(&self) -> Vec<Op> {
-        let metas = self.metas.iter().map(|(name, record)| Op::Meta {
-            name: *name,
-            record: record.clone(),
-        });
-        metas
-            .chain(self.purged.map(|upto| Op::Purge { upto }))
-            .collect()
+        let metas = self
+            .metas
+            .iter()
+            .map(|(name, record)| Op::Meta { name: *name, record: record.clone() });
+        metas.chain(self.purged.map(|upto| Op::Purge { upto })).collect()
     }
 
     /// Removes segments whose entries are all purged. One after the other, so that a crash leaves
@@ -401,15 +370,7 @@ fn create(
     file.sync()?;
     disk.rename(&segment::unfinished(number), &segment::name(number))?;
     disk.sync_names()?;
-    Ok(Active {
-        segment: Segment {
-            number,
-            last_entry: None,
-        },
-        file,
-        end,
-        size,
-    })
+    Ok(Active { segment: Segment { number, last_entry: None }, file, end, size })
 }
 
 fn sealed_frame(
@@ -420,11 +381,7 @@ fn sealed_frame(
 ) -> io::Result<Vec<u8>> {
     let too_long = || io::Error::other("a group of changes is too long");
     let body = frame::encode(ops).ok_or_else(too_long)?;
-    let part = Part::Frame {
-        log: segment_id.log,
-        segment: segment_id.segment,
-        sequence,
-    };
+    let part = Part::Frame { log: segment_id.log, segment: segment_id.segment, sequence };
     let sealed = sealing.seal(part, &body)?;
     frame::frame(segment_id, sequence, sealing.is_on(), &sealed).ok_or_else(too_long)
 }

@@ -2,15 +2,13 @@
 //! next batch, so that many proposals share one fsync.
 
 use crate::fatal_error::Fault;
-use crate::log_engine::LogEngine;
-use crate::log_engine::Op;
+use crate::log_engine::{LogEngine, Op};
 use crate::types::TypeConfig;
 use disk_pace::DiskPace;
 use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use std::io;
-use std::sync::Arc;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -166,9 +164,8 @@ impl Writer {
             tokio::spawn(worker.run_simulated(bell));
             return Ok((writer, None));
         }
-        let thread = std::thread::Builder::new()
-            .name("raft-log".to_owned())
-            .spawn(move || worker.run())?;
+        let thread =
+            std::thread::Builder::new().name("raft-log".to_owned()).spawn(move || worker.run())?;
         Ok((writer, Some(thread)))
     }
 
@@ -248,8 +245,7 @@ impl Worker {
                 // Lazy requests wait for the next durable batch, but not for ever.
                 let durable = stop || waiting.iter().any(Completion::needs_sync);
                 if let Err(error) = self.engine.commit(ops, durable) {
-                    self.fault
-                        .report(format!("writing the log failed: {error}"));
+                    self.fault.report(format!("writing the log failed: {error}"));
                     failed = Some(error);
                 }
                 self.end_write();
@@ -288,8 +284,7 @@ impl Worker {
                     self.end_write();
                 }
                 if let Err(error) = written {
-                    self.fault
-                        .report(format!("writing the log failed: {error}"));
+                    self.fault.report(format!("writing the log failed: {error}"));
                     failed = Some(error);
                 }
             }

@@ -1,26 +1,20 @@
 //! Asks the agents connected to this manager for streams into their tasks.
 
-use crate::access::AgentLink;
-use crate::access::Frames;
-use crate::access::NoAccess;
-use crate::sessions::Carrier;
-use crate::sessions::SendError;
-use crate::sessions::SessionRegistry;
+use crate::access::{AgentLink, Frames, NoAccess};
+use crate::sessions::{Carrier, SendError, SessionRegistry};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
-use weft_proto::NodeId;
 use weft_proto::access::FRAMES;
-use weft_proto::wire;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::manager_message::Kind as ToAgent;
+use weft_proto::{NodeId, wire};
 
 /// Timeout for an agent to open its stream: a handshake on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -93,26 +87,18 @@ impl AccessBroker {
         let first = timeout(PATIENCE, frames.next()).await;
         let first = first.map_err(|_| Status::deadline_exceeded("the stream says nothing"))?;
         let Some(Kind::Request(id)) = first.transpose()?.and_then(|frame| frame.kind) else {
-            return Err(Status::invalid_argument(
-                "a stream begins with the number of its request",
-            ));
+            return Err(Status::invalid_argument("a stream begins with the number of its request"));
         };
         let waiting = {
             let mut open = self.open.lock();
             // An agent may answer only requests to its own node.
-            let own = open
-                .requests
-                .get(&id)
-                .is_some_and(|(asked, _)| *asked == node);
+            let own = open.requests.get(&id).is_some_and(|(asked, _)| *asked == node);
             own.then(|| open.requests.remove(&id)).flatten()
         };
         let nobody = || Status::not_found("nobody waits for this stream any more");
         let (_, waiting) = waiting.ok_or_else(nobody)?;
         let (to_agent, queue) = mpsc::channel(FRAMES);
-        let link = AgentLink {
-            to_agent,
-            from_agent: frames,
-        };
+        let link = AgentLink { to_agent, from_agent: frames };
         waiting.send(link).map_err(|_| nobody())?;
         Ok(ReceiverStream::new(queue).map(Ok).boxed())
     }
@@ -141,10 +127,7 @@ mod tests {
     }
 
     fn says(frames: Vec<Kind>) -> Frames {
-        stream::iter(frames)
-            .map(|kind| Ok(kind.into()))
-            .chain(stream::pending())
-            .boxed()
+        stream::iter(frames).map(|kind| Ok(kind.into())).chain(stream::pending()).boxed()
     }
 
     #[tokio::test]
@@ -153,9 +136,7 @@ mod tests {
         let [mut one, _other] = [1, 2].map(|n| broker.sessions.register(node_id(n), 0));
         let answer = async {
             let id = asked(&mut one).await;
-            let forged = broker
-                .answer(node_id(2), says(vec![Kind::Request(id)]))
-                .await;
+            let forged = broker.answer(node_id(2), says(vec![Kind::Request(id)])).await;
             assert_eq!(forged.err().unwrap().code(), tonic::Code::NotFound);
             let frames = says(vec![Kind::Request(id), Kind::End(true)]);
             broker.answer(node_id(1), frames).await.unwrap()

@@ -1,25 +1,20 @@
 //! Opens streams into tasks of any node, through all managers.
 
-use crate::access::AccessBroker;
-use crate::access::AgentLink;
-use crate::access::NoAccess;
+use crate::access::{AccessBroker, AgentLink, NoAccess};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 use tonic::transport::Channel;
-use weft_proto::NodeId;
 use weft_proto::access::FRAMES;
-use weft_proto::wire;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::peer_client::PeerClient;
+use weft_proto::{NodeId, wire};
 
 /// Timeout for other managers to say whether they hold a session.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
@@ -89,9 +84,8 @@ impl ClusterAccess {
             outcome => return outcome,
         }
         let channels = self.peers.channels().into_iter();
-        let mut asked: FuturesUnordered<_> = channels
-            .map(|(manager, channel)| find(manager, channel, node))
-            .collect();
+        let mut asked: FuturesUnordered<_> =
+            channels.map(|(manager, channel)| find(manager, channel, node)).collect();
         let mut older = None;
         while let Some(found) = asked.next().await {
             match found {
@@ -111,10 +105,7 @@ impl ClusterAccess {
         let _ = to_agent.try_send(Kind::NodeId(node.to_string()).into());
         let answer = client.relay_access(ReceiverStream::new(queue));
         match timeout(OPENED_WITHIN, answer).await {
-            Ok(Ok(frames)) => Ok(AgentLink {
-                to_agent,
-                from_agent: frames.into_inner().boxed(),
-            }),
+            Ok(Ok(frames)) => Ok(AgentLink { to_agent, from_agent: frames.into_inner().boxed() }),
             Ok(Err(status)) if status.code() == Code::DeadlineExceeded => Err(NoAccess::Silent),
             Ok(Err(_)) => Err(NoAccess::NoSession),
             Err(_) => Err(NoAccess::Silent),
@@ -124,9 +115,7 @@ impl ClusterAccess {
 
 async fn find(manager: NodeId, channel: Channel, node: NodeId) -> Found {
     let mut client = PeerClient::new(channel);
-    let request = wire::FindSessionRequest {
-        node_id: node.to_string(),
-    };
+    let request = wire::FindSessionRequest { node_id: node.to_string() };
     match timeout(ANSWERED_WITHIN, client.find_session(request)).await {
         Ok(Ok(answer)) if answer.get_ref().here => Found::Here(manager),
         Ok(Err(status)) if status.code() == Code::Unimplemented => Found::Older(manager),

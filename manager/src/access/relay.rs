@@ -1,18 +1,15 @@
 //! Passes frames on between a person and a task's agent until one side ends.
 
-use crate::access::AgentLink;
-use crate::access::Frames;
+use crate::access::{AgentLink, Frames};
 use futures::StreamExt;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::Status;
-use weft_proto::access::FlowMeter;
-use weft_proto::access::Overflow;
-use weft_proto::wire::AccessEnded;
-use weft_proto::wire::AccessFrame;
+use weft_proto::access::{FlowMeter, Overflow};
 use weft_proto::wire::access_frame::Kind;
+use weft_proto::wire::{AccessEnded, AccessFrame};
 
 /// Time for a person to close a stream that has ended.
 const FAREWELL: Duration = Duration::from_secs(2);
@@ -97,8 +94,7 @@ mod tests {
     use std::future::pending;
     use tokio::task::JoinHandle;
     use tokio_stream::wrappers::ReceiverStream;
-    use weft_proto::access::FRAMES;
-    use weft_proto::access::WINDOW;
+    use weft_proto::access::{FRAMES, WINDOW};
 
     /// A relay with both of its ends.
     struct Bed {
@@ -114,19 +110,10 @@ mod tests {
         let (to_person, at_person) = mpsc::channel(FRAMES);
         let (agent, from_agent) = mpsc::channel(FRAMES);
         let (to_agent, at_agent) = mpsc::channel(FRAMES);
-        let link = AgentLink {
-            to_agent,
-            from_agent: ReceiverStream::new(from_agent).boxed(),
-        };
+        let link = AgentLink { to_agent, from_agent: ReceiverStream::new(from_agent).boxed() };
         let from_person = ReceiverStream::new(from_person).boxed();
         let relay = tokio::spawn(relay(from_person, to_person, link, cut));
-        Bed {
-            person,
-            at_person,
-            agent,
-            at_agent,
-            relay,
-        }
+        Bed { person, at_person, agent, at_agent, relay }
     }
 
     fn chunk() -> AccessFrame {
@@ -140,10 +127,7 @@ mod tests {
         bed.person.send(Ok(Kind::End(true).into())).await.unwrap();
         assert_eq!(bed.at_agent.recv().await, Some(chunk()));
         assert_eq!(bed.at_agent.recv().await, Some(Kind::End(true).into()));
-        let ended = AccessEnded {
-            code: 3,
-            message: String::new(),
-        };
+        let ended = AccessEnded { code: 3, message: String::new() };
         bed.agent.send(Ok(chunk())).await.unwrap();
         let last = AccessFrame::from(Kind::Ended(ended.clone()));
         bed.agent.send(Ok(last.clone())).await.unwrap();
@@ -174,9 +158,8 @@ mod tests {
         revoke.send(()).unwrap();
         assert_eq!(bed.at_agent.recv().await, None);
         assert_eq!(bed.relay.await.unwrap(), None);
-        let all: Vec<_> = stream::poll_fn(|context| bed.at_person.poll_recv(context))
-            .collect()
-            .await;
+        let all: Vec<_> =
+            stream::poll_fn(|context| bed.at_person.poll_recv(context)).collect().await;
         let last = all.last().unwrap().as_ref().unwrap_err();
         assert_eq!(last.message(), "no more");
     }

@@ -1,8 +1,7 @@
 //! Keeps the tickets of port forwardings: each permits connections while its stream is open.
 
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use weft_proto::TaskId;
@@ -61,8 +60,7 @@ impl Tickets {
     /// Returns true if the audit log says that a forwarding reaches a task.
     pub fn is_recorded(&self, id: &str, task: TaskId) -> bool {
         let open = self.0.lock();
-        open.get(id)
-            .is_some_and(|known| known.recorded.contains(&task))
+        open.get(id).is_some_and(|known| known.recorded.contains(&task))
     }
 
     /// Remembers that the audit log says so.

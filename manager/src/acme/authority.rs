@@ -1,24 +1,16 @@
 //! Speaks with a certificate authority.
 
-use crate::acme::reason::OrderError;
-use crate::acme::reason::Proof;
-use crate::acme::reason::unproven;
-use instant_acme::Account;
-use instant_acme::AuthorizationStatus;
-use instant_acme::Error;
-use instant_acme::HttpClient;
-use instant_acme::Identifier;
-use instant_acme::NewAccount;
-use instant_acme::NewOrder;
-use instant_acme::OrderStatus;
-use instant_acme::RetryPolicy;
+use crate::acme::reason::{OrderError, Proof, unproven};
+use instant_acme::{
+    Account, AuthorizationStatus, Error, HttpClient, Identifier, NewAccount, NewOrder, OrderStatus,
+    RetryPolicy,
+};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use weft_proto::object::AcmeChallenge;
-use weft_proto::object::Data;
+use weft_proto::object::{AcmeChallenge, Data};
 use weft_proto::time::Timestamp;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;

@@ -2,18 +2,12 @@
 
 use crate::acme::reason::OrderError;
 use bytes::Bytes;
-use http::HeaderValue;
-use http::Request;
-use http::Uri;
 use http::header::HOST;
-use http_body_util::BodyExt;
-use http_body_util::Limited;
+use http::{HeaderValue, Request, Uri};
+use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use instant_acme::BodyWrapper;
-use instant_acme::BytesResponse;
-use instant_acme::Error;
-use instant_acme::HttpClient;
+use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,12 +15,10 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::crypto::aws_lc_rs;
-use tokio_rustls::rustls::pki_types::CertificateDer;
-use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Time for a request with its answer.
@@ -123,8 +115,5 @@ async fn send(
     *request.uri_mut() = Uri::try_from(path)?;
     let (parts, body) = sender.send_request(request).await?.into_parts();
     let body = Limited::new(body, ANSWER_MAX).collect().await?.to_bytes();
-    Ok(BytesResponse {
-        parts,
-        body: Box::new(body),
-    })
+    Ok(BytesResponse { parts, body: Box::new(body) })
 }

@@ -12,18 +12,8 @@ mod record;
 #[cfg(test)]
 mod tests;
 
-pub use authority::Authority;
-pub use authority::Issued;
-pub use authority::Order;
-pub use client::AuthorityClients;
-pub use client::HttpsClients;
-pub use client::NoAuthorities;
-pub use plan::Plan;
-pub use plan::awaited;
-pub use plan::plan;
-pub use reason::OrderError;
-pub use reason::Proof;
-pub use record::account_change;
-pub use record::begin;
-pub use record::directory;
-pub use record::end;
+pub use authority::{Authority, Issued, Order};
+pub use client::{AuthorityClients, HttpsClients, NoAuthorities};
+pub use plan::{Plan, awaited, plan};
+pub use reason::{OrderError, Proof};
+pub use record::{account_change, begin, directory, end};

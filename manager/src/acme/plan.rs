@@ -1,26 +1,15 @@
 //! Decides which certificates to order, when to renew them, and whom an order waits for. Pure.
 
 use crate::acme::record::directory;
-use crate::http_routing::certificate_secret;
-use crate::http_routing::cluster_of_edge;
-use crate::http_routing::ordered_by;
+use crate::http_routing::{certificate_secret, cluster_of_edge, ordered_by};
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use weft_proto::NodeId;
-use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
-use weft_proto::object::AcmeCertificate;
-use weft_proto::object::AcmeRecord;
-use weft_proto::object::Feature;
-use weft_proto::object::Meta;
-use weft_proto::object::NodeState;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::spec::Labels;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::SecretOrConfigSpec;
+use weft_proto::object::{AcmeCertificate, AcmeRecord, Feature, Meta, NodeState, SecretOrConfig};
+use weft_proto::spec::{Labels, SecretOrConfigKind, SecretOrConfigSpec};
 use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, SecretOrConfigId};
 
 /// A certificate is renewed when this part of its lifetime is left, as Let's Encrypt advises.
 const RENEW_AT: u32 = 3;

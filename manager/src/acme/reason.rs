@@ -1,8 +1,6 @@
 //! Says in plain words why a certificate authority refuses, and what to do about it. Pure.
 
-use instant_acme::ChallengeType;
-use instant_acme::Error;
-use instant_acme::Problem;
+use instant_acme::{ChallengeType, Error, Problem};
 
 /// What the errors of the protocol begin with (RFC 8555, 6.7).
 const ERRORS: &str = "urn:ietf:params:acme:error:";

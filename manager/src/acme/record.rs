@@ -2,24 +2,17 @@
 
 use crate::acme::authority::Issued;
 use crate::acme::reason::OrderError;
-use crate::http_routing::account_secret;
-use crate::http_routing::find_account;
+use crate::http_routing::{account_secret, find_account};
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
-use weft_proto::object::AcmeAccount;
-use weft_proto::object::AcmeCertificate;
-use weft_proto::object::AcmeRecord;
-use weft_proto::object::Data;
-use weft_proto::object::HttpSettings;
-use weft_proto::object::Meta;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::SecretOrConfigVersion;
-use weft_proto::spec::Labels;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::SecretOrConfigSpec;
+use weft_proto::object::{
+    AcmeAccount, AcmeCertificate, AcmeRecord, Data, HttpSettings, Meta, SecretOrConfig,
+    SecretOrConfigVersion,
+};
+use weft_proto::spec::{Labels, SecretOrConfigKind, SecretOrConfigSpec};
 use weft_proto::time::Timestamp;
 
 /// Directory of Let's Encrypt.
@@ -82,10 +75,7 @@ pub fn end(secret: &mut SecretOrConfig, result: &Result<Issued, OrderError>, now
 
 /// The store sets its creation time. Routers have the former version until they get this one.
 fn only_version(number: u64, data: &Data) -> BTreeMap<u64, SecretOrConfigVersion> {
-    let version = SecretOrConfigVersion {
-        at: Timestamp::default(),
-        data: data.clone(),
-    };
+    let version = SecretOrConfigVersion { at: Timestamp::default(), data: data.clone() };
     BTreeMap::from([(number, version)])
 }
 

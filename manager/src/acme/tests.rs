@@ -22,11 +22,7 @@ fn at(seconds: u64) -> Timestamp {
 /// A service with one route for these hosts.
 fn routed(n: u8, hosts: &str) -> Object {
     let mut service = service(n, 1);
-    let labels = [
-        ("weft.http.host", hosts),
-        ("weft.http.port", "80"),
-        ("weft.http.tls", "auto"),
-    ];
+    let labels = [("weft.http.host", hosts), ("weft.http.port", "80"), ("weft.http.tls", "auto")];
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
     service.spec.labels = labels.into();
     service.into()
@@ -78,13 +74,7 @@ fn each_set_of_hosts_gets_one_certificate_once_there_is_an_account() {
     assert_eq!(plan_at(&state(off), 0), Plan::default());
     let planned = plan_at(&world(services()), 0);
     assert_eq!(planned.order, None);
-    let [
-        Change::Put {
-            object: Object::SecretOrConfig(made),
-            ..
-        },
-    ] = &planned.changes[..]
-    else {
+    let [Change::Put { object: Object::SecretOrConfig(made), .. }] = &planned.changes[..] else {
         panic!("{planned:?}");
     };
     assert_eq!(of(made).hosts.len(), 2);
@@ -154,11 +144,7 @@ fn a_leader_that_dies_with_an_order_leaves_a_patient_successor() {
         known.acme = Some(AcmeRecord::Certificate(next));
     }
     assert_eq!(pauses, [10, 30, 120, 360, 360, 360]);
-    end(
-        &mut known,
-        &Err(OrderError::Limited(String::new())),
-        at(DAY),
-    );
+    end(&mut known, &Err(OrderError::Limited(String::new())), at(DAY));
     assert_eq!(of(&known).retry_at, at(DAY + HOUR));
 }
 
@@ -169,10 +155,7 @@ fn a_short_life_makes_short_pauses_and_success_ends_them() {
         begin(known, CA, at(200));
     });
     assert_eq!(of(&known).retry_at, at(230));
-    let issued = Issued {
-        data: Data::new(b"pem".to_vec()),
-        valid: (at(201), at(501)),
-    };
+    let issued = Issued { data: Data::new(b"pem".to_vec()), valid: (at(201), at(501)) };
     end(&mut known, &Ok(issued.clone()), at(202));
     assert_eq!(known.data(), Some(&issued.data));
     let now = of(&known);
@@ -190,10 +173,7 @@ fn a_certificate_that_no_route_wants_stays_while_it_is_good() {
     });
     let state = world(vec![known.into()]);
     assert_eq!(plan_at(&state, 80), Plan::default());
-    assert!(matches!(
-        plan_at(&state, 90).changes[..],
-        [Change::Delete { .. }]
-    ));
+    assert!(matches!(plan_at(&state, 90).changes[..], [Change::Delete { .. }]));
 }
 
 #[test]

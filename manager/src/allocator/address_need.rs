@@ -4,9 +4,7 @@ use crate::allocator::ipam::room;
 use crate::store::State;
 use weft_proto::Name;
 use weft_proto::object::NodeState;
-use weft_proto::spec::EndpointMode;
-use weft_proto::spec::Mode;
-use weft_proto::spec::ServiceSpec;
+use weft_proto::spec::{EndpointMode, Mode, ServiceSpec};
 
 /// Addresses on a network.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,14 +34,10 @@ pub fn address_need<'a>(
 fn needed(state: &State, spec: &ServiceSpec) -> u128 {
     let tasks = match spec.mode {
         Mode::Replicated { replicas } => replicas.into(),
-        Mode::ReplicatedJob {
-            completions,
-            max_concurrent: 0,
-        } => completions.into(),
-        Mode::ReplicatedJob {
-            completions,
-            max_concurrent,
-        } => completions.min(max_concurrent).into(),
+        Mode::ReplicatedJob { completions, max_concurrent: 0 } => completions.into(),
+        Mode::ReplicatedJob { completions, max_concurrent } => {
+            completions.min(max_concurrent).into()
+        }
         Mode::Global | Mode::GlobalJob => {
             let ready = { state.nodes() }.filter(|n| n.status.state == NodeState::Ready);
             let meets = ready.filter(|node| spec.task.constraints.iter().all(|c| node.meets(c)));

@@ -1,22 +1,14 @@
 //! IP address management (IPAM): addresses of tasks and services, subnets of networks.
 
 use crate::allocator::AllocateError;
-use crate::store::Claim;
-use crate::store::State;
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use ipnet::Ipv6Net;
+use crate::store::{Claim, State};
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use weft_proto::Name;
 use weft_proto::defaults::SUBNET6_PREFIX;
-use weft_proto::ipv6::MESH;
-use weft_proto::ipv6::has_room;
-use weft_proto::ipv6::unique_local;
-use weft_proto::object::ClusterSettings;
-use weft_proto::object::Network;
+use weft_proto::ipv6::{MESH, has_room, unique_local};
+use weft_proto::object::{ClusterSettings, Network};
 use weft_proto::spec::NetworkSpec;
 
 /// Returns a free address of a network, not in `also_taken` (allocated in the same transaction).
@@ -83,19 +75,15 @@ pub(super) fn choose_address_after(
         .or_else(greatest)
         .map_or(first, |last| to_number(&last) + 1);
     let behind = start.clamp(first, end + 1)..=end;
-    let choices = behind
-        .chain(first..=end)
-        .map(|number| from_number(network.subnet, number))
-        .filter(free);
+    let choices =
+        behind.chain(first..=end).map(|number| from_number(network.subnet, number)).filter(free);
     // Quarantined addresses, which a removed node may still use, come last.
     let rests = |addr: &IpAddr| state.is_quarantined(network.id, *addr);
     let rested = choices.clone().find(|addr| !rests(addr));
-    rested
-        .or_else(|| choices.clone().next())
-        .ok_or_else(|| AllocateError::Addresses {
-            network: network.spec.name.clone(),
-            subnet: network.spec.ip_range.map_or(network.subnet, IpNet::V4),
-        })
+    rested.or_else(|| choices.clone().next()).ok_or_else(|| AllocateError::Addresses {
+        network: network.spec.name.clone(),
+        subnet: network.spec.ip_range.map_or(network.subnet, IpNet::V4),
+    })
 }
 
 /// Returns the name that an address is reserved for.
@@ -112,10 +100,7 @@ fn automatic_range(network: &Network) -> (u128, u128) {
     let Some(range) = network.spec.ip_range.map(IpNet::V4) else {
         return (first, last);
     };
-    (
-        first.max(to_number(&range.network())),
-        last.min(to_number(&range.broadcast())),
-    )
+    (first.max(to_number(&range.network())), last.min(to_number(&range.broadcast())))
 }
 
 /// Returns the number of addresses that tasks and services can get by themselves.
@@ -131,14 +116,12 @@ pub(super) fn room(network: &Network) -> u128 {
 /// addresses, and the first one, where people expect a gateway.
 fn usable(subnet: IpNet) -> (u128, u128) {
     match subnet {
-        IpNet::V4(net) => (
-            u128::from(u32::from(net.network())) + 2,
-            u128::from(u32::from(net.broadcast())) - 1,
-        ),
-        IpNet::V6(net) => (
-            u128::from(net.network()) + 2,
-            u128::from(net.broadcast()).saturating_sub(1),
-        ),
+        IpNet::V4(net) => {
+            (u128::from(u32::from(net.network())) + 2, u128::from(u32::from(net.broadcast())) - 1)
+        }
+        IpNet::V6(net) => {
+            (u128::from(net.network()) + 2, u128::from(net.broadcast()).saturating_sub(1))
+        }
     }
 }
 
@@ -182,9 +165,7 @@ pub fn choose_subnet(state: &State, asked: Option<IpNet>) -> Result<IpNet, Alloc
     let elsewhere = free().find(|subnet| !is_around(*subnet));
     elsewhere
         .or_else(|| free().next())
-        .ok_or(AllocateError::Subnets {
-            prefix: settings.subnet_prefix,
-        })
+        .ok_or(AllocateError::Subnets { prefix: settings.subnet_prefix })
 }
 
 /// Returns the IPv6 subnet of a dual-stack network: the requested one, or the first free one of the

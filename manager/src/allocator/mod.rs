@@ -15,26 +15,15 @@ mod vip;
 #[cfg(test)]
 mod tests;
 
-pub use address_need::AddressNeed;
-pub use address_need::address_need;
-pub use ipam::check_address;
-pub use ipam::choose_address;
-pub use ipam::choose_subnet;
-pub use ipam::choose_subnet6;
-pub use number::choose_node_number;
-pub use number::choose_vni;
-pub use plan::Allocator;
-pub use plan::plan;
-pub use plan::plan_services;
-pub use port::GivenPorts;
-pub use port::check_host_ports;
-pub use port::choose_ports;
+pub use address_need::{AddressNeed, address_need};
+pub use ipam::{check_address, choose_address, choose_subnet, choose_subnet6};
+pub use number::{choose_node_number, choose_vni};
+pub use plan::{Allocator, plan, plan_services};
+pub use port::{GivenPorts, check_host_ports, choose_ports};
 pub use removed_network::forgotten_networks;
-pub use vip::Vips;
-pub use vip::choose_vips;
+pub use vip::{Vips, choose_vips};
 
-use ipnet::IpNet;
-use ipnet::Ipv6Net;
+use ipnet::{IpNet, Ipv6Net};
 use std::net::IpAddr;
 use weft_proto::Name;
 use weft_proto::spec::Protocol;

@@ -1,12 +1,9 @@
 //! Allocates VXLAN network identifiers (VNI) and node numbers.
 
 use crate::allocator::AllocateError;
-use crate::store::Claim;
-use crate::store::State;
+use crate::store::{Claim, State};
 use std::collections::BTreeMap;
-use weft_proto::addr::IngressSlice;
-use weft_proto::addr::NodeNumber;
-use weft_proto::addr::Vni;
+use weft_proto::addr::{IngressSlice, NodeNumber, Vni};
 use weft_proto::time::Timestamp;
 
 /// Returns the lowest free VXLAN identifier.
@@ -19,15 +16,9 @@ pub fn choose_vni(state: &State) -> Result<Vni, AllocateError> {
 /// Returns the lowest free node number that has a slice of the ingress pool. Numbers of removed
 /// nodes come last, the longest removed first, since their tasks may still use them.
 pub fn choose_node_number(state: &State) -> Result<NodeNumber, AllocateError> {
-    let pool = state
-        .cluster()
-        .ok_or(AllocateError::NoCluster)?
-        .settings
-        .ingress_pool;
-    let rests: BTreeMap<NodeNumber, Timestamp> = state
-        .removed_nodes()
-        .map(|node| (node.number, node.at))
-        .collect();
+    let pool = state.cluster().ok_or(AllocateError::NoCluster)?.settings.ingress_pool;
+    let rests: BTreeMap<NodeNumber, Timestamp> =
+        state.removed_nodes().map(|node| (node.number, node.at)).collect();
     (1..=u16::MAX)
         .filter_map(|number| NodeNumber::try_from(number).ok())
         .take_while(|number| IngressSlice::of(pool, *number).is_some())

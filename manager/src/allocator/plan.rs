@@ -1,26 +1,16 @@
 //! Plans allocations: addresses for new tasks, virtual IPs and ports for services that lack them.
 
-use crate::allocator::AllocateError;
-use crate::allocator::GivenPorts;
-use crate::allocator::check_address;
 use crate::allocator::ipam::choose_address_after;
-use crate::allocator::service::is_incomplete;
-use crate::allocator::service::step;
+use crate::allocator::service::{is_incomplete, step};
+use crate::allocator::{AllocateError, GivenPorts, check_address};
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use weft_proto::NetworkId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
 use weft_proto::command::Change;
-use weft_proto::object::Network;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{Network, ObjectKey, Service, Task};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{NetworkId, ServiceId, TaskId};
 
 /// Moves the new tasks of a state to pending, with an address on each of their networks, or records
 /// why there is none. One-shot form of [`Allocator`].
@@ -127,11 +117,7 @@ impl Allocator {
     /// same transaction changes otherwise.
     pub fn plan_services(&mut self, others: &BTreeSet<ServiceId>) -> Vec<Service> {
         let state = self.seen.clone();
-        self.services.retain(|id| {
-            state
-                .service(*id)
-                .is_some_and(|service| is_incomplete(service))
-        });
+        self.services.retain(|id| state.service(*id).is_some_and(|service| is_incomplete(service)));
         let ready = self.services.difference(others);
         let ready: Vec<_> = ready.filter_map(|id| state.service(*id)).collect();
         let networks = &mut self.networks;
@@ -151,9 +137,7 @@ impl Allocator {
         };
         let mut ports = GivenPorts::new();
         let steps = ready.into_iter();
-        steps
-            .filter_map(|service| step(&state, service, &mut give, &mut ports))
-            .collect()
+        steps.filter_map(|service| step(&state, service, &mut give, &mut ports)).collect()
     }
 
     /// Returns tasks that got their addresses, or have a new reason why not. `drafts`: new tasks
@@ -176,11 +160,7 @@ impl Allocator {
         let fresh = std::mem::take(&mut self.fresh);
         let known = fresh.iter().filter(|id| !others.contains(id));
         let known = known.filter_map(|id| state.task(*id).map(|task| Task::clone(task)));
-        known
-            .chain(drafts)
-            .filter(is_new)
-            .filter_map(|task| self.step(&state, task, now))
-            .collect()
+        known.chain(drafts).filter(is_new).filter_map(|task| self.step(&state, task, now)).collect()
     }
 
     fn step(&mut self, state: &State, mut task: Task, now: Timestamp) -> Option<Task> {
@@ -209,9 +189,7 @@ impl Allocator {
         let mut chosen = BTreeMap::new();
         for attachment in &task.spec.networks {
             let id = attachment.id;
-            let network = state
-                .network(id)
-                .ok_or_else(|| format!("network {id} is gone"))?;
+            let network = state.network(id).ok_or_else(|| format!("network {id} is gone"))?;
             let pool = self.networks.entry(id).or_default();
             if let Some(exhausted) = &pool.exhausted {
                 return Err(exhausted.to_string());

@@ -1,16 +1,11 @@
 //! Allocates published ports.
 
 use crate::allocator::AllocateError;
-use crate::store::Claim;
-use crate::store::State;
+use crate::store::{Claim, State};
 use std::collections::BTreeMap;
-use weft_proto::Name;
-use weft_proto::ServiceId;
-use weft_proto::defaults;
 use weft_proto::object::ObjectKey;
-use weft_proto::spec::HostPort;
-use weft_proto::spec::Port;
-use weft_proto::spec::Protocol;
+use weft_proto::spec::{HostPort, Port, Protocol};
+use weft_proto::{Name, ServiceId, defaults};
 
 /// Ports allocated in the same transaction, and the services that have them.
 pub type GivenPorts = BTreeMap<(Protocol, u16), Name>;
@@ -25,11 +20,9 @@ pub fn choose_ports(
     given: &GivenPorts,
 ) -> Result<Vec<Port>, AllocateError> {
     let taken = |protocol: Protocol, port: u16| match given.get(&(protocol, port)) {
-        Some(holder) => Some(AllocateError::PortTaken {
-            port,
-            protocol,
-            holder: holder.to_string(),
-        }),
+        Some(holder) => {
+            Some(AllocateError::PortTaken { port, protocol, holder: holder.to_string() })
+        }
         None => taken(state, service, protocol, port, true),
     };
     let mut chosen: Vec<Port> = Vec::new();
@@ -59,10 +52,7 @@ pub fn choose_ports(
                 ours && !twice
             })
             .ok_or(AllocateError::Ports)?;
-        chosen.push(Port {
-            published: Some(published),
-            ..*port
-        });
+        chosen.push(Port { published: Some(published), ..*port });
     }
     Ok(chosen)
 }
@@ -74,9 +64,8 @@ pub fn check_host_ports(
     service: ServiceId,
     asked: &[HostPort],
 ) -> Result<(), AllocateError> {
-    let mut taken = asked
-        .iter()
-        .filter_map(|port| taken(state, service, port.protocol, port.published, false));
+    let mut taken =
+        asked.iter().filter_map(|port| taken(state, service, port.protocol, port.published, false));
     taken.next().map_or(Ok(()), Err)
 }
 
@@ -97,10 +86,7 @@ fn taken(
     }
     let mesh = state.holder(&mesh);
     let hosts = state.host_port_users(protocol, port).filter(|_| alone);
-    let holder = mesh
-        .into_iter()
-        .chain(hosts)
-        .find(|holder| *holder != ours)?;
+    let holder = mesh.into_iter().chain(hosts).find(|holder| *holder != ours)?;
     let holder = match holder {
         ObjectKey::Service(id) => state.service(id).map(|s| s.spec.name.to_string()),
         ObjectKey::Cluster
@@ -113,9 +99,5 @@ fn taken(
         | ObjectKey::JoinToken(_)
         | ObjectKey::Volume(_) => None,
     };
-    Some(AllocateError::PortTaken {
-        port,
-        protocol,
-        holder: holder.unwrap_or_default(),
-    })
+    Some(AllocateError::PortTaken { port, protocol, holder: holder.unwrap_or_default() })
 }

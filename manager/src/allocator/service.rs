@@ -1,14 +1,11 @@
 //! Completes services that lack an address or port of their spec, as after an automatic rollback.
 //! Otherwise both are allocated when the spec is written.
 
-use crate::allocator::GivenPorts;
-use crate::allocator::choose_ports;
+use crate::allocator::{GivenPorts, choose_ports};
 use crate::store::State;
 use std::net::IpAddr;
-use weft_proto::object::Network;
-use weft_proto::object::Service;
-use weft_proto::spec::EndpointMode;
-use weft_proto::spec::NetworkRef;
+use weft_proto::object::{Network, Service};
+use weft_proto::spec::{EndpointMode, NetworkRef};
 
 /// Returns the networks on which the service lacks its virtual IP.
 fn without_address(service: &Service) -> impl Iterator<Item = &NetworkRef> {

@@ -12,20 +12,14 @@ use weft_proto::time::Timestamp;
 
 fn attached(n: u8) -> Service {
     let mut service = service(n, 1);
-    service.spec.task.networks = vec![NetworkRef {
-        id: network_id(1),
-        aliases: vec![],
-        address: None,
-    }];
+    service.spec.task.networks =
+        vec![NetworkRef { id: network_id(1), aliases: vec![], address: None }];
     service
 }
 
 fn put(change: &Change) -> &Task {
     match change {
-        Change::Put {
-            object: Object::Task(task),
-            ..
-        } => task,
+        Change::Put { object: Object::Task(task), .. } => task,
         other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => {
             panic!("{other:?}")
         }
@@ -46,27 +40,20 @@ fn new_tasks_get_different_addresses_and_wait_for_a_node() {
         task(2, &web).slot(2).into(),
     ]);
     let changes = plan(&state, now());
-    let addresses: BTreeSet<IpAddr> = changes
-        .iter()
-        .map(|change| put(change).addresses[&network_id(1)])
-        .collect();
+    let addresses: BTreeSet<IpAddr> =
+        changes.iter().map(|change| put(change).addresses[&network_id(1)]).collect();
     assert_eq!(
         addresses,
         BTreeSet::from(["10.0.1.2".parse().unwrap(), "10.0.1.3".parse().unwrap()])
     );
-    assert!(
-        changes
-            .iter()
-            .all(|change| put(change).status.state == TaskState::Pending)
-    );
+    assert!(changes.iter().all(|change| put(change).status.state == TaskState::Pending));
 }
 
 #[test]
 fn an_address_rests_until_the_subnet_comes_round() {
     let web = attached(1);
     let mut last = task(1, &web).state(TaskState::Running);
-    last.addresses
-        .insert(network_id(1), "10.0.1.254".parse().unwrap());
+    last.addresses.insert(network_id(1), "10.0.1.254".parse().unwrap());
     let state = state(vec![network(1).into(), web.into(), last.into()]);
     let chosen = choose_address(&state, &network(1), &BTreeSet::new());
     assert_eq!(chosen, Ok("10.0.1.2".parse().unwrap()));
@@ -78,23 +65,13 @@ fn a_full_network_is_the_reason_that_the_task_shows() {
     let mut small = network(1);
     small.subnet = "10.0.1.0/30".parse().unwrap();
     let mut first = task(1, &web).state(TaskState::Running);
-    first
-        .addresses
-        .insert(network_id(1), "10.0.1.2".parse().unwrap());
-    let start = state(vec![
-        small.into(),
-        web.clone().into(),
-        first.into(),
-        task(2, &web).slot(2).into(),
-    ]);
+    first.addresses.insert(network_id(1), "10.0.1.2".parse().unwrap());
+    let start =
+        state(vec![small.into(), web.clone().into(), first.into(), task(2, &web).slot(2).into()]);
     let changes = plan(&start, now());
     let waiting = put(&changes[0]);
     assert_eq!(waiting.status.state, TaskState::New);
-    assert!(
-        waiting.status.message.contains("no free address left"),
-        "{}",
-        waiting.status.message
-    );
+    assert!(waiting.status.message.contains("no free address left"), "{}", waiting.status.message);
     let command = weft_proto::command::Command {
         id: weft_proto::CommandId::from_entropy(1),
         at: now(),
@@ -112,36 +89,21 @@ fn subnets_avoid_networks_nodes_and_the_ingress_pool() {
     let mut cluster = cluster();
     cluster.settings.address_pools = vec!["10.0.0.0/22".parse().unwrap()];
     let base = vec![Object::from(cluster), near.into(), network(1).into()];
-    assert_eq!(
-        choose_subnet(&state(base.clone()), None),
-        Ok("10.0.3.0/24".parse().unwrap())
-    );
+    assert_eq!(choose_subnet(&state(base.clone()), None), Ok("10.0.3.0/24".parse().unwrap()));
 
     let mut third = network(3);
     third.subnet = "10.0.3.0/24".parse().unwrap();
     let full: State = state([base.clone(), vec![third.into()]].concat());
-    assert_eq!(
-        choose_subnet(&full, None),
-        Err(AllocateError::Subnets { prefix: 24 })
-    );
+    assert_eq!(choose_subnet(&full, None), Err(AllocateError::Subnets { prefix: 24 }));
 
     let asked = |text: &str| choose_subnet(&full, Some(text.parse().unwrap()));
-    assert!(matches!(
-        asked("10.0.2.0/24"),
-        Err(AllocateError::SubnetHoldsNode { .. })
-    ));
-    assert!(matches!(
-        asked("10.255.9.0/24"),
-        Err(AllocateError::SubnetInIngress { .. })
-    ));
+    assert!(matches!(asked("10.0.2.0/24"), Err(AllocateError::SubnetHoldsNode { .. })));
+    assert!(matches!(asked("10.255.9.0/24"), Err(AllocateError::SubnetInIngress { .. })));
     assert!(asked("172.20.0.0/16").is_ok());
 }
 
 fn asked6(subnet6: Option<&str>) -> NetworkSpec {
-    NetworkSpec {
-        subnet6: subnet6.map(|net| net.parse().unwrap()),
-        ..network(9).spec
-    }
+    NetworkSpec { subnet6: subnet6.map(|net| net.parse().unwrap()), ..network(9).spec }
 }
 
 #[test]
@@ -157,10 +119,7 @@ fn a_network_has_an_ipv6_subnet_of_the_clusters_own_addresses() {
     let objects = vec![Object::from(cluster()), network(2).into(), first.into()];
     let state = state(objects);
     assert_eq!(choose_subnet6(&state, &asked6(None), subnet), of_own(2));
-    let without = NetworkSpec {
-        ipv4_only: true,
-        ..asked6(None)
-    };
+    let without = NetworkSpec { ipv4_only: true, ..asked6(None) };
     assert_eq!(choose_subnet6(&state, &without, subnet), Ok(None));
 }
 
@@ -185,20 +144,13 @@ fn ipv6_subnets_are_cut_from_the_pools_that_were_given_until_there_are_none() {
     assert!(said(None).contains("--ipv6=false"), "{}", said(None));
     assert!(said(Some("fd12:0:0:1::/64")).contains("fd12:0:0:1::9, the address of node n1"));
     assert!(said(Some("fd34::/121")).contains("fd34::/121 is smaller than 10.0.9.0/24"));
-    assert_eq!(
-        choose(&full, Some("fd34::/120")),
-        Ok(Some("fd34::/120".parse().unwrap()))
-    );
+    assert_eq!(choose(&full, Some("fd34::/120")), Ok(Some("fd34::/120".parse().unwrap())));
 }
 
 #[test]
 fn automatic_ports_skip_what_is_taken_and_stay_when_the_service_changes() {
-    let port = |target, published| Port {
-        protocol: Protocol::Tcp,
-        target,
-        published,
-        address: None,
-    };
+    let port =
+        |target, published| Port { protocol: Protocol::Tcp, target, published, address: None };
     let mut other = service(1, 1);
     other.ports = vec![port(80, Some(30000))];
     let state = state(vec![other.into()]);
@@ -206,17 +158,9 @@ fn automatic_ports_skip_what_is_taken_and_stay_when_the_service_changes() {
     let given = GivenPorts::new();
     let chosen = choose_ports(&state, service_id(2), &asked, &[], &given).unwrap();
     let numbers: BTreeSet<_> = chosen.iter().map(|p| (p.target, p.published)).collect();
-    assert_eq!(
-        numbers,
-        BTreeSet::from([(80, Some(30002)), (81, Some(30001)), (82, Some(30003))])
-    );
-    let kept = choose_ports(
-        &state,
-        service_id(2),
-        &[port(80, None)],
-        &[port(80, Some(31000))],
-        &given,
-    );
+    assert_eq!(numbers, BTreeSet::from([(80, Some(30002)), (81, Some(30001)), (82, Some(30003))]));
+    let kept =
+        choose_ports(&state, service_id(2), &[port(80, None)], &[port(80, Some(31000))], &given);
     assert_eq!(kept.unwrap(), [port(80, Some(31000))]);
     assert_eq!(
         choose_ports(&state, service_id(2), &[port(1, Some(30000))], &[], &given)
@@ -228,12 +172,7 @@ fn automatic_ports_skip_what_is_taken_and_stay_when_the_service_changes() {
 
 #[test]
 fn node_numbers_and_vnis_are_the_lowest_free_ones() {
-    let state = state(vec![
-        cluster().into(),
-        node(1).into(),
-        node(3).into(),
-        network(1).into(),
-    ]);
+    let state = state(vec![cluster().into(), node(1).into(), node(3).into(), network(1).into()]);
     assert_eq!(choose_node_number(&state).unwrap().get(), 2);
     assert_eq!(choose_vni(&state).unwrap().get(), 4098);
 }
@@ -338,13 +277,7 @@ fn a_service_that_went_back_gets_the_address_that_its_spec_asks_for() {
     web.spec.task.networks[0].address = Some("10.0.1.200".parse().unwrap());
     let state = state(vec![network(1).into(), web.into()]);
     let changes = plan_services(&state);
-    let [
-        Change::Put {
-            object: Object::Service(web),
-            ..
-        },
-    ] = changes.as_slice()
-    else {
+    let [Change::Put { object: Object::Service(web), .. }] = changes.as_slice() else {
         panic!("{changes:?}");
     };
     assert_eq!(web.vips[&network_id(1)].to_string(), "10.0.1.200");
@@ -352,12 +285,7 @@ fn a_service_that_went_back_gets_the_address_that_its_spec_asks_for() {
 
 #[test]
 fn services_that_went_back_in_the_same_round_get_different_ports_and_addresses() {
-    let port = |published| Port {
-        protocol: Protocol::Tcp,
-        target: 80,
-        published,
-        address: None,
-    };
+    let port = |published| Port { protocol: Protocol::Tcp, target: 80, published, address: None };
     let asked: Option<IpAddr> = Some("10.0.1.200".parse().unwrap());
     let [mut web, mut db, mut mail] = [1, 2, 3].map(attached);
     web.spec.ports = vec![port(None), port(Some(30_002))];
@@ -389,18 +317,8 @@ fn services_that_went_back_in_the_same_round_get_different_ports_and_addresses()
 
 #[test]
 fn a_service_keeps_a_port_that_it_has_though_another_one_went_back_to_it() {
-    let port = Port {
-        protocol: Protocol::Tcp,
-        target: 80,
-        published: Some(8080),
-        address: None,
-    };
-    let on_host = HostPort {
-        protocol: Protocol::Tcp,
-        target: 80,
-        published: 8080,
-        address: None,
-    };
+    let port = Port { protocol: Protocol::Tcp, target: 80, published: Some(8080), address: None };
+    let on_host = HostPort { protocol: Protocol::Tcp, target: 80, published: 8080, address: None };
     let (mut mesh, mut host) = (service(1, 1), service(2, 1));
     mesh.ports = vec![port];
     // In this order the state takes both, as when the second one goes back by itself.
@@ -423,9 +341,6 @@ fn a_service_keeps_a_port_that_it_has_though_another_one_went_back_to_it() {
     assert_eq!(ports(1), Ok(vec![port]));
     assert_eq!(hosts(2), Ok(()));
     for refused in [ports(2).map(drop), ports(3).map(drop), hosts(3)] {
-        assert!(
-            matches!(refused, Err(AllocateError::PortTaken { .. })),
-            "{refused:?}"
-        );
+        assert!(matches!(refused, Err(AllocateError::PortTaken { .. })), "{refused:?}");
     }
 }

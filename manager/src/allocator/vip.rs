@@ -1,15 +1,11 @@
 //! Allocates the virtual IPs of a service.
 
-use crate::allocator::AllocateError;
-use crate::allocator::check_address;
-use crate::allocator::choose_address;
+use crate::allocator::{AllocateError, check_address, choose_address};
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use weft_proto::NetworkId;
-use weft_proto::spec::EndpointMode;
-use weft_proto::spec::ServiceSpec;
+use weft_proto::spec::{EndpointMode, ServiceSpec};
 
 /// Virtual IPs of a service by network.
 pub type Vips = BTreeMap<NetworkId, IpAddr>;

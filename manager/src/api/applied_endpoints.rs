@@ -5,10 +5,8 @@ use crate::api::lookup;
 use crate::drain::TrafficSources;
 use crate::request_context::Scope;
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use weft_proto::NodeId;
-use weft_proto::wire;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::{NodeId, wire};
 
 /// Lists the nodes that are behind. `applied` is the revision that each node's kernel has applied.
 pub(super) fn behind(
@@ -30,9 +28,7 @@ pub(super) fn behind(
     let nodes = behind.iter().filter_map(|id| state.node(*id));
     Ok(wire::GetProgrammedResponse {
         behind_node_ids: behind.iter().map(ToString::to_string).collect(),
-        behind_hostnames: nodes
-            .map(|node| node.description.hostname.clone())
-            .collect(),
+        behind_hostnames: nodes.map(|node| node.description.hostname.clone()).collect(),
         shown: None,
     })
 }

@@ -1,17 +1,13 @@
 //! Handles the RPCs of autolock: `SetAutolock` and `GetUnlockKey`.
 
 use crate::api::autolock;
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
+use crate::api::control_service::{Answer, ControlService};
 use crate::api::error::ApiError;
 use crate::request_context;
-use crate::store::State;
-use crate::store::View;
-use tonic::Request;
-use tonic::Response;
+use crate::store::{State, View};
+use tonic::{Request, Response};
 use weft_pki::UnlockKey;
-use weft_proto::NodeId;
-use weft_proto::wire;
+use weft_proto::{NodeId, wire};
 
 /// Knows whose keys are locked with which unlock key.
 #[tonic::async_trait]
@@ -29,14 +25,8 @@ impl ControlService {
     ) -> Answer<wire::SetAutolockResponse> {
         let on = request.get_ref().autolock;
         let fresh = UnlockKey::random().map_err(ApiError::Token)?;
-        request_context::set_summary(if on {
-            "turned autolock on"
-        } else {
-            "turned autolock off"
-        });
-        let done = self
-            .transact(|state| autolock::set(state, on, &fresh))
-            .await?;
+        request_context::set_summary(if on { "turned autolock on" } else { "turned autolock off" });
+        let done = self.transact(|state| autolock::set(state, on, &fresh)).await?;
         tracing::info!(on, "autolock updated");
         Ok(Response::new(wire::SetAutolockResponse {
             unlock_key: revealed(done.outcome.as_ref()),
@@ -52,9 +42,7 @@ impl ControlService {
         };
         let behind = locks.behind(view.revision()).await.into_iter();
         let nodes = behind.filter_map(|id| view.node(id));
-        nodes
-            .map(|node| node.description.hostname.clone())
-            .collect()
+        nodes.map(|node| node.description.hostname.clone()).collect()
     }
 
     /// Returns the unlock key, after rotating it if the request says so.
@@ -75,10 +63,7 @@ impl ControlService {
             autolock::unlock_key(&*self.view().await?)?
         };
         let key = key.ok_or(ApiError::NotAutolocked)?;
-        Ok(Response::new(wire::GetUnlockKeyResponse {
-            unlock_key: revealed(Some(&key)),
-            behind,
-        }))
+        Ok(Response::new(wire::GetUnlockKeyResponse { unlock_key: revealed(Some(&key)), behind }))
     }
 }
 

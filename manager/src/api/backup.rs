@@ -23,10 +23,6 @@ pub(super) async fn parts(
         backup.map(|backup| backup.encode()).unwrap_or_default()
     });
     let bytes = bytes.await.map_err(|_| ApiError::Incomplete("state"))?;
-    let parts = bytes.chunks(PART).map(|part| {
-        Ok(wire::BackupPart {
-            data: part.to_vec(),
-        })
-    });
+    let parts = bytes.chunks(PART).map(|part| Ok(wire::BackupPart { data: part.to_vec() }));
     Ok(parts.collect())
 }

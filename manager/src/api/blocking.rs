@@ -1,8 +1,7 @@
 //! Runs long computations without blocking the async runtime's worker thread.
 
 use crate::store::State;
-use tokio::runtime::Handle;
-use tokio::runtime::RuntimeFlavor;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
 /// Looking at this many tasks takes about a millisecond, a small part of a heartbeat interval.
@@ -14,19 +13,13 @@ pub(super) fn block_in_place_if_large<T>(state: &State, make: impl FnOnce() -> T
     // A single-threaded runtime has no other thread to move it to.
     let flavor = Handle::try_current().map(|runtime| runtime.runtime_flavor());
     let others = matches!(flavor, Ok(RuntimeFlavor::MultiThread));
-    if others && state.count_tasks() > MANY {
-        block_in_place(make)
-    } else {
-        make()
-    }
+    if others && state.count_tasks() > MANY { block_in_place(make) } else { make() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::service;
-    use crate::fixture::state;
-    use crate::fixture::task;
+    use crate::fixture::{service, state, task};
     use std::sync::mpsc;
 
     fn large() -> State {

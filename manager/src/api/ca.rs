@@ -1,22 +1,16 @@
 //! Rotates the cluster's root CA and changes cluster settings such as the certificate lifetime.
 
-use crate::api::cluster;
 use crate::api::error::ApiError;
-use crate::api::http_routes;
+use crate::api::{cluster, http_routes};
 use crate::propose::retry::Decision;
 use crate::store::State;
-use std::time::Duration;
-use std::time::SystemTime;
-use weft_pki::Root;
-use weft_pki::RootDigest;
-use weft_pki::rotation;
-use weft_proto::ClusterId;
+use std::time::{Duration, SystemTime};
+use weft_pki::{Root, RootDigest, rotation};
 use weft_proto::command::Change;
-use weft_proto::defaults;
 use weft_proto::object::Cluster;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
 use weft_proto::wire::root_rotation::Stage;
+use weft_proto::{ClusterId, defaults, wire};
 
 /// Applies the requested cluster settings.
 pub(super) fn update(
@@ -68,11 +62,7 @@ fn read_ttl(millis: u64, development: bool) -> Result<Duration, ApiError> {
     } else {
         defaults::CERTIFICATE_TTLS
     };
-    if allowed.contains(&ttl) {
-        Ok(ttl)
-    } else {
-        Err(ApiError::CertificateTtl(ttl))
-    }
+    if allowed.contains(&ttl) { Ok(ttl) } else { Err(ApiError::CertificateTtl(ttl)) }
 }
 
 /// Reads the new root CA from the request, or generates one. Also returns the time of the request.
@@ -106,11 +96,7 @@ pub(super) fn abort(state: &State) -> Result<Decision<()>, ApiError> {
 
 fn decide(old: &Cluster, new: Cluster) -> Decision<()> {
     Decision {
-        changes: if *old == new {
-            Vec::new()
-        } else {
-            vec![Change::update(new)]
-        },
+        changes: if *old == new { Vec::new() } else { vec![Change::update(new)] },
         outcome: (),
     }
 }
@@ -128,13 +114,10 @@ pub(super) fn show(state: &State) -> Result<wire::GetCaResponse, ApiError> {
         not_after_ms: Timestamp::from(not_after).as_millis(),
         certificate_ttl_ms: u64::try_from(ttl).unwrap_or(u64::MAX),
         rotation: progress(state, &cluster),
-        previous_sha256: cluster
-            .previous_root
-            .as_ref()
-            .map_or_else(Vec::new, |root| {
-                let digest = RootDigest::of(&root.certificate.as_slice().into());
-                digest.as_bytes().to_vec()
-            }),
+        previous_sha256: cluster.previous_root.as_ref().map_or_else(Vec::new, |root| {
+            let digest = RootDigest::of(&root.certificate.as_slice().into());
+            digest.as_bytes().to_vec()
+        }),
     })
 }
 

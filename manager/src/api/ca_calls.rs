@@ -1,17 +1,13 @@
 //! Handles the RPCs about cluster settings, root CA rotation and data-plane keys.
 
-use crate::api::ca;
-use crate::api::cluster;
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
+use crate::api::control_service::{Answer, ControlService};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::keys;
+use crate::api::{ca, cluster, keys};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::store::State;
-use tonic::Request;
-use tonic::Response;
+use tonic::{Request, Response};
 use weft_proto::wire;
 
 impl ControlService {
@@ -24,8 +20,7 @@ impl ControlService {
         let id = RequestId::read(&request.request_id)?.command("update cluster");
         request_context::set_summary(ca::summary(&request));
         let decide = |state: &State| ca::update(state, &request);
-        self.transact_idempotent(id, Consistency::Linearizable, decide)
-            .await?;
+        self.transact_idempotent(id, Consistency::Linearizable, decide).await?;
         tracing::info!(ttl_ms = request.certificate_ttl_ms, "cluster updated");
         Ok(Response::new(wire::UpdateClusterResponse {}))
     }
@@ -39,8 +34,7 @@ impl ControlService {
         let id = RequestId::read(&request.request_id)?.command("rotate ca");
         if request.abort {
             request_context::set_summary("aborted the root CA rotation");
-            self.transact_idempotent(id, Consistency::Linearizable, ca::abort)
-                .await?;
+            self.transact_idempotent(id, Consistency::Linearizable, ca::abort).await?;
             tracing::info!("root CA rotation aborted");
         } else {
             let view = self.view().await?;
@@ -48,8 +42,7 @@ impl ControlService {
             let (root, now) = ca::new_root(cluster, &request)?;
             request_context::set_summary("started a root CA rotation");
             let begin = |state: &State| ca::rotate(state, &root, now);
-            self.transact_idempotent(id, Consistency::Linearizable, begin)
-                .await?;
+            self.transact_idempotent(id, Consistency::Linearizable, begin).await?;
             tracing::info!(root = %root.cert().digest(), "root CA rotation started");
         }
         Ok(Response::new(wire::RotateCaResponse {}))
@@ -67,10 +60,8 @@ impl ControlService {
             request_context::set_summary(update.words());
             update.decide(state)
         };
-        let (decided, view) = self
-            .transact_idempotent(id, Consistency::Linearizable, decide)
-            .await?
-            .parts();
+        let (decided, view) =
+            self.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
         let (epoch, every) = match (decided, view) {
             (Some(decided), _) => (decided.epoch, decided.every),
             (None, Some(view)) => {
@@ -79,12 +70,7 @@ impl ControlService {
             }
             (None, None) => return Err(ApiError::MadeAndGone("change").into()),
         };
-        tracing::info!(
-            epoch,
-            ?every,
-            rotate = request.rotate,
-            "data-plane keys updated"
-        );
+        tracing::info!(epoch, ?every, rotate = request.rotate, "data-plane keys updated");
         Ok(Response::new(wire::UpdateKeysResponse {
             epoch,
             rotation_ms: u64::try_from(every.as_millis()).unwrap_or(u64::MAX),

@@ -6,13 +6,10 @@ use crate::propose::retry::Decision;
 use crate::store::State;
 use std::sync::Arc;
 use tokio_rustls::rustls::pki_types::CertificateDer;
-use weft_pki::JoinToken;
-use weft_pki::RootCert;
-use weft_pki::TokenSecret;
-use weft_proto::Role;
-use weft_proto::SecretText;
+use weft_pki::{JoinToken, RootCert, TokenSecret};
 use weft_proto::command::Change;
 use weft_proto::object::Cluster;
+use weft_proto::{Role, SecretText};
 
 /// Returns the cluster object.
 pub(super) fn get(state: &State) -> Result<Arc<Cluster>, ApiError> {
@@ -50,8 +47,5 @@ pub(super) fn rotate_token(
         Role::Worker => cluster.worker_token = text,
         Role::Manager => cluster.manager_token = text,
     }
-    Ok(Decision {
-        changes: vec![Change::update(cluster)],
-        outcome: (),
-    })
+    Ok(Decision { changes: vec![Change::update(cluster)], outcome: () })
 }

@@ -6,8 +6,7 @@ use crate::request_context::Scope;
 use crate::store::State;
 use weft_proto::Name;
 use weft_proto::object::Feature;
-use weft_proto::spec::MountSource;
-use weft_proto::spec::TaskSpec;
+use weft_proto::spec::{MountSource, TaskSpec};
 
 /// The one security option that takes rights away.
 const NO_NEW_PRIVILEGES: &str = "no-new-privileges";
@@ -27,17 +26,11 @@ pub(super) fn check(
         }
     }
     // Who only scales or restarts a service does not choose what its tasks may do.
-    let restarted = |old: &TaskSpec| TaskSpec {
-        force_update: spec.force_update,
-        ..old.clone()
-    };
+    let restarted = |old: &TaskSpec| TaskSpec { force_update: spec.force_update, ..old.clone() };
     let changed = old.is_none_or(|old| restarted(old) != *spec);
     match scope.only().filter(|_| changed) {
         Some(stack) => match beyond_stack(spec, stack) {
-            Some(what) => Err(ApiError::RootOnNode {
-                what,
-                stack: stack.clone(),
-            }),
+            Some(what) => Err(ApiError::RootOnNode { what, stack: stack.clone() }),
             None => Ok(()),
         },
         None => Ok(()),
@@ -87,9 +80,7 @@ fn beyond_stack(spec: &TaskSpec, stack: &Name) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::spec::BindSource;
-    use weft_proto::spec::Mount;
-    use weft_proto::spec::VolumeSource;
+    use weft_proto::spec::{BindSource, Mount, VolumeSource};
 
     fn with(change: impl FnOnce(&mut TaskSpec)) -> Option<String> {
         let mut spec = TaskSpec::of(["true"]);
@@ -98,9 +89,7 @@ mod tests {
     }
 
     fn volume(name: &str, options: &[(&str, &str)]) -> MountSource {
-        let options = options
-            .iter()
-            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let options = options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         MountSource::Volume(VolumeSource {
             name: Some(name.to_owned()),
             driver_options: options.collect(),
@@ -111,17 +100,10 @@ mod tests {
     #[test]
     fn people_of_a_stack_use_nothing_that_makes_them_root_on_a_node() {
         let mounted = |source| {
-            let mount = Mount {
-                target: "/data".to_owned(),
-                read_only: false,
-                source,
-            };
+            let mount = Mount { target: "/data".to_owned(), read_only: false, source };
             with(|spec| spec.mounts = vec![mount])
         };
-        let bind = BindSource {
-            path: "/".to_owned(),
-            ..BindSource::default()
-        };
+        let bind = BindSource { path: "/".to_owned(), ..BindSource::default() };
         assert!(mounted(MountSource::Bind(bind)).is_some());
         assert_eq!(mounted(volume("shop_db", &[])), None);
         assert_eq!(mounted(volume("shop_{{.Task.Slot}}", &[])), None);

@@ -1,40 +1,25 @@
 //! Defines the control service and the helpers that its RPC handlers share.
 
-use crate::access::ClusterAccess;
-use crate::access::Tickets;
-use crate::api::ImageRegistries;
-use crate::api::ManagerLocks;
-use crate::api::Members;
-use crate::api::Replica;
+use crate::access::{ClusterAccess, Tickets};
 use crate::api::error::ApiError;
-use crate::api::image;
-use crate::api::lookup;
 use crate::api::silent_registries::SilentRegistries;
+use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, image, lookup};
 use crate::entropy::Entropy;
 use crate::logs::LogSource;
 use crate::propose::Proposer;
-use crate::propose::retry::Committed;
-use crate::propose::retry::Consistency;
-use crate::propose::retry::Decision;
-use crate::propose::retry::Idempotent;
-use crate::propose::retry::transact;
-use crate::propose::retry::transact_idempotent;
+use crate::propose::retry::{
+    Committed, Consistency, Decision, Idempotent, transact, transact_idempotent,
+};
 use crate::request_context::Scope;
-use crate::store::State;
-use crate::store::View;
+use crate::store::{State, View};
 use crate::trace::ClusterTraces;
 use crate::users::UserService;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use tonic::Response;
-use tonic::Status;
-use weft_proto::CommandId;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::time::Clock;
-use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use tonic::{Response, Status};
+use weft_proto::time::{Clock, Timestamp};
+use weft_proto::{CommandId, NodeId, ServiceId, wire};
 
 pub(super) type Answer<T> = Result<Response<T>, Status>;
 
@@ -202,10 +187,9 @@ impl ControlService {
 
     pub(super) async fn read(&self, options: Option<wire::ReadOptions>) -> Result<View, ApiError> {
         match options.unwrap_or_default() {
-            wire::ReadOptions {
-                stale: true,
-                min_revision,
-            } => self.replica.wait_for_revision(min_revision).await,
+            wire::ReadOptions { stale: true, min_revision } => {
+                self.replica.wait_for_revision(min_revision).await
+            }
             wire::ReadOptions { stale: false, .. } => self.view().await,
         }
     }
@@ -216,9 +200,7 @@ impl ControlService {
         Some(wire::Shown {
             revision: view.revision(),
             node_id: this.to_string(),
-            hostname: node
-                .map(|node| node.description.hostname.clone())
-                .unwrap_or_default(),
+            hostname: node.map(|node| node.description.hostname.clone()).unwrap_or_default(),
         })
     }
 

@@ -2,8 +2,7 @@
 
 use crate::allocator::AllocateError;
 use crate::api::feasible::InfeasibleError;
-use crate::api::http_routes::RouteError;
-use crate::api::http_routes::SettingsError;
+use crate::api::http_routes::{RouteError, SettingsError};
 use crate::api::lookup::TargetError;
 use crate::api::secret_or_config::SecretOrConfigError;
 use crate::ca::CaError;
@@ -14,15 +13,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tonic::Status;
 use weft_pki::rotation::RotationError;
-use weft_proto::Name;
-use weft_proto::NetworkId;
-use weft_proto::convert::ConvertError;
-use weft_proto::convert::MAX_SPEC_BYTES;
-use weft_proto::object::Feature;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::spec::Constraint;
-use weft_proto::spec::Protocol;
+use weft_proto::convert::{ConvertError, MAX_SPEC_BYTES};
+use weft_proto::object::{Feature, Node, NodeState};
+use weft_proto::spec::{Constraint, Protocol};
+use weft_proto::{Name, NetworkId};
 
 /// Describes a request that was refused. Nothing has changed, except after
 /// [`ProposeError::NoLeader`], when the outcome is unknown, and after [`ProposeError::Unseen`].
@@ -50,41 +44,26 @@ pub(super) enum ApiError {
     #[error(
         "the spec of {kind} {name} is too large: {size} bytes (limit {MAX_SPEC_BYTES}); {remedy}"
     )]
-    TooLarge {
-        kind: &'static str,
-        name: String,
-        size: usize,
-        remedy: &'static str,
-    },
+    TooLarge { kind: &'static str, name: String, size: usize, remedy: &'static str },
     #[error(
         "the name {name:?} has capitals, '_' or '.', which {node} cannot read yet: upgrade it first"
     )]
     NameTooNew { name: String, node: String },
     #[error("{node} cannot read constraint {constraint} yet: upgrade it first")]
-    ConstraintTooNew {
-        constraint: Constraint,
-        node: String,
-    },
+    ConstraintTooNew { constraint: Constraint, node: String },
     #[error("{kind} {name} already exists: choose another name, or remove it first")]
     NameTaken { kind: &'static str, name: Name },
     #[error(
         "subnet {subnet} overlaps {theirs} of network {network}: choose another --subnet, or leave \
          it out and get a free one"
     )]
-    SubnetOverlaps {
-        subnet: IpNet,
-        theirs: IpNet,
-        network: Name,
-    },
+    SubnetOverlaps { subnet: IpNet, theirs: IpNet, network: Name },
     #[error(
         "subnet {subnet} was that of a removed network, and tasks on {} may still use it: start the \
          node again, remove it with \"weft node rm --force\", or choose another --subnet",
         nodes.iter().cloned().collect::<Vec<_>>().join(", ")
     )]
-    SubnetRests {
-        subnet: IpNet,
-        nodes: BTreeSet<String>,
-    },
+    SubnetRests { subnet: IpNet, nodes: BTreeSet<String> },
     #[error(
         "network {0} cannot be encrypted: no node of this cluster supports encryption yet. \
          Nothing was created; with \"--opt encrypted=false\" its traffic between nodes is in \
@@ -92,11 +71,7 @@ pub(super) enum ApiError {
     )]
     CannotEncrypt(Name),
     #[error("network {network} cannot be removed: it is used by {user}; {remedy}")]
-    NetworkUsed {
-        network: Name,
-        user: String,
-        remedy: &'static str,
-    },
+    NetworkUsed { network: Name, user: String, remedy: &'static str },
     #[error(
         "port {port}/{protocol} cannot be published: the cluster itself uses it on every node; \
          choose another one"
@@ -114,29 +89,17 @@ pub(super) enum ApiError {
     )]
     PortInBothModes { port: u16, protocol: Protocol },
     #[error("{what} is not supported in mode {mode}: {why}")]
-    Meaningless {
-        what: &'static str,
-        mode: String,
-        why: &'static str,
-    },
+    Meaningless { what: &'static str, mode: String, why: &'static str },
     #[error(
         "service {name} cannot change from mode {from} to {to}: remove it and create it again, or \
          create another service"
     )]
-    ModeChange {
-        name: Name,
-        from: String,
-        to: String,
-    },
+    ModeChange { name: Name, from: String, to: String },
     #[error(
         "you are limited to stack {stack}, and this {kind} is not part of it: add the label \
          (--label {label}={stack})"
     )]
-    OtherStack {
-        kind: &'static str,
-        stack: Name,
-        label: &'static str,
-    },
+    OtherStack { kind: &'static str, stack: Name, label: &'static str },
     #[error(
         "you are limited to stack {stack}, and {what} would reach beyond it: ask somebody without \
          this limit"
@@ -146,11 +109,7 @@ pub(super) enum ApiError {
         "{node} runs release {version}, which does not know {what}, and managers have to: upgrade it \
          first"
     )]
-    OlderManager {
-        node: String,
-        version: String,
-        what: &'static str,
-    },
+    OlderManager { node: String, version: String, what: &'static str },
     /// No task can be reached, in words.
     #[error("{0}")]
     NotRunning(String),
@@ -189,20 +148,12 @@ pub(super) enum ApiError {
         "service {name} was changed meanwhile: its version is {found}, not {expected}; look at it \
          again (weft service inspect {name}) and repeat the change"
     )]
-    Outdated {
-        name: Name,
-        found: u64,
-        expected: u64,
-    },
+    Outdated { name: Name, found: u64, expected: u64 },
     #[error(
         "{what} was changed meanwhile: its version is {found}, not {expected}; look at it again and \
          repeat the change"
     )]
-    ChangedMeanwhile {
-        what: String,
-        found: u64,
-        expected: u64,
-    },
+    ChangedMeanwhile { what: String, found: u64, expected: u64 },
     #[error(
         "node {node} is {state} and cannot be removed: stop its daemon first and wait until it is \
          down, or remove it with --force"

@@ -1,14 +1,10 @@
 //! Refuses settings with which nothing can ever run. What an earlier release has taken stays as it is
 //! until somebody changes it.
 
-use crate::allocator::AddressNeed;
-use crate::allocator::address_need;
+use crate::allocator::{AddressNeed, address_need};
 use crate::api::error::ApiError;
-use crate::store::ServiceRoutes;
-use crate::store::State;
-use weft_proto::spec::Constraint;
-use weft_proto::spec::Resources;
-use weft_proto::spec::ServiceSpec;
+use crate::store::{ServiceRoutes, State};
+use weft_proto::spec::{Constraint, Resources, ServiceSpec};
 
 /// Least memory of a task, as in Docker: below that no program starts.
 const MIN_MEMORY: u64 = 4 << 20;
@@ -115,10 +111,7 @@ fn check_host_network(spec: &ServiceSpec) -> Result<(), InfeasibleError> {
 }
 
 fn check_resources(what: &'static str, amount: Resources) -> Result<(), InfeasibleError> {
-    let Resources {
-        nano_cpus,
-        memory_bytes,
-    } = amount;
+    let Resources { nano_cpus, memory_bytes } = amount;
     if (1..MIN_MEMORY).contains(&memory_bytes) {
         let bytes = memory_bytes;
         return Err(InfeasibleError::Memory { what, bytes });
@@ -142,15 +135,10 @@ fn cannot_be_met(state: &State, constraint: &Constraint) -> bool {
 mod tests {
     use super::*;
     use crate::fixture::*;
-    use weft_proto::spec::Mode;
-    use weft_proto::spec::NetworkRef;
+    use weft_proto::spec::{Mode, NetworkRef};
 
     fn net() -> NetworkRef {
-        NetworkRef {
-            id: network_id(1),
-            aliases: Vec::new(),
-            address: None,
-        }
+        NetworkRef { id: network_id(1), aliases: Vec::new(), address: None }
     }
 
     fn refused(old: Option<&ServiceSpec>, change: impl FnOnce(&mut ServiceSpec)) -> String {
@@ -164,10 +152,7 @@ mod tests {
     #[test]
     fn what_nothing_can_run_with_is_refused() {
         let memory = refused(None, |spec| spec.task.limits.memory_bytes = 512);
-        assert!(
-            memory.starts_with("invalid memory limit 512 bytes"),
-            "{memory}"
-        );
+        assert!(memory.starts_with("invalid memory limit 512 bytes"), "{memory}");
         let cpu = refused(None, |spec| spec.task.reservations.nano_cpus = 100_000);
         assert!(cpu.starts_with("invalid CPU reservation 0.0001: "), "{cpu}");
         let least = refused(None, |spec| {
@@ -182,10 +167,7 @@ mod tests {
         assert!(job.contains("expected five fields"), "{job}");
         let odd = "node.labels.a b==c".parse().unwrap();
         let blank = refused(None, |spec| spec.task.constraints = vec![odd]);
-        assert!(
-            blank.contains("invalid constraint node.labels.a b==c"),
-            "{blank}"
-        );
+        assert!(blank.contains("invalid constraint node.labels.a b==c"), "{blank}");
     }
 
     #[test]
@@ -211,14 +193,8 @@ mod tests {
         let mut old = service(1, 1).spec;
         old.task.limits.memory_bytes = 512;
         old.task.constraints = vec!["node.labels.a b==c".parse().unwrap()];
-        assert_eq!(
-            refused(Some(&old), |spec| spec.task.env.push("A=1".to_owned())),
-            ""
-        );
-        assert_ne!(
-            refused(Some(&old), |spec| spec.task.limits.memory_bytes = 511),
-            ""
-        );
+        assert_eq!(refused(Some(&old), |spec| spec.task.env.push("A=1".to_owned())), "");
+        assert_ne!(refused(Some(&old), |spec| spec.task.limits.memory_bytes = 511), "");
     }
 
     #[test]
@@ -231,9 +207,6 @@ mod tests {
         };
         assert_eq!(asked(252), "");
         let many = asked(253);
-        assert!(
-            many.contains("net1 has 253 addresses") && many.contains("needs 254"),
-            "{many}"
-        );
+        assert!(many.contains("net1 has 253 addresses") && many.contains("needs 254"), "{many}");
     }
 }

@@ -1,26 +1,17 @@
 //! Resolves the secrets and configs of a service spec, and validates its template placeholders.
 
 use crate::api::error::ApiError;
-use crate::api::lookup;
-use crate::api::secret_or_config;
 use crate::api::secret_or_config::SecretOrConfigError;
+use crate::api::{lookup, secret_or_config};
 use crate::request_context::Scope;
 use crate::store::State;
 use std::collections::BTreeSet;
-use weft_proto::command::Change;
-use weft_proto::command::Precondition;
+use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::ConvertError;
-use weft_proto::defaults;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::Service;
-use weft_proto::spec::FileRef;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::ServiceSpec;
-use weft_proto::template::Field;
-use weft_proto::template::Template;
-use weft_proto::template::TemplateContext;
-use weft_proto::wire;
+use weft_proto::object::{ObjectKey, SecretOrConfig, Service};
+use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec};
+use weft_proto::template::{Field, Template, TemplateContext};
+use weft_proto::{defaults, wire};
 
 /// Replaces names by identifiers, version 0 by the current version, and relative paths by absolute
 /// ones. Objects outside `scope` are treated as absent: a task could read them out.
@@ -148,11 +139,7 @@ fn check_placeholders(
     };
     let has_env = |name: &str| {
         let mut env = task.env.iter();
-        env.any(|entry| {
-            entry
-                .split_once('=')
-                .is_some_and(|(known, _)| known == name)
-        })
+        env.any(|entry| entry.split_once('=').is_some_and(|(known, _)| known == name))
     };
     let missing = template.fields().find(|field| match field {
         Field::Secret(target) => !has(SecretOrConfigKind::Secret, target),
@@ -181,9 +168,7 @@ fn check_placeholders(
 pub(super) fn guards(state: &State, spec: &ServiceSpec) -> impl Iterator<Item = Change> {
     spec.task.files.iter().map(|file| {
         let key = ObjectKey::SecretOrConfig(file.kind, file.secret_or_config);
-        let expect = state
-            .version(key)
-            .map_or(Precondition::Any, Precondition::Version);
+        let expect = state.version(key).map_or(Precondition::Any, Precondition::Version);
         Change::Guard { key, expect }
     })
 }

@@ -1,8 +1,7 @@
 //! Derives idempotency keys from request identifiers, so that a retried request is done once.
 
 use crate::api::error::ApiError;
-use aws_lc_rs::digest::Context;
-use aws_lc_rs::digest::SHA256;
+use aws_lc_rs::digest::{Context, SHA256};
 use weft_proto::CommandId;
 use weft_proto::convert::ConvertError;
 

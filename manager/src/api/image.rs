@@ -1,18 +1,12 @@
 //! Finds the digests of images when a service is written, so that all nodes run the same image, and
 //! a rollback returns to the old one.
 
-use crate::store::Claim;
-use crate::store::State;
+use crate::store::{Claim, State};
 use std::fmt;
-use weft_proto::object::Data;
-use weft_proto::object::ObjectKey;
-use weft_proto::spec::Digest;
-use weft_proto::spec::Image;
-use weft_proto::spec::ImageRef;
-use weft_proto::spec::PullPolicy;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::ServiceSpec;
-use weft_proto::spec::TaskSpec;
+use weft_proto::object::{Data, ObjectKey};
+use weft_proto::spec::{
+    Digest, Image, ImageRef, PullPolicy, SecretOrConfigKind, ServiceSpec, TaskSpec,
+};
 use weft_proto::wire;
 
 /// What a registry says of an image.
@@ -68,10 +62,7 @@ pub(super) fn keep_digest(spec: &mut ServiceSpec, old: &ServiceSpec) {
         processors: before.processors.clone(),
         ..image.clone()
     };
-    let task = TaskSpec {
-        image: Some(image),
-        ..TaskSpec::clone(&spec.task)
-    };
+    let task = TaskSpec { image: Some(image), ..TaskSpec::clone(&spec.task) };
     spec.task = task.into();
 }
 

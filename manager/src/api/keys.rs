@@ -1,17 +1,14 @@
 //! Rotates the keys of encrypted networks, and sets how often that happens by itself.
 
-use crate::api::cluster;
 use crate::api::error::ApiError;
-use crate::api::to_api;
+use crate::api::{cluster, to_api};
 use crate::propose::retry::Decision;
 use crate::store::State;
 use std::time::Duration;
-use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::convert::ConvertError;
-use weft_proto::convert::KEY_ROTATIONS;
+use weft_proto::convert::{ConvertError, KEY_ROTATIONS};
 use weft_proto::object::Cluster;
-use weft_proto::wire;
+use weft_proto::{NodeId, wire};
 
 /// Holds a requested change.
 #[derive(Clone, Copy, Debug)]
@@ -43,10 +40,7 @@ impl KeyUpdate {
                 ),
             )));
         }
-        Ok(KeyUpdate {
-            rotate: request.rotate,
-            every,
-        })
+        Ok(KeyUpdate { rotate: request.rotate, every })
     }
 
     /// Summarizes the change for the audit log.
@@ -73,11 +67,7 @@ impl KeyUpdate {
             epoch: newest.max(cluster.keys_wanted),
             every: cluster.settings.key_rotation,
         };
-        let changes = if cluster == *old {
-            Vec::new()
-        } else {
-            vec![Change::update(cluster)]
-        };
+        let changes = if cluster == *old { Vec::new() } else { vec![Change::update(cluster)] };
         Ok(Decision { changes, outcome })
     }
 }
@@ -94,10 +84,7 @@ pub(super) fn get(state: &State, awaited: &[NodeId]) -> Result<wire::GetKeysResp
         epochs: ring.map(|ring| to_api::epochs(ring)).unwrap_or_default(),
         rotation_ms: u64::try_from(rotation.as_millis()).unwrap_or(u64::MAX),
         awaited_node_ids: nodes.iter().map(|node| node.id.to_string()).collect(),
-        awaited_hostnames: nodes
-            .iter()
-            .map(|node| node.description.hostname.clone())
-            .collect(),
+        awaited_hostnames: nodes.iter().map(|node| node.description.hostname.clone()).collect(),
         shown: None,
     })
 }

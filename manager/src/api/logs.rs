@@ -1,15 +1,12 @@
 //! Selects the tasks whose logs are requested.
 
 use crate::api::error::ApiError;
-use crate::api::lookup;
 use crate::api::lookup::TargetError;
-use crate::api::task;
-use crate::logs::Followed;
-use crate::logs::LogQuery;
+use crate::api::{lookup, task};
+use crate::logs::{Followed, LogQuery};
 use crate::request_context::Scope;
 use crate::store::State;
-use weft_proto::TaskId;
-use weft_proto::wire;
+use weft_proto::{TaskId, wire};
 
 /// Finds the tasks of a log request. Its target is a service or a single task, by name (`web.1`:
 /// the newest task of that slot) or identifier.
@@ -71,9 +68,7 @@ pub(super) fn find_task(state: &State, scope: &Scope, target: &str) -> Result<Ta
     if let Some(task) = newest {
         return Ok(task.id);
     }
-    let mine = state
-        .tasks()
-        .filter(|task| task::in_scope(state, scope, task));
+    let mine = state.tasks().filter(|task| task::in_scope(state, scope, task));
     let all = mine.map(|task| (task.id, task.name(), task.id));
     lookup::find("task", target, all)
 }

@@ -3,20 +3,12 @@
 
 use crate::api::error::ApiError;
 use crate::request_context::Scope;
-use crate::store::Claim;
-use crate::store::State;
+use crate::store::{Claim, State};
 use std::fmt::Display;
 use std::sync::Arc;
 use tonic::Status;
-use weft_proto::object::Network;
-use weft_proto::object::Node;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::Service;
-use weft_proto::object::Volume;
-use weft_proto::spec::Labels;
-use weft_proto::spec::STACK_LABEL;
-use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::object::{Network, Node, ObjectKey, SecretOrConfig, Service, Volume};
+use weft_proto::spec::{Labels, STACK_LABEL, SecretOrConfigKind};
 
 /// Most candidates that an error lists.
 const SHOWN: usize = 5;
@@ -27,20 +19,12 @@ pub(super) enum TargetError {
     #[error("missing {kind}: give its name or identifier")]
     Empty { kind: &'static str },
     #[error("there is no {kind} {target:?}: {hint}")]
-    NotFound {
-        kind: &'static str,
-        target: String,
-        hint: String,
-    },
+    NotFound { kind: &'static str, target: String, hint: String },
     #[error(
         "{target:?} is ambiguous, it matches several {kind}s: {candidates}; give more of the \
          identifier"
     )]
-    Ambiguous {
-        kind: &'static str,
-        target: String,
-        candidates: String,
-    },
+    Ambiguous { kind: &'static str, target: String, candidates: String },
     #[error("several nodes are called {hostname:?}: {nodes}; give an identifier instead")]
     SameHostname { hostname: String, nodes: String },
 }
@@ -64,11 +48,9 @@ pub(super) fn check_stack(
     labels: &Labels,
 ) -> Result<(), ApiError> {
     match scope.only() {
-        Some(stack) if !scope.has(labels) => Err(ApiError::OtherStack {
-            kind,
-            stack: stack.clone(),
-            label: STACK_LABEL,
-        }),
+        Some(stack) if !scope.has(labels) => {
+            Err(ApiError::OtherStack { kind, stack: stack.clone(), label: STACK_LABEL })
+        }
         Some(_) | None => Ok(()),
     }
 }
@@ -83,13 +65,10 @@ pub(super) fn service(
     if let Some(service) = exact_service(state, target).filter(mine) {
         return Ok(service);
     }
-    let all = state
-        .services()
-        .filter(|service| mine(service))
-        .map(|service| {
-            let name = service.spec.name.to_string();
-            (service.id, name, service)
-        });
+    let all = state.services().filter(|service| mine(service)).map(|service| {
+        let name = service.spec.name.to_string();
+        (service.id, name, service)
+    });
     Ok(find("service", target, all)?.clone())
 }
 
@@ -116,13 +95,10 @@ pub(super) fn network(
     if let Some(network) = exact_network(state, target).filter(mine) {
         return Ok(network);
     }
-    let all = state
-        .networks()
-        .filter(|network| mine(network))
-        .map(|network| {
-            let name = network.spec.name.to_string();
-            (network.id, name, network)
-        });
+    let all = state.networks().filter(|network| mine(network)).map(|network| {
+        let name = network.spec.name.to_string();
+        (network.id, name, network)
+    });
     find("network", target, all).cloned()
 }
 
@@ -213,9 +189,8 @@ pub(super) fn find<I: Display, T>(
     if target.is_empty() {
         return Err(TargetError::Empty { kind });
     }
-    let mut all: Vec<(String, String, T)> = all
-        .map(|(id, name, object)| (id.to_string(), name, object))
-        .collect();
+    let mut all: Vec<(String, String, T)> =
+        all.map(|(id, name, object)| (id.to_string(), name, object)).collect();
     if let Some(at) = all.iter().position(|(id, _, _)| id == target) {
         return Ok(all.swap_remove(at).2);
     }
@@ -225,9 +200,7 @@ pub(super) fn find<I: Display, T>(
     let is_meant = |name: &str| name == target || (!exact && name.eq_ignore_ascii_case(target));
     let (named, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(_, name, _)| is_meant(name));
     let mut fitting = if named.is_empty() {
-        rest.into_iter()
-            .filter(|(id, _, _)| id.starts_with(target))
-            .collect()
+        rest.into_iter().filter(|(id, _, _)| id.starts_with(target)).collect()
     } else {
         named
     };
@@ -240,9 +213,7 @@ pub(super) fn find<I: Display, T>(
         }),
         (Some(last), _) => {
             fitting.push(last);
-            let candidates = fitting
-                .into_iter()
-                .map(|(id, name, _)| format!("{id} ({name})"));
+            let candidates = fitting.into_iter().map(|(id, name, _)| format!("{id} ({name})"));
             Err(TargetError::Ambiguous {
                 kind,
                 target: shortened(target),
@@ -262,11 +233,7 @@ fn hint(kind: &str, target: &str, mut names: Vec<String>) -> String {
     names.sort();
     names.dedup();
     let target = target.to_lowercase();
-    let near: Vec<String> = names
-        .iter()
-        .filter(|name| is_near(&target, name))
-        .cloned()
-        .collect();
+    let near: Vec<String> = names.iter().filter(|name| is_near(&target, name)).cloned().collect();
     if names.is_empty() {
         format!("there are no {kind}s yet")
     } else if near.is_empty() {
@@ -280,11 +247,7 @@ fn first_few(mut texts: Vec<String>) -> String {
     let more = texts.len().saturating_sub(SHOWN);
     texts.truncate(SHOWN);
     let listed = texts.join(", ");
-    if more == 0 {
-        listed
-    } else {
-        format!("{listed} and {more} more")
-    }
+    if more == 0 { listed } else { format!("{listed} and {more} more") }
 }
 
 /// Checks whether two names are similar: one contains the other, or they differ by at most two
@@ -317,14 +280,8 @@ mod tests {
     use proptest::prelude::*;
 
     fn three(target: &str) -> Result<u8, TargetError> {
-        let all = [
-            ("abc1", "web", 1u8),
-            ("abd2", "redis", 2),
-            ("xyz3", "abc", 3),
-        ];
-        let all = all
-            .into_iter()
-            .map(|(id, name, n)| (id, name.to_owned(), n));
+        let all = [("abc1", "web", 1u8), ("abd2", "redis", 2), ("xyz3", "abc", 3)];
+        let all = all.into_iter().map(|(id, name, n)| (id, name.to_owned(), n));
         find("service", target, all)
     }
 
@@ -366,14 +323,8 @@ mod tests {
     #[test]
     fn who_is_not_found_is_told_what_there_is() {
         let error = |target| three(target).unwrap_err().to_string();
-        assert_eq!(
-            error("redsi"),
-            "there is no service \"redsi\": did you mean redis?"
-        );
-        assert_eq!(
-            error("nginx"),
-            "there is no service \"nginx\": there are abc, redis, web"
-        );
+        assert_eq!(error("redsi"), "there is no service \"redsi\": did you mean redis?");
+        assert_eq!(error("nginx"), "there is no service \"nginx\": there are abc, redis, web");
         let none = find("node", "n1", std::iter::empty::<(&str, String, ())>());
         assert_eq!(
             none.unwrap_err().to_string(),
@@ -384,11 +335,7 @@ mod tests {
 
     #[test]
     fn two_nodes_of_one_host_name_are_told_apart_by_identifier() {
-        let all = || {
-            [("a1", 1u8), ("b2", 2)]
-                .into_iter()
-                .map(|(id, n)| (id, "host".to_owned(), n))
-        };
+        let all = || [("a1", 1u8), ("b2", 2)].into_iter().map(|(id, n)| (id, "host".to_owned(), n));
         let error = find("node", "host", all()).unwrap_err();
         assert!(matches!(error, TargetError::Ambiguous { .. }));
         assert_eq!(find("node", "b", all()), Ok(2));

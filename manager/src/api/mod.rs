@@ -62,7 +62,6 @@ mod tests;
 
 pub use autolock_calls::ManagerLocks;
 pub use control_service::ControlService;
-pub use image::FoundImage;
-pub use image::ImageRegistries;
+pub use image::{FoundImage, ImageRegistries};
 pub use members::Members;
 pub use replica::Replica;

@@ -2,11 +2,9 @@
 
 use crate::api::error::ApiError;
 use std::mem::discriminant;
-use weft_proto::defaults;
 use weft_proto::object::Service;
-use weft_proto::spec::RestartCondition;
-use weft_proto::spec::ServiceSpec;
-use weft_proto::wire;
+use weft_proto::spec::{RestartCondition, ServiceSpec};
+use weft_proto::{defaults, wire};
 
 /// Fills in the restart condition of a job that has none: on failure. A task that ended well is
 /// done.

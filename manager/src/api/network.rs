@@ -1,24 +1,18 @@
 //! Creates, lists and removes networks.
 
-use crate::allocator::choose_subnet;
-use crate::allocator::choose_subnet6;
-use crate::allocator::choose_vni;
+use crate::allocator::{choose_subnet, choose_subnet6, choose_vni};
 use crate::api::error::ApiError;
-use crate::api::lookup;
 use crate::api::lookup::check_stack;
-use crate::api::new_names;
+use crate::api::{lookup, new_names};
 use crate::orchestrator::lost_with;
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
-use crate::store::Claim;
-use crate::store::State;
+use crate::store::{Claim, State};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_proto::NetworkId;
 use weft_proto::command::Change;
-use weft_proto::object::Meta;
-use weft_proto::object::Network;
-use weft_proto::object::ObjectKey;
+use weft_proto::object::{Meta, Network, ObjectKey};
 use weft_proto::spec::NetworkSpec;
 
 /// Creates a network and allocates its subnet and VXLAN identifier. A network that has this
@@ -31,10 +25,7 @@ pub(super) fn create(
 ) -> Result<Decision<Network>, ApiError> {
     check_stack(scope, "network", &spec.labels)?;
     if let Some(made) = state.network(id) {
-        return Ok(Decision {
-            changes: Vec::new(),
-            outcome: Network::clone(made),
-        });
+        return Ok(Decision { changes: Vec::new(), outcome: Network::clone(made) });
     }
     new_names::check_network(state, spec)?;
     let taken = state.holder(&Claim::NetworkName(spec.name.folded()));
@@ -74,10 +65,7 @@ pub(super) fn create(
             });
         }
     }
-    Ok(Decision {
-        changes: vec![Change::create(network.clone())],
-        outcome: network,
-    })
+    Ok(Decision { changes: vec![Change::create(network.clone())], outcome: network })
 }
 
 /// Lists one network, or all of them by name when `target` is empty.
@@ -104,20 +92,13 @@ pub(super) fn remove(
 ) -> Result<Decision<NetworkId>, ApiError> {
     let network = lookup::network(state, scope, target)?;
     if let Some((user, remedy)) = user(state, network.id) {
-        return Err(ApiError::NetworkUsed {
-            network: network.spec.name.clone(),
-            user,
-            remedy,
-        });
+        return Err(ApiError::NetworkUsed { network: network.spec.name.clone(), user, remedy });
     }
     let change = match holdouts(state, network.id).is_empty() {
         true => Change::remove(Network::clone(&network)),
         false => Change::update(network.removed()),
     };
-    Ok(Decision {
-        changes: vec![change],
-        outcome: network.id,
-    })
+    Ok(Decision { changes: vec![change], outcome: network.id })
 }
 
 /// Gives a network its name back if a service began to use it at the very moment when [`remove`] took
@@ -130,30 +111,18 @@ pub(super) fn restore(
     let hidden = state.network(network.id).filter(|found| found.is_removed());
     let used = hidden.and_then(|hidden| Some((hidden, service_on(state, network.id)?)));
     let Some((hidden, (user, remedy))) = used else {
-        return Ok(Decision {
-            changes: Vec::new(),
-            outcome: None,
-        });
+        return Ok(Decision { changes: Vec::new(), outcome: None });
     };
-    let restored = Network {
-        spec: network.spec.clone(),
-        ..Network::clone(hidden)
-    };
+    let restored = Network { spec: network.spec.clone(), ..Network::clone(hidden) };
     Ok(Decision {
         changes: vec![Change::update(restored)],
-        outcome: Some(ApiError::NetworkUsed {
-            network: network.spec.name.clone(),
-            user,
-            remedy,
-        }),
+        outcome: Some(ApiError::NetworkUsed { network: network.spec.name.clone(), user, remedy }),
     })
 }
 
 /// Returns the host names of the nodes that are down with tasks on a network.
 fn holdouts(state: &State, id: NetworkId) -> BTreeSet<String> {
-    let live = state
-        .tasks()
-        .filter(|task| task.spec.networks.iter().any(|net| net.id == id));
+    let live = state.tasks().filter(|task| task.spec.networks.iter().any(|net| net.id == id));
     let lost = live.filter(|task| !task.status.state.is_terminal());
     let lost = lost.filter_map(|task| lost_with(state, task));
     lost.map(|node| node.description.hostname.clone()).collect()

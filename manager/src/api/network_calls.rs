@@ -1,22 +1,17 @@
 //! Handles the RPCs that create and remove networks.
 
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
-use crate::api::control_service::removed_id;
+use crate::api::control_service::{Answer, ControlService, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::network;
-use crate::propose::retry::Consistency;
-use crate::propose::retry::Idempotent;
+use crate::propose::retry::{Consistency, Idempotent};
 use crate::request_context::Scope;
 use crate::store::State;
 use ipnet::IpNet;
 use std::sync::Arc;
-use tonic::Request;
-use tonic::Response;
-use weft_proto::NetworkId;
+use tonic::{Request, Response};
 use weft_proto::spec::NetworkSpec;
-use weft_proto::wire;
+use weft_proto::{NetworkId, wire};
 
 /// Moves an IPv6 subnet sent as the only one, as older clients do, to the field for IPv6.
 fn by_family(mut spec: NetworkSpec) -> NetworkSpec {
@@ -42,9 +37,7 @@ impl ControlService {
         let id = NetworkId::from_entropy(name.object(call, || self.bits()));
         let scope = Scope::current();
         let create = |state: &State| network::create(state, &scope, id, &spec);
-        let done = self
-            .transact_idempotent(name.command(call), Consistency::Local, create)
-            .await?;
+        let done = self.transact_idempotent(name.command(call), Consistency::Local, create).await?;
         let (decided, view) = done.parts();
         if let Some(network) = &decided {
             tracing::info!(%id, name = %spec.name, subnet = %network.subnet, subnet6 = ?network.subnet6, "network created");
@@ -52,9 +45,7 @@ impl ControlService {
         let stored = view.and_then(|view| view.network(id).cloned());
         let network = stored.or(decided.map(Arc::new));
         let network = network.ok_or(ApiError::MadeAndGone("network"))?;
-        Ok(Response::new(wire::CreateNetworkResponse {
-            network: Some((&*network).into()),
-        }))
+        Ok(Response::new(wire::CreateNetworkResponse { network: Some((&*network).into()) }))
     }
 
     /// Removes a network that is not in use.
@@ -71,9 +62,7 @@ impl ControlService {
             before = state.network(decision.outcome).cloned();
             Ok(decision)
         };
-        let removed = self
-            .transact_idempotent(id, Consistency::Linearizable, remove)
-            .await?;
+        let removed = self.transact_idempotent(id, Consistency::Linearizable, remove).await?;
         if let Some(before) = before
             && let Idempotent::Applied(done) = &removed
             && { done.view.as_ref() }.is_none_or(|view| view.network(before.id).is_some())

@@ -3,13 +3,9 @@
 //! assignments.
 
 use crate::api::error::ApiError;
-use crate::store::State;
-use crate::store::address_constraint;
-use crate::store::new_name_of_network;
-use crate::store::new_name_of_service;
+use crate::store::{State, address_constraint, new_name_of_network, new_name_of_service};
 use weft_proto::object::Feature;
-use weft_proto::spec::NetworkSpec;
-use weft_proto::spec::ServiceSpec;
+use weft_proto::spec::{NetworkSpec, ServiceSpec};
 
 /// Checks the names and constraints in the spec of a service.
 pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), ApiError> {
@@ -55,14 +51,9 @@ mod tests {
         let taken = |nodes: Vec<Object>| {
             let state = fixture::state(nodes);
             let specs = specs.iter();
-            specs
-                .map(|spec| check_network(&state, spec).is_ok())
-                .collect::<Vec<_>>()
+            specs.map(|spec| check_network(&state, spec).is_ok()).collect::<Vec<_>>()
         };
-        assert_eq!(
-            taken(vec![new.clone().into(), old.clone().into()]),
-            [true; 3]
-        );
+        assert_eq!(taken(vec![new.clone().into(), old.clone().into()]), [true; 3]);
         old.description.features.clear();
         assert_eq!(taken(vec![new.into(), old.into()]), [false, false, true]);
     }
@@ -91,10 +82,7 @@ mod tests {
         assert!(error.contains("node.ip") && error.contains("n1"), "{error}");
         for spec in [aliased, hosted] {
             let error = check_service(&state, &spec).unwrap_err().to_string();
-            assert!(
-                error.contains("db.example.com") && error.contains("n1"),
-                "{error}"
-            );
+            assert!(error.contains("db.example.com") && error.contains("n1"), "{error}");
         }
     }
 }

@@ -1,25 +1,17 @@
 //! Updates, promotes, demotes and removes nodes.
 
 use crate::api::error::ApiError;
-use crate::api::lookup;
-use crate::api::size;
+use crate::api::{lookup, size};
 use crate::propose::retry::Decision;
-use crate::quorum::check_removal;
-use crate::quorum::departing_managers;
-use crate::quorum::serialize_removals;
+use crate::quorum::{check_removal, departing_managers, serialize_removals};
 use crate::store::State;
 use crate::volumes;
 use std::sync::Arc;
-use weft_proto::NodeId;
-use weft_proto::Role;
 use weft_proto::command::Change;
-use weft_proto::convert::ConvertError;
-use weft_proto::convert::labels;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::spec::Availability;
-use weft_proto::spec::Labels;
-use weft_proto::wire;
+use weft_proto::convert::{ConvertError, labels};
+use weft_proto::object::{Node, NodeState};
+use weft_proto::spec::{Availability, Labels};
+use weft_proto::{NodeId, Role, wire};
 
 /// Stands for the manager that answers, unless a node has this host name.
 const SELF: &str = "self";
@@ -120,10 +112,7 @@ pub(super) fn update(
     if new != *node {
         changes.push(Change::update(new.clone()));
     }
-    Ok(Decision {
-        changes,
-        outcome: new,
-    })
+    Ok(Decision { changes, outcome: new })
 }
 
 /// Checks that a node may change its role, and guards the quorum while it does.
@@ -144,12 +133,7 @@ fn change_role(
         // It was promoted but never became a manager.
         (Role::Worker, None) => Ok(None),
         (Role::Worker, Some(_)) => {
-            check_removal(
-                members,
-                node.id.as_str(),
-                &name,
-                &departing_managers(state, members),
-            )?;
+            check_removal(members, node.id.as_str(), &name, &departing_managers(state, members))?;
             Ok(serialize_removals(state))
         }
     }
@@ -164,27 +148,17 @@ pub(super) fn revoke(
     members: &[wire::ManagerMember],
 ) -> Result<Decision<NodeId>, ApiError> {
     if node.id == this {
-        return Err(ApiError::RevokesItself {
-            node: node.description.hostname.clone(),
-        });
+        return Err(ApiError::RevokesItself { node: node.description.hostname.clone() });
     }
     let mut changes = Vec::new();
     if node.manager.is_some() {
         let name = &node.description.hostname;
-        check_removal(
-            members,
-            node.id.as_str(),
-            name,
-            &departing_managers(state, members),
-        )?;
+        check_removal(members, node.id.as_str(), name, &departing_managers(state, members))?;
         changes.extend(serialize_removals(state));
     }
     changes.push(Change::remove(node.clone()));
     changes.extend(volumes::without_node(state, node.id).changes);
-    Ok(Decision {
-        changes,
-        outcome: node.id,
-    })
+    Ok(Decision { changes, outcome: node.id })
 }
 
 /// Removes a node that is down. A manager must also have lost contact with the others, since it
@@ -198,9 +172,7 @@ pub(super) fn remove(
     let down = node.status.state == NodeState::Down;
     let manages = node.manager.is_some() || node.spec.role == Role::Manager;
     if manages && !(down && force) {
-        return Err(ApiError::NodeManages {
-            node: node.description.hostname.clone(),
-        });
+        return Err(ApiError::NodeManages { node: node.description.hostname.clone() });
     }
     if !down && !force {
         return Err(ApiError::NodeNotDown {
@@ -218,20 +190,12 @@ pub(super) fn remove(
     let mut changes = Vec::new();
     if node.manager.is_some() {
         let name = &node.description.hostname;
-        check_removal(
-            members,
-            node.id.as_str(),
-            name,
-            &departing_managers(state, members),
-        )?;
+        check_removal(members, node.id.as_str(), name, &departing_managers(state, members))?;
         changes.extend(serialize_removals(state));
     }
     changes.push(Change::remove(node.clone()));
     changes.extend(loss.changes);
-    Ok(Decision {
-        changes,
-        outcome: node.id,
-    })
+    Ok(Decision { changes, outcome: node.id })
 }
 
 /// Says what a drain of this node means for the data of its tasks.

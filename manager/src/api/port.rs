@@ -4,9 +4,7 @@ use crate::api::error::ApiError;
 use crate::store::State;
 use std::collections::BTreeSet;
 use weft_proto::defaults;
-use weft_proto::spec::HostPort;
-use weft_proto::spec::Port;
-use weft_proto::spec::Protocol;
+use weft_proto::spec::{HostPort, Port, Protocol};
 
 /// Port on which administrators reach the nodes.
 const SSH: (Protocol, u16) = (Protocol::Tcp, 22);
@@ -40,13 +38,9 @@ pub(super) fn check(
     host_ports: &[HostPort],
 ) -> Result<(), ApiError> {
     let reserved = reserved(state);
-    let mesh = ports
-        .iter()
-        .filter_map(|port| Some((port.protocol, port.published?)));
+    let mesh = ports.iter().filter_map(|port| Some((port.protocol, port.published?)));
     let mesh: Vec<_> = mesh.collect();
-    let hosts = host_ports
-        .iter()
-        .map(|port| (port.protocol, port.published));
+    let hosts = host_ports.iter().map(|port| (port.protocol, port.published));
     let hosts: Vec<_> = hosts.collect();
     let all = || mesh.iter().chain(&hosts).copied();
     if let Some((protocol, port)) = all().find(|asked| reserved.contains(asked)) {
@@ -58,9 +52,8 @@ pub(super) fn check(
     }
     match mesh.iter().find(|asked| hosts.contains(asked)) {
         None => Ok(()),
-        Some((protocol, port)) => Err(ApiError::PortInBothModes {
-            port: *port,
-            protocol: *protocol,
-        }),
+        Some((protocol, port)) => {
+            Err(ApiError::PortInBothModes { port: *port, protocol: *protocol })
+        }
     }
 }

@@ -1,26 +1,20 @@
 //! Changes the labels of secrets and configs, alone or with their data. Tasks do not see them, so nothing is
 //! rolled out for them.
 
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
+use crate::api::control_service::{Answer, ControlService};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::lookup;
 use crate::api::lookup::check_stack;
-use crate::api::secret_or_config::Updated;
-use crate::api::secret_or_config::noun;
-use crate::propose::retry::Consistency;
-use crate::propose::retry::Decision;
+use crate::api::secret_or_config::{Updated, noun};
+use crate::propose::retry::{Consistency, Decision};
 use crate::request_context::Scope;
 use crate::store::State;
-use tonic::Request;
-use tonic::Response;
+use tonic::{Request, Response};
 use weft_proto::command::Change;
 use weft_proto::convert::labels;
-use weft_proto::object::Object;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::spec::Labels;
-use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::object::{Object, SecretOrConfig};
+use weft_proto::spec::{Labels, SecretOrConfigKind};
 use weft_proto::wire;
 
 impl ControlService {
@@ -35,22 +29,16 @@ impl ControlService {
         };
         let given = labels(given.labels).map_err(ApiError::Field)?;
         if !request.get_ref().data.is_empty() {
-            return self
-                .update_secret_or_config(kind, request, Some(&given))
-                .await;
+            return self.update_secret_or_config(kind, request, Some(&given)).await;
         }
-        let wire::UpdateMaterialRequest {
-            target, request_id, ..
-        } = request.get_ref();
+        let wire::UpdateMaterialRequest { target, request_id, .. } = request.get_ref();
         let id = RequestId::read(request_id)?.command(match kind {
             SecretOrConfigKind::Secret => "label secret",
             SecretOrConfigKind::Config => "label config",
         });
         let scope = Scope::current();
         let change = |state: &State| relabel(state, &scope, kind, target, &given);
-        let done = self
-            .transact_idempotent(id, Consistency::Linearizable, change)
-            .await?;
+        let done = self.transact_idempotent(id, Consistency::Linearizable, change).await?;
         let (decided, view) = done.parts();
         let stored = view.map(|view| lookup::secret_or_config(&view, &scope, kind, target));
         let stored = stored.transpose().map_err(ApiError::from)?;
@@ -79,10 +67,7 @@ fn relabel(
         true => Vec::new(),
         false => vec![Change::update(object.clone())],
     };
-    Ok(Decision {
-        changes,
-        outcome: object,
-    })
+    Ok(Decision { changes, outcome: object })
 }
 
 /// Adds new labels to a change of the data.
@@ -99,10 +84,7 @@ pub(super) fn with_labels(
     }
     object.spec.labels.clone_from(labels);
     let written = done.changes.iter_mut().find_map(|change| match change {
-        Change::Put {
-            object: Object::SecretOrConfig(written),
-            ..
-        } => Some(written),
+        Change::Put { object: Object::SecretOrConfig(written), .. } => Some(written),
         Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
     });
     match written {

@@ -1,8 +1,7 @@
 //! Waits for this manager's replica of the state to catch up with a revision.
 
 use crate::api::error::ApiError;
-use crate::store::Store;
-use crate::store::View;
+use crate::store::{Store, View};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -24,18 +23,13 @@ const CATCH_UP: Duration = Duration::from_millis(if cfg!(test) { 200 } else { 2_
 impl Replica {
     /// Creates a handle to the replica in `store`.
     pub fn new(store: &Arc<Store>, stop: &CancellationToken) -> Self {
-        Replica {
-            store: store.clone(),
-            stop: stop.clone(),
-        }
+        Replica { store: store.clone(), stop: stop.clone() }
     }
 
     /// Returns the state once it has reached `revision`; 0 returns it at once.
     pub(super) async fn wait_for_revision(&self, revision: u64) -> Result<View, ApiError> {
         let reached = timeout(CATCH_UP, self.store.wait_for(revision)).await;
-        reached.map_err(|_| ApiError::Behind {
-            wanted: revision,
-            found: self.store.view().revision(),
-        })
+        reached
+            .map_err(|_| ApiError::Behind { wanted: revision, found: self.store.view().revision() })
     }
 }

@@ -1,37 +1,23 @@
 //! Creates, updates, lists and removes secrets and configs.
 
 use crate::api::error::ApiError;
-use crate::api::files;
-use crate::api::lookup;
 use crate::api::lookup::check_stack;
-use crate::http_routing::OWN_SECRETS;
-use crate::http_routing::find_secret;
-use crate::http_routing::named_secrets;
-use crate::orchestrator;
+use crate::api::{files, lookup};
+use crate::http_routing::{OWN_SECRETS, find_secret, named_secrets};
 use crate::orchestrator::lost_with;
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
-use crate::secret_or_config;
 use crate::store::State;
+use crate::{orchestrator, secret_or_config};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tonic::Status;
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
-use weft_proto::object::Data;
-use weft_proto::object::Meta;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::SecretOrConfigVersion;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::spec::LOGIN_PREFIX;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::SecretOrConfigName;
-use weft_proto::spec::SecretOrConfigSpec;
-use weft_proto::template::Template;
-use weft_proto::template::TemplateContext;
-use weft_proto::template::TemplateError;
+use weft_proto::object::{Data, Meta, SecretOrConfig, SecretOrConfigVersion, Service, Task};
+use weft_proto::spec::{LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec};
+use weft_proto::template::{Template, TemplateContext, TemplateError};
 use weft_proto::time::Timestamp;
 
 /// Most versions of one that may be in use at a time: every manager holds them in memory.
@@ -43,34 +29,21 @@ const NAMED: usize = 5;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SecretOrConfigError {
     #[error("{kind} {name} has no data: give a file that is not empty, or text on standard input")]
-    Empty {
-        kind: SecretOrConfigKind,
-        name: SecretOrConfigName,
-    },
+    Empty { kind: SecretOrConfigKind, name: SecretOrConfigName },
     #[error(
         "{kind} {name} is too large: {size} bytes (limit {MAX_SECRET_OR_CONFIG_BYTES}); keep large files \
          elsewhere, and only the key to them in the cluster"
     )]
-    TooLarge {
-        kind: SecretOrConfigKind,
-        name: SecretOrConfigName,
-        size: usize,
-    },
+    TooLarge { kind: SecretOrConfigKind, name: SecretOrConfigName, size: usize },
     #[error("{kind} {name} already exists: change it with \"weft {kind} update {name}\"")]
-    NameTaken {
-        kind: SecretOrConfigKind,
-        name: SecretOrConfigName,
-    },
+    NameTaken { kind: SecretOrConfigKind, name: SecretOrConfigName },
     #[error(
         "secret names that begin with \"{OWN_SECRETS}\", like {name}, are for certificates that the \
          cluster orders: choose another one"
     )]
     Reserved { name: SecretOrConfigName },
     #[error("{kind} {name} is not UTF-8 text and cannot have placeholders: leave out --template")]
-    NoText {
-        kind: SecretOrConfigKind,
-        name: SecretOrConfigName,
-    },
+    NoText { kind: SecretOrConfigKind, name: SecretOrConfigName },
     #[error("{what}: {source}")]
     Template {
         what: String,
@@ -78,46 +51,26 @@ pub(super) enum SecretOrConfigError {
         source: TemplateError,
     },
     #[error("{kind} {name} cannot be removed: it is used by {users}; {remedy}")]
-    Used {
-        kind: SecretOrConfigKind,
-        name: SecretOrConfigName,
-        users: String,
-        remedy: &'static str,
-    },
+    Used { kind: SecretOrConfigKind, name: SecretOrConfigName, users: String, remedy: &'static str },
     #[error(
         "{kind} {name} has {MAX_VERSIONS} versions that tasks still run with: wait until the \
          services that use it are up to date (weft service ls), then update it again"
     )]
-    TooManyVersions {
-        kind: SecretOrConfigKind,
-        name: SecretOrConfigName,
-    },
+    TooManyVersions { kind: SecretOrConfigKind, name: SecretOrConfigName },
     #[error(
         "version {version} of {kind} {name} no longer exists: leave it out to get the current one"
     )]
-    VersionGone {
-        kind: SecretOrConfigKind,
-        name: SecretOrConfigName,
-        version: u64,
-    },
+    VersionGone { kind: SecretOrConfigKind, name: SecretOrConfigName, version: u64 },
     #[error(
         "service {service} cannot be rolled back, because its {kind} {name} was removed: create \
          it and change the service with \"weft service update\""
     )]
-    NoWayBack {
-        service: weft_proto::Name,
-        kind: SecretOrConfigKind,
-        name: SecretOrConfigName,
-    },
+    NoWayBack { service: weft_proto::Name, kind: SecretOrConfigKind, name: SecretOrConfigName },
     #[error(
         "{kind} {name} refers to {{{{{field}}}}}, which the service does not have: add it, or \
          remove the placeholder"
     )]
-    Unanswered {
-        kind: SecretOrConfigKind,
-        name: SecretOrConfigName,
-        field: String,
-    },
+    Unanswered { kind: SecretOrConfigKind, name: SecretOrConfigName, field: String },
 }
 
 impl From<SecretOrConfigError> for Status {
@@ -157,16 +110,11 @@ pub(super) fn create(
     }
     let made = state.secret_or_config(id);
     if let Some(made) = made.filter(|made| scope.has(&made.spec.labels)) {
-        return Ok(Decision {
-            changes: Vec::new(),
-            outcome: SecretOrConfig::clone(made),
-        });
+        return Ok(Decision { changes: Vec::new(), outcome: SecretOrConfig::clone(made) });
     }
     check(kind, spec, data)?;
     // The store keeps apart names that differ in case: earlier releases made such pairs.
-    let mut others = state
-        .secrets_and_configs()
-        .filter(|other| other.kind == kind);
+    let mut others = state.secrets_and_configs().filter(|other| other.kind == kind);
     let same = |other: &str| other.eq_ignore_ascii_case(spec.name.as_str());
     if let Some(other) = others.find(|other| same(other.spec.name.as_str())) {
         let name = other.spec.name.clone();
@@ -213,10 +161,7 @@ pub(super) fn noun(kind: SecretOrConfigKind) -> &'static str {
 
 /// The store sets its creation time.
 fn version(data: &Data) -> SecretOrConfigVersion {
-    SecretOrConfigVersion {
-        at: Timestamp::default(),
-        data: data.clone(),
-    }
+    SecretOrConfigVersion { at: Timestamp::default(), data: data.clone() }
 }
 
 fn check(
@@ -245,14 +190,10 @@ pub(super) fn template(
     name: &SecretOrConfigName,
     data: &Data,
 ) -> Result<Template, SecretOrConfigError> {
-    let text = std::str::from_utf8(data.bytes()).map_err(|_| SecretOrConfigError::NoText {
-        kind,
-        name: name.clone(),
-    })?;
-    Template::parse(text, TemplateContext::Data).map_err(|source| SecretOrConfigError::Template {
-        what: format!("{kind} {name}"),
-        source,
-    })
+    let text = std::str::from_utf8(data.bytes())
+        .map_err(|_| SecretOrConfigError::NoText { kind, name: name.clone() })?;
+    Template::parse(text, TemplateContext::Data)
+        .map_err(|source| SecretOrConfigError::Template { what: format!("{kind} {name}"), source })
 }
 
 /// Holds the outcome of an update.
@@ -302,13 +243,7 @@ pub(super) fn update(
         changes.push(Change::update(moved(state, service, &secret_or_config)?));
     }
     changes.push(Change::update(kept));
-    Ok(Decision {
-        changes,
-        outcome: Updated {
-            secret_or_config,
-            services,
-        },
-    })
+    Ok(Decision { changes, outcome: Updated { secret_or_config, services } })
 }
 
 /// Returns a service with the new version.
@@ -339,8 +274,7 @@ pub(super) fn list(
             .secrets_and_configs()
             .filter(|found| found.kind == kind && found.acme.is_none())
             .filter(|found| scope.has(&found.spec.labels));
-        all.map(|m| SecretOrConfig::clone(m).without_data())
-            .collect()
+        all.map(|m| SecretOrConfig::clone(m).without_data()).collect()
     } else {
         let one = lookup::secret_or_config(state, scope, kind, target)?;
         let one = SecretOrConfig::clone(&one);
@@ -403,10 +337,7 @@ pub(super) fn remove(
         Change::update(task)
     });
     let removal = Change::remove(SecretOrConfig::clone(&secret_or_config).without_data());
-    Ok(Decision {
-        changes: lost.chain([removal]).collect(),
-        outcome: id,
-    })
+    Ok(Decision { changes: lost.chain([removal]).collect(), outcome: id })
 }
 
 /// Returns the tasks that have not ended and use it.

@@ -1,26 +1,17 @@
 //! The calls about secrets and configs, which differ in their kind only.
 
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
-use crate::api::control_service::removed_id;
+use crate::api::control_service::{Answer, ControlService, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::lookup;
-use crate::api::relabel;
-use crate::api::secret_or_config;
 use crate::api::secret_or_config::noun;
+use crate::api::{lookup, relabel, secret_or_config};
 use crate::propose::retry::Consistency;
 use crate::request_context::Scope;
 use crate::store::State;
-use tonic::Request;
-use tonic::Response;
-use weft_proto::SecretOrConfigId;
-use weft_proto::object::Data;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::spec::Labels;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::SecretOrConfigSpec;
-use weft_proto::wire;
+use tonic::{Request, Response};
+use weft_proto::object::{Data, SecretOrConfig};
+use weft_proto::spec::{Labels, SecretOrConfigKind, SecretOrConfigSpec};
+use weft_proto::{SecretOrConfigId, wire};
 
 fn create_call(kind: SecretOrConfigKind) -> &'static str {
     match kind {
@@ -63,9 +54,7 @@ impl ControlService {
         let scope = Scope::current();
         let create =
             |state: &State| secret_or_config::create(state, &scope, kind, id, &spec, &data);
-        let done = self
-            .transact_idempotent(name.command(call), Consistency::Local, create)
-            .await?;
+        let done = self.transact_idempotent(name.command(call), Consistency::Local, create).await?;
         let (decided, view) = done.parts();
         if decided.is_some() {
             tracing::info!(%id, name = %spec.name, %kind, "created");
@@ -74,9 +63,7 @@ impl ControlService {
             view.and_then(|view| view.secret_or_config(id).map(|m| SecretOrConfig::clone(m)));
         let secret_or_config = stored.or(decided);
         let secret_or_config = secret_or_config.ok_or(ApiError::MadeAndGone(noun(kind)))?;
-        Ok(Response::new(wire::CreateMaterialResponse {
-            material: Some(shown(secret_or_config)),
-        }))
+        Ok(Response::new(wire::CreateMaterialResponse { material: Some(shown(secret_or_config)) }))
     }
 
     pub(super) async fn update_secret_or_config(
@@ -97,10 +84,8 @@ impl ControlService {
                 None => Ok(done),
             }
         };
-        let (decided, view) = self
-            .transact_idempotent(id, Consistency::Linearizable, update)
-            .await?
-            .parts();
+        let (decided, view) =
+            self.transact_idempotent(id, Consistency::Linearizable, update).await?.parts();
         let (secret_or_config, services) = match (decided, view) {
             (Some(done), view) => {
                 let version = done.secret_or_config.current();
@@ -134,12 +119,10 @@ impl ControlService {
         let request = request.into_inner();
         let view = self.read(request.read).await?;
         let listed = secret_or_config::list(&view, &Scope::current(), kind, &request.target)?;
-        let listed = listed
-            .iter()
-            .map(|(secret_or_config, users)| wire::MaterialListing {
-                material: Some(secret_or_config.into()),
-                used_by: users.clone(),
-            });
+        let listed = listed.iter().map(|(secret_or_config, users)| wire::MaterialListing {
+            material: Some(secret_or_config.into()),
+            used_by: users.clone(),
+        });
         Ok(Response::new(wire::ListMaterialsResponse {
             materials: listed.collect(),
             shown: self.shown(&view),
@@ -155,9 +138,7 @@ impl ControlService {
         let id = RequestId::read(&request_id)?.command(remove_call(kind));
         let scope = Scope::current();
         let remove = |state: &State| secret_or_config::remove(state, &scope, kind, &target);
-        let removed = self
-            .transact_idempotent(id, Consistency::Linearizable, remove)
-            .await?;
+        let removed = self.transact_idempotent(id, Consistency::Linearizable, remove).await?;
         Ok(Response::new(wire::RemoveMaterialResponse {
             id: removed_id(removed, noun(kind), &target),
         }))

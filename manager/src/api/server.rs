@@ -2,58 +2,34 @@
 //! in the `*_calls` files, which Rust prefers over these.
 
 use crate::access::Frames;
-use crate::api::audit;
-use crate::api::backup;
 use crate::api::blocking::block_in_place_if_large;
-use crate::api::ca;
-use crate::api::cluster;
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
-use crate::api::control_service::removed_id;
+use crate::api::control_service::{Answer, ControlService, removed_id};
 use crate::api::error::ApiError;
-use crate::api::http_routes;
 use crate::api::idempotency::RequestId;
-use crate::api::keys;
-use crate::api::logs;
-use crate::api::lookup;
-use crate::api::network;
-use crate::api::node;
-use crate::api::service;
-use crate::api::task;
-use crate::api::token;
-use crate::api::watch;
+use crate::api::{
+    audit, backup, ca, cluster, http_routes, keys, logs, lookup, network, node, service, task,
+    token, watch,
+};
 use crate::logs::follow;
 use crate::propose::ProposeError;
 use crate::propose::retry::Consistency;
-use crate::request_context;
 use crate::request_context::Scope;
 use crate::store::State;
-use crate::users::UserService;
-use crate::users::caller_role;
-use crate::users::may_change_members;
-use crate::volumes;
-use futures::StreamExt;
-use futures::stream;
+use crate::users::{UserService, caller_role, may_change_members};
+use crate::{request_context, volumes};
 use futures::stream::BoxStream;
+use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use tonic::Streaming;
+use tonic::{Request, Response, Status, Streaming};
 use weft_pki::peer_of;
-use weft_proto::Name;
-use weft_proto::TaskId;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
+use weft_proto::{Name, TaskId, wire};
 
 fn wait((task, until): (TaskId, Option<Timestamp>)) -> wire::TaskWait {
-    wire::TaskWait {
-        task_id: task.to_string(),
-        until_ms: until.map_or(0, Timestamp::as_millis),
-    }
+    wire::TaskWait { task_id: task.to_string(), until_ms: until.map_or(0, Timestamp::as_millis) }
 }
 
 #[tonic::async_trait]
@@ -133,10 +109,7 @@ impl Control for ControlService {
             (None, Some(view)) => node::find(&view, &request.target, this)?,
             (None, None) => return Err(ApiError::MadeAndGone("change").into()),
         };
-        Ok(Response::new(wire::UpdateNodeResponse {
-            node: Some((&*node).into()),
-            notes,
-        }))
+        Ok(Response::new(wire::UpdateNodeResponse { node: Some((&*node).into()), notes }))
     }
 
     async fn remove_node(
@@ -157,9 +130,7 @@ impl Control for ControlService {
             }
             node::remove(state, &node, request.force, &members)
         };
-        let removed = self
-            .transact_idempotent(id, Consistency::Linearizable, remove)
-            .await?;
+        let removed = self.transact_idempotent(id, Consistency::Linearizable, remove).await?;
         Ok(Response::new(wire::RemoveNodeResponse {
             node_id: removed_id(removed, "node", &request.target),
             lost_volumes: lost,
@@ -330,11 +301,7 @@ impl Control for ControlService {
         let request = request.into_inner();
         let fresh = self.read(request.read).await;
         let stale = matches!(fresh, Err(ApiError::Propose(ProposeError::NoLeader(_))));
-        let view = if stale {
-            self.replica.store.view()
-        } else {
-            fresh?
-        };
+        let view = if stale { self.replica.store.view() } else { fresh? };
         let (followed, query) = logs::query(&view, &Scope::current(), &request)?;
         let stale = stale.then(|| wire::LogLine {
             note: "no leader: these are the tasks that this manager knows".to_owned(),
@@ -350,10 +317,7 @@ impl Control for ControlService {
             (false, false) => self.logs.logs(query),
         };
         Ok(Response::new(
-            stream::iter(stale.into_iter().chain(nothing_yet))
-                .chain(lines)
-                .map(Ok)
-                .boxed(),
+            stream::iter(stale.into_iter().chain(nothing_yet)).chain(lines).map(Ok).boxed(),
         ))
     }
 
@@ -391,10 +355,7 @@ impl Control for ControlService {
         &self,
         request: Request<wire::StateHashRequest>,
     ) -> Answer<wire::StateHashResponse> {
-        let view = self
-            .replica
-            .wait_for_revision(request.get_ref().revision)
-            .await?;
+        let view = self.replica.wait_for_revision(request.get_ref().revision).await?;
         let revision = view.revision();
         let hash = tokio::task::spawn_blocking(move || view.hash()).await;
         let hash = hash.map_err(|error| Status::internal(error.to_string()))?;
@@ -481,12 +442,7 @@ impl Control for ControlService {
     ) -> Answer<wire::ListAuditResponse> {
         let request = request.into_inner();
         let stale = request.stale;
-        let view = self
-            .read(Some(wire::ReadOptions {
-                stale,
-                min_revision: 0,
-            }))
-            .await?;
+        let view = self.read(Some(wire::ReadOptions { stale, min_revision: 0 })).await?;
         let records = audit::list(&view, &request);
         Ok(Response::new(wire::ListAuditResponse {
             records: records.iter().map(|record| (&**record).into()).collect(),
@@ -511,12 +467,7 @@ impl Control for ControlService {
     ) -> Answer<wire::ListUsersResponse> {
         let request = request.into_inner();
         let stale = request.stale;
-        let view = self
-            .read(Some(wire::ReadOptions {
-                stale,
-                min_revision: 0,
-            }))
-            .await?;
+        let view = self.read(Some(wire::ReadOptions { stale, min_revision: 0 })).await?;
         let users = UserService::list(&view, &request.target)?;
         Ok(Response::new(wire::ListUsersResponse { users }))
     }
@@ -558,64 +509,56 @@ impl Control for ControlService {
         &self,
         request: Request<wire::CreateMaterialRequest>,
     ) -> Answer<wire::CreateMaterialResponse> {
-        self.create_secret_or_config(SecretOrConfigKind::Secret, request)
-            .await
+        self.create_secret_or_config(SecretOrConfigKind::Secret, request).await
     }
 
     async fn update_secret(
         &self,
         request: Request<wire::UpdateMaterialRequest>,
     ) -> Answer<wire::UpdateMaterialResponse> {
-        self.relabel_and_update(SecretOrConfigKind::Secret, request)
-            .await
+        self.relabel_and_update(SecretOrConfigKind::Secret, request).await
     }
 
     async fn list_secrets(
         &self,
         request: Request<wire::ListMaterialsRequest>,
     ) -> Answer<wire::ListMaterialsResponse> {
-        self.list_secrets_and_configs(SecretOrConfigKind::Secret, request)
-            .await
+        self.list_secrets_and_configs(SecretOrConfigKind::Secret, request).await
     }
 
     async fn remove_secret(
         &self,
         request: Request<wire::RemoveMaterialRequest>,
     ) -> Answer<wire::RemoveMaterialResponse> {
-        self.remove_secret_or_config(SecretOrConfigKind::Secret, request)
-            .await
+        self.remove_secret_or_config(SecretOrConfigKind::Secret, request).await
     }
 
     async fn create_config(
         &self,
         request: Request<wire::CreateMaterialRequest>,
     ) -> Answer<wire::CreateMaterialResponse> {
-        self.create_secret_or_config(SecretOrConfigKind::Config, request)
-            .await
+        self.create_secret_or_config(SecretOrConfigKind::Config, request).await
     }
 
     async fn update_config(
         &self,
         request: Request<wire::UpdateMaterialRequest>,
     ) -> Answer<wire::UpdateMaterialResponse> {
-        self.relabel_and_update(SecretOrConfigKind::Config, request)
-            .await
+        self.relabel_and_update(SecretOrConfigKind::Config, request).await
     }
 
     async fn list_configs(
         &self,
         request: Request<wire::ListMaterialsRequest>,
     ) -> Answer<wire::ListMaterialsResponse> {
-        self.list_secrets_and_configs(SecretOrConfigKind::Config, request)
-            .await
+        self.list_secrets_and_configs(SecretOrConfigKind::Config, request).await
     }
 
     async fn remove_config(
         &self,
         request: Request<wire::RemoveMaterialRequest>,
     ) -> Answer<wire::RemoveMaterialResponse> {
-        self.remove_secret_or_config(SecretOrConfigKind::Config, request)
-            .await
+        self.remove_secret_or_config(SecretOrConfigKind::Config, request).await
     }
 
     async fn get_keys(

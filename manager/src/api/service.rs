@@ -1,46 +1,24 @@
 //! Creates, updates, rolls back, rebalances and removes services.
 
-use crate::allocator::GivenPorts;
-use crate::allocator::Vips;
-use crate::allocator::check_host_ports;
-use crate::allocator::choose_ports;
-use crate::allocator::choose_vips;
-use crate::api::container;
+use crate::allocator::{GivenPorts, Vips, check_host_ports, choose_ports, choose_vips};
 use crate::api::error::ApiError;
-use crate::api::feasible;
-use crate::api::files;
-use crate::api::http_routes;
-use crate::api::image;
-use crate::api::lookup;
 use crate::api::lookup::check_stack;
-use crate::api::mode;
-use crate::api::new_names;
-use crate::api::port;
-use crate::api::size;
-use crate::orchestrator;
+use crate::api::{
+    container, feasible, files, http_routes, image, lookup, mode, new_names, port, size,
+};
 use crate::orchestrator::Count;
 use crate::propose::chunk::chunks;
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
-use crate::scheduler;
-use crate::store::Claim;
-use crate::store::State;
+use crate::store::{Claim, State};
+use crate::{orchestrator, scheduler};
 use std::sync::Arc;
-use weft_proto::ServiceId;
-use weft_proto::command::Change;
-use weft_proto::command::Precondition;
+use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::resolve_networks;
-use weft_proto::object::Feature;
-use weft_proto::object::Meta;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::spec::HOST_NETWORK;
-use weft_proto::spec::NetworkRef;
-use weft_proto::spec::STACK_LABEL;
-use weft_proto::spec::ServiceSpec;
+use weft_proto::object::{Feature, Meta, ObjectKey, Service, Task};
+use weft_proto::spec::{HOST_NETWORK, NetworkRef, STACK_LABEL, ServiceSpec};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{ServiceId, wire};
 
 /// Creates a service with its virtual IPs and published ports. A service that has this identifier
 /// already was created by the same request.
@@ -71,14 +49,8 @@ fn create_as(
     spec: &wire::ServiceSpec,
     stopped: bool,
 ) -> Result<Decision<Service>, ApiError> {
-    if let Some(made) = state
-        .service(id)
-        .filter(|made| scope.has(&made.spec.labels))
-    {
-        return Ok(Decision {
-            changes: Vec::new(),
-            outcome: Service::clone(made),
-        });
+    if let Some(made) = state.service(id).filter(|made| scope.has(&made.spec.labels)) {
+        return Ok(Decision { changes: Vec::new(), outcome: Service::clone(made) });
     }
     let mut spec = read(state, scope, spec)?;
     container::check(state, scope, &spec.task, None)?;
@@ -87,10 +59,7 @@ fn create_as(
     if let Some(ObjectKey::Service(other)) = taken {
         // As the other one is spelled: it may differ in case.
         let other = state.service(other).map(|other| other.spec.name.clone());
-        return Err(ApiError::NameTaken {
-            kind: "service",
-            name: other.unwrap_or(spec.name),
-        });
+        return Err(ApiError::NameTaken { kind: "service", name: other.unwrap_or(spec.name) });
     }
     feasible::check(state, None, &spec)?;
     check_host_ports(state, id, &spec.task.host_ports)?;
@@ -108,10 +77,7 @@ fn create_as(
         stopped,
     };
     changes.push(Change::create(service.clone()));
-    Ok(Decision {
-        changes,
-        outcome: service,
-    })
+    Ok(Decision { changes, outcome: service })
 }
 
 /// Replaces a service's spec. `version` is that of the service the caller saw (optimistic
@@ -150,17 +116,11 @@ pub(super) fn rebalance(state: &State, tasks: &[Arc<Task>]) -> Decision<()> {
         let now = state.task(task.id)?;
         (now.is_wanted() && !now.moving).then(|| mark_moving(now))
     });
-    Decision {
-        changes: present.collect(),
-        outcome: (),
-    }
+    Decision { changes: present.collect(), outcome: () }
 }
 
 fn mark_moving(task: &Task) -> Change {
-    Change::update(Task {
-        moving: true,
-        ..task.clone()
-    })
+    Change::update(Task { moving: true, ..task.clone() })
 }
 
 /// Restores the spec before the last update.
@@ -171,21 +131,13 @@ pub(super) fn rollback(
     version: u64,
 ) -> Result<Decision<Service>, ApiError> {
     let old = find_at_version(state, scope, target, version)?;
-    let service = orchestrator::rolled_back(state, &old).map_err(|none| ApiError::NoPrevious {
-        name: old.spec.name.clone(),
-        why: none.0,
-    })?;
+    let service = orchestrator::rolled_back(state, &old)
+        .map_err(|none| ApiError::NoPrevious { name: old.spec.name.clone(), why: none.0 })?;
     check_stack(scope, "service", &service.spec.labels)?;
     container::check(state, scope, &service.spec.task, Some(&old.spec.task))?;
     let networks = &service.spec.task.networks;
-    if let Some(gone) = networks
-        .iter()
-        .find(|n| !orchestrator::is_there(state, n.id))
-    {
-        return Err(ApiError::NoWayBack {
-            name: old.spec.name.clone(),
-            network: gone.id,
-        });
+    if let Some(gone) = networks.iter().find(|n| !orchestrator::is_there(state, n.id)) {
+        return Err(ApiError::NoWayBack { name: old.spec.name.clone(), network: gone.id });
     }
     files::check_files_exist(state, &service)?;
     write(state, scope, &old, service)
@@ -210,10 +162,7 @@ pub(super) fn switch(
         true => Vec::new(),
         false => vec![Change::update(service.clone())],
     };
-    Ok(Decision {
-        changes,
-        outcome: service,
-    })
+    Ok(Decision { changes, outcome: service })
 }
 
 /// Refuses stopped services while a manager of an earlier release would start them.
@@ -269,10 +218,7 @@ fn write(
     } else {
         changes.push(Change::update(service.clone()));
     }
-    Ok(Decision {
-        changes,
-        outcome: service,
-    })
+    Ok(Decision { changes, outcome: service })
 }
 
 /// Removes a service; the orchestrator stops its tasks.
@@ -282,10 +228,7 @@ pub(super) fn remove(
     target: &str,
 ) -> Result<Decision<ServiceId>, ApiError> {
     let service = lookup::service(state, scope, target)?;
-    Ok(Decision {
-        changes: vec![Change::remove(Service::clone(&service))],
-        outcome: service.id,
-    })
+    Ok(Decision { changes: vec![Change::remove(Service::clone(&service))], outcome: service.id })
 }
 
 /// Lists one service, or all of them by name when `target` is empty, with task counts.
@@ -380,9 +323,7 @@ fn guards(state: &State, spec: &ServiceSpec) -> Vec<Change> {
         .iter()
         .map(|attachment| {
             let key = ObjectKey::Network(attachment.id);
-            let expect = state
-                .version(key)
-                .map_or(Precondition::Any, Precondition::Version);
+            let expect = state.version(key).map_or(Precondition::Any, Precondition::Version);
             Change::Guard { key, expect }
         })
         .chain(files::guards(state, spec))

@@ -1,26 +1,17 @@
 //! Handles the RPCs that create, update, roll back and remove services.
 
-use crate::api::applied_endpoints;
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
-use crate::api::control_service::removed_id;
+use crate::api::control_service::{Answer, ControlService, removed_id};
 use crate::api::error::ApiError;
-use crate::api::http_routes;
 use crate::api::idempotency::RequestId;
-use crate::api::lookup;
-use crate::api::service;
-use crate::api::taken_names;
+use crate::api::{applied_endpoints, http_routes, lookup, service, taken_names};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::request_context::Scope;
 use crate::store::State;
 use std::sync::Arc;
-use tonic::Request;
-use tonic::Response;
-use weft_proto::CommandId;
-use weft_proto::ServiceId;
+use tonic::{Request, Response};
 use weft_proto::object::Service;
-use weft_proto::wire;
+use weft_proto::{CommandId, ServiceId, wire};
 
 /// Returns what the user should know about what the last change of a service may have changed.
 fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
@@ -66,9 +57,7 @@ impl ControlService {
             true => service::create_stopped(state, &scope, id, &spec),
             false => service::create(state, &scope, id, &spec),
         };
-        let done = self
-            .transact_idempotent(name.command(call), Consistency::Local, create)
-            .await?;
+        let done = self.transact_idempotent(name.command(call), Consistency::Local, create).await?;
         let (decided, view) = done.parts();
         if let Some(service) = &decided {
             tracing::info!(%id, name = %service.spec.name, "service created");
@@ -97,17 +86,12 @@ impl ControlService {
         let consistency = self.consistency_for(target);
         let scope = Scope::current();
         let update = |state: &State| service::update(state, &scope, target, version, &spec);
-        let (decided, view) = self
-            .transact_idempotent(id, consistency, update)
-            .await?
-            .parts();
+        let (decided, view) = self.transact_idempotent(id, consistency, update).await?.parts();
         let service = match (decided, &view) {
             (Some(service), view) => {
                 // The audit log has the change; a line per update would flood this log.
                 tracing::debug!(id = %service.id, name = %service.spec.name, "service updated");
-                let stored = view
-                    .as_ref()
-                    .and_then(|view| view.service(service.id).cloned());
+                let stored = view.as_ref().and_then(|view| view.service(service.id).cloned());
                 stored.unwrap_or_else(|| Arc::new(service))
             }
             (None, Some(view)) => lookup::service(view, &scope, target)?,
@@ -142,10 +126,7 @@ impl ControlService {
             self.transact(decide).await?;
         }
         let moving = view.tasks_of_service(service.id);
-        Ok(more
-            + moving
-                .filter(|task| task.moving && task.is_wanted())
-                .count())
+        Ok(more + moving.filter(|task| task.moving && task.is_wanted()).count())
     }
 
     /// Lists the nodes that do not send to all of a service's tasks yet.
@@ -173,10 +154,7 @@ impl ControlService {
         let consistency = self.consistency_for(target);
         let scope = Scope::current();
         let rollback = |state: &State| service::rollback(state, &scope, target, version);
-        let (decided, view) = self
-            .transact_idempotent(id, consistency, rollback)
-            .await?
-            .parts();
+        let (decided, view) = self.transact_idempotent(id, consistency, rollback).await?.parts();
         let service = match (decided, view) {
             (Some(service), view) => {
                 tracing::info!(id = %service.id, name = %service.spec.name, "service rolled back");
@@ -186,9 +164,7 @@ impl ControlService {
             (None, Some(view)) => lookup::service(&view, &scope, target)?,
             (None, None) => return Err(ApiError::MadeAndGone("change").into()),
         };
-        Ok(Response::new(wire::RollbackServiceResponse {
-            service: Some((&*service).into()),
-        }))
+        Ok(Response::new(wire::RollbackServiceResponse { service: Some((&*service).into()) }))
     }
 
     /// Stops a service.
@@ -221,10 +197,8 @@ impl ControlService {
     ) -> Result<wire::Service, ApiError> {
         let scope = Scope::current();
         let switch = |state: &State| service::switch(state, &scope, target, stop);
-        let (decided, view) = self
-            .transact_idempotent(id, Consistency::Linearizable, switch)
-            .await?
-            .parts();
+        let (decided, view) =
+            self.transact_idempotent(id, Consistency::Linearizable, switch).await?.parts();
         let id = decided.as_ref().map(|service| service.id);
         let stored = match (view, id) {
             (Some(view), Some(id)) => view.service(id).cloned(),
@@ -245,9 +219,7 @@ impl ControlService {
         let id = RequestId::read(&request_id)?.command("remove service");
         let scope = Scope::current();
         let remove = |state: &State| service::remove(state, &scope, &target);
-        let removed = self
-            .transact_idempotent(id, Consistency::Linearizable, remove)
-            .await?;
+        let removed = self.transact_idempotent(id, Consistency::Linearizable, remove).await?;
         Ok(Response::new(wire::RemoveServiceResponse {
             service_id: removed_id(removed, "service", &target),
         }))

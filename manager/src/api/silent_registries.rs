@@ -4,8 +4,7 @@
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Time for a registry to answer. Without an answer, nodes use what they have or get under the name.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -42,8 +41,7 @@ impl SilentRegistries {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::future::pending;
-    use std::future::ready;
+    use std::future::{pending, ready};
     use tokio::time::advance;
 
     #[tokio::test(start_paused = true)]

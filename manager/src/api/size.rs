@@ -30,10 +30,5 @@ fn check(
     if size <= MAX_SPEC_BYTES {
         return Ok(());
     }
-    Err(ApiError::TooLarge {
-        kind,
-        name: name.to_owned(),
-        size,
-        remedy,
-    })
+    Err(ApiError::TooLarge { kind, name: name.to_owned(), size, remedy })
 }

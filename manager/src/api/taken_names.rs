@@ -3,11 +3,9 @@
 
 use crate::request_context::Scope;
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use weft_proto::NetworkId;
-use weft_proto::ServiceId;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::object::Service;
+use weft_proto::{NetworkId, ServiceId};
 
 /// Most warnings about one service.
 const SHOWN: usize = 5;
@@ -24,9 +22,7 @@ pub(super) fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<S
         let names = names_on(state, network.id);
         warnings.extend(on_network(state, scope, service, network.id, &names));
         for (name, holders) in &names {
-            let earlier = seen
-                .iter()
-                .find_map(|(on, names)| Some((on, names.get(name)?)));
+            let earlier = seen.iter().find_map(|(on, names)| Some((on, names.get(name)?)));
             if let Some((first, others)) = earlier.filter(|(_, others)| *others != holders) {
                 let (first, second) = (named(state, *first), named(state, network.id));
                 warnings.push(format!(
@@ -86,9 +82,9 @@ fn on_network(
             true => format!(
                 "alias {alias} belongs to {whose} on network {on} as well: it leads to all of them"
             ),
-            false => format!(
-                "alias {alias} has no effect on network {on}: it is the name of {whose}"
-            ),
+            false => {
+                format!("alias {alias} has no effect on network {on}: it is the name of {whose}")
+            }
         });
     }
     warnings
@@ -150,10 +146,7 @@ mod tests {
         let mut service = fixture::service(n, 1);
         let networks = networks.iter().map(|(network, aliases)| NetworkRef {
             id: fixture::network_id((*network).into()),
-            aliases: aliases
-                .iter()
-                .map(|alias| fixture::dns_name(alias))
-                .collect(),
+            aliases: aliases.iter().map(|alias| fixture::dns_name(alias)).collect(),
             address: None,
         });
         service.spec.task.networks = networks.collect();
@@ -183,10 +176,7 @@ mod tests {
                 "DB",
                 "alias db belongs to service svc1 on network net1 as well: it leads to all of them",
             ),
-            (
-                "svc1",
-                "alias svc1 has no effect on network net1: it is the name of service svc1",
-            ),
+            ("svc1", "alias svc1 has no effect on network net1: it is the name of service svc1"),
         ] {
             let second = service(2, &[(1, &[aliases])]);
             assert_eq!(warned(&[alone.clone(), second]), [said]);
@@ -214,9 +204,6 @@ mod tests {
     #[test]
     fn one_service_on_two_networks_takes_no_name_away() {
         let both: &[(u8, &[&str])] = &[(1, &["db"]), (2, &["db"])];
-        assert_eq!(
-            warned(&[service(1, both), service(2, &[(1, &[]), (2, &[])])]),
-            [""; 0]
-        );
+        assert_eq!(warned(&[service(1, both), service(2, &[(1, &[]), (2, &[])])]), [""; 0]);
     }
 }

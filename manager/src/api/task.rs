@@ -4,16 +4,12 @@ use crate::orchestrator;
 use crate::request_context::Scope;
 use crate::store::State;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::object::Node;
-use weft_proto::object::Task;
+use weft_proto::object::{Node, Task};
 use weft_proto::task_state::DesiredState;
 use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, ServiceId, TaskId};
 
 /// Lists the tasks of a service, of a node, of a service on a node, or all, by service and slot,
 /// the newest of a slot first. Tasks of removed services are only listed with a node's tasks, where
@@ -34,17 +30,13 @@ pub(super) fn list_with_waits(
 ) -> (Vec<Arc<Task>>, Waits) {
     let mut tasks: Vec<Arc<Task>> = match (service, node) {
         (Some(service), None) => state.tasks_of_service(service).cloned().collect(),
-        (Some(service), Some(node)) => state
-            .tasks_of_node(node)
-            .filter(|task| task.service == service)
-            .cloned()
-            .collect(),
+        (Some(service), Some(node)) => {
+            state.tasks_of_node(node).filter(|task| task.service == service).cloned().collect()
+        }
         (None, Some(node)) => state.tasks_of_node(node).cloned().collect(),
-        (None, None) => state
-            .tasks()
-            .filter(|task| state.service(task.service).is_some())
-            .cloned()
-            .collect(),
+        (None, None) => {
+            state.tasks().filter(|task| state.service(task.service).is_some()).cloned().collect()
+        }
     };
     tasks.sort_by(|a, b| order(a).cmp(&order(b)));
     let waits = set_messages(state, &mut tasks);
@@ -57,9 +49,7 @@ pub(super) type Waits = BTreeMap<TaskId, Option<Timestamp>>;
 /// Sets the message of ended tasks to what happens to their slot next, that of tasks to be replaced
 /// to what they wait for, and that of tasks on nodes that are down to just this.
 fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
-    let wanted = tasks
-        .iter()
-        .filter(|task| task.desired == DesiredState::Running);
+    let wanted = tasks.iter().filter(|task| task.desired == DesiredState::Running);
     let services: BTreeSet<ServiceId> = wanted.map(|task| task.service).collect();
     let mut notes = BTreeMap::new();
     for service in services {
@@ -104,7 +94,5 @@ pub(super) fn in_scope(state: &State, scope: &Scope, task: &Task) -> bool {
 /// Returns the nodes of these tasks, as far as they still exist.
 pub(super) fn nodes_of(state: &State, tasks: &[Arc<Task>]) -> Vec<Arc<Node>> {
     let ids: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
-    ids.into_iter()
-        .filter_map(|id| state.node(id).cloned())
-        .collect()
+    ids.into_iter().filter_map(|id| state.node(id).cloned()).collect()
 }

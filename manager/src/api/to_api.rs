@@ -1,10 +1,7 @@
 //! Converts stored objects to API messages, without secrets.
 
 use crate::store::Item;
-use weft_proto::object::Cluster;
-use weft_proto::object::IssuedToken;
-use weft_proto::object::KeyRing;
-use weft_proto::object::SecretOrConfig;
+use weft_proto::object::{Cluster, IssuedToken, KeyRing, SecretOrConfig};
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 use weft_proto::wire::object::Kind;
@@ -29,10 +26,9 @@ pub(super) fn object_to_api(item: &Item) -> wire::Object {
             }
         }
         Item::Volume(volume) => Kind::Volume((&**volume).into()),
-        Item::KeyRing(ring) => Kind::KeyRing(wire::KeyRing {
-            meta: Some(ring.meta.into()),
-            epochs: epochs(ring),
-        }),
+        Item::KeyRing(ring) => {
+            Kind::KeyRing(wire::KeyRing { meta: Some(ring.meta.into()), epochs: epochs(ring) })
+        }
     };
     wire::Object { kind: Some(kind) }
 }
@@ -65,8 +61,5 @@ pub(super) fn epochs(ring: &KeyRing) -> Vec<wire::KeyEpoch> {
 
 /// Converts a join token without the digest of its secret.
 pub(super) fn token_to_api(token: &IssuedToken) -> wire::JoinToken {
-    wire::JoinToken {
-        sha256: Vec::new(),
-        ..token.into()
-    }
+    wire::JoinToken { sha256: Vec::new(), ..token.into() }
 }

@@ -1,27 +1,19 @@
 //! Creates, lists and removes join tokens, and accepts or rejects the nodes that wait with one.
 
-use crate::api::cluster;
 use crate::api::error::ApiError;
-use crate::api::lookup;
+use crate::api::{cluster, lookup};
 use crate::ca;
 use crate::propose::retry::Decision;
 use crate::store::State;
 use std::sync::Arc;
 use std::time::Duration;
-use weft_pki::JoinToken;
-use weft_pki::TokenSecret;
-use weft_proto::JoinTokenId;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use weft_pki::{JoinToken, TokenSecret};
 use weft_proto::command::Change;
-use weft_proto::convert::ConvertError;
-use weft_proto::convert::labels;
-use weft_proto::object::IssuedToken;
-use weft_proto::object::Meta;
-use weft_proto::object::PendingNode;
+use weft_proto::convert::{ConvertError, labels};
+use weft_proto::object::{IssuedToken, Meta, PendingNode};
 use weft_proto::spec::Labels;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{JoinTokenId, NodeId, Role, wire};
 
 /// Most tokens at a time, about a kilobyte each.
 const MAX_TOKENS: usize = 1024;
@@ -112,10 +104,7 @@ pub(super) fn create(
     let create = Change::create(token.clone());
     Ok(Decision {
         changes: stale.into_iter().chain([create]).collect(),
-        outcome: NewToken {
-            text: text.reveal().as_str().to_owned(),
-            token,
-        },
+        outcome: NewToken { text: text.reveal().as_str().to_owned(), token },
     })
 }
 
@@ -138,10 +127,7 @@ pub(super) fn remove(state: &State, target: &str) -> Result<Decision<JoinTokenId
     let all = state.join_tokens();
     let all = all.map(|token| (token.id, token.name.clone(), token.clone()));
     let token = lookup::find("join token", target, all)?;
-    Ok(Decision {
-        changes: vec![Change::remove(IssuedToken::clone(&token))],
-        outcome: token.id,
-    })
+    Ok(Decision { changes: vec![Change::remove(IssuedToken::clone(&token))], outcome: token.id })
 }
 
 /// Lists the nodes that wait for approval, by identifier, with their future roles.
@@ -164,10 +150,8 @@ fn id(node: &wire::WaitingNode) -> &str {
 
 fn labels_of(token: &IssuedToken) -> Vec<wire::Label> {
     let labels = token.labels.iter();
-    let label = |(key, value): (&String, &String)| wire::Label {
-        key: key.clone(),
-        value: value.clone(),
-    };
+    let label =
+        |(key, value): (&String, &String)| wire::Label { key: key.clone(), value: value.clone() };
     labels.map(label).collect()
 }
 

@@ -1,22 +1,18 @@
 //! Handles the RPCs about join tokens and the approval of waiting nodes.
 
-use crate::api::cluster;
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
+use crate::api::control_service::{Answer, ControlService};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::to_api::token_to_api;
-use crate::api::token;
+use crate::api::{cluster, token};
 use crate::managers::manager_addrs;
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::store::State;
-use tonic::Request;
-use tonic::Response;
+use tonic::{Request, Response};
 use weft_pki::TokenSecret;
-use weft_proto::Role;
 use weft_proto::convert::ConvertError;
-use weft_proto::wire;
+use weft_proto::{Role, wire};
 
 impl ControlService {
     /// Returns the standing join token of a role, after rotating it if the request says so.
@@ -33,10 +29,8 @@ impl ControlService {
                 request_context::set_summary(format!("rotated the {role} token"));
                 cluster::rotate_token(state, role, &secret)
             };
-            let (rotated, view) = self
-                .transact_idempotent(id, Consistency::Linearizable, rotate)
-                .await?
-                .parts();
+            let (rotated, view) =
+                self.transact_idempotent(id, Consistency::Linearizable, rotate).await?.parts();
             if rotated.is_some() {
                 tracing::info!(%role, "join token rotated");
             }
@@ -50,10 +44,7 @@ impl ControlService {
         };
         Ok(Response::new(wire::GetJoinTokenResponse {
             token: cluster::token(&view, role)?,
-            manager_addrs: manager_addrs(&view)
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            manager_addrs: manager_addrs(&view).iter().map(ToString::to_string).collect(),
         }))
     }
 
@@ -78,10 +69,7 @@ impl ControlService {
         Ok(Response::new(wire::CreateJoinTokenResponse {
             token: made.text,
             made: Some(token_to_api(stored.map_or(&made.token, |token| &**token))),
-            manager_addrs: manager_addrs(&view)
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            manager_addrs: manager_addrs(&view).iter().map(ToString::to_string).collect(),
         }))
     }
 
@@ -106,9 +94,7 @@ impl ControlService {
         let remove = |state: &State| token::remove(state, &target);
         let id = self.transact(remove).await?.outcome;
         tracing::info!(token = %id, "join token removed");
-        Ok(Response::new(wire::RemoveJoinTokenResponse {
-            id: id.to_string(),
-        }))
+        Ok(Response::new(wire::RemoveJoinTokenResponse { id: id.to_string() }))
     }
 
     /// Accepts or rejects a waiting node.
@@ -124,17 +110,9 @@ impl ControlService {
             request_context::set_summary(format!("{word} node {}", decision.outcome.hostname));
             Ok(decision)
         };
-        let token::DecidedNode {
-            id,
-            hostname,
-            role,
-            token,
-        } = self.transact(decide).await?.outcome;
+        let token::DecidedNode { id, hostname, role, token } = self.transact(decide).await?.outcome;
         tracing::info!(node = %id, hostname, %role, %token, accept, "approval of a waiting node decided");
-        Ok(Response::new(wire::DecideNodeResponse {
-            node_id: id.to_string(),
-            hostname,
-        }))
+        Ok(Response::new(wire::DecideNodeResponse { node_id: id.to_string(), hostname }))
     }
 }
 

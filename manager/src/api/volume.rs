@@ -9,16 +9,10 @@ use crate::store::State;
 use crate::volumes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use weft_proto::NodeId;
-use weft_proto::VolumeId;
 use weft_proto::command::Change;
-use weft_proto::object::Feature;
-use weft_proto::object::Meta;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::Volume;
+use weft_proto::object::{Feature, Meta, Node, NodeState, Volume};
 use weft_proto::spec::VolumeSpec;
-use weft_proto::wire;
+use weft_proto::{NodeId, VolumeId, wire};
 
 /// Creates a volume, or finds the one of this name: as in Docker, that is no error if it has the same driver
 /// and options. Its data begins with the first task.
@@ -37,10 +31,9 @@ pub(super) fn create(
     };
     let found = state.volume(id).or_else(|| state.volume_named(&spec.name));
     match found {
-        Some(found) if found.id == id || same(&found.spec) => Ok(Decision {
-            changes: Vec::new(),
-            outcome: Volume::clone(found),
-        }),
+        Some(found) if found.id == id || same(&found.spec) => {
+            Ok(Decision { changes: Vec::new(), outcome: Volume::clone(found) })
+        }
         Some(_) => Err(ApiError::VolumeTaken(spec.name.clone())),
         None => {
             let volume = Volume {
@@ -50,10 +43,7 @@ pub(super) fn create(
                 slot: None,
                 copies: volumes::existing(state, &spec.name),
             };
-            Ok(Decision {
-                changes: vec![Change::create(volume.clone())],
-                outcome: volume,
-            })
+            Ok(Decision { changes: vec![Change::create(volume.clone())], outcome: volume })
         }
     }
 }
@@ -67,10 +57,7 @@ fn check_reach(scope: &Scope, spec: &VolumeSpec) -> Result<(), ApiError> {
     let what = if spec.driver.is_some() || !spec.options.is_empty() {
         "options of a volume".to_owned()
     } else if !own.is_some_and(|rest| rest.starts_with('_')) {
-        format!(
-            "volume {}, whose name does not begin with {stack}_",
-            spec.name
-        )
+        format!("volume {}, whose name does not begin with {stack}_", spec.name)
     } else {
         return Ok(());
     };
@@ -101,14 +88,8 @@ pub(super) fn list(
     found.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
     let users = volumes::users(state, |labels| scope.has(labels));
     let listing = |volume: Arc<Volume>| wire::VolumeListing {
-        hostnames: { volume.copies.keys() }
-            .map(|node| hostname(state, *node))
-            .collect(),
-        users: { users.get(&volume.spec.name) }
-            .into_iter()
-            .flatten()
-            .cloned()
-            .collect(),
+        hostnames: { volume.copies.keys() }.map(|node| hostname(state, *node)).collect(),
+        users: { users.get(&volume.spec.name) }.into_iter().flatten().cloned().collect(),
         volume: Some((&*volume).into()),
     };
     Ok(found.into_iter().map(listing).collect())
@@ -176,14 +157,7 @@ pub(super) fn remove(
     } else {
         changes.push(Change::update(rest));
     }
-    Ok(Decision {
-        changes,
-        outcome: Removed {
-            id: volume.id,
-            name: name.clone(),
-            notes,
-        },
-    })
+    Ok(Decision { changes, outcome: Removed { id: volume.id, name: name.clone(), notes } })
 }
 
 /// Checks whether a task with the volume is to run on a node.
@@ -199,9 +173,9 @@ fn fate(volume: &Volume, node: &Node) -> Option<String> {
     let release = node.description.features.contains(&Feature::Volumes);
     match (volume.is_kept_by_node(), answers) {
         (false, _) => None,
-        (true, _) if !release => Some(format!(
-            "{name}: {host} runs an older release, so delete the data there by hand"
-        )),
+        (true, _) if !release => {
+            Some(format!("{name}: {host} runs an older release, so delete the data there by hand"))
+        }
         (true, true) => Some(format!("{name}: its data on {host} is deleted")),
         (true, false) => Some(format!(
             "{name}: {host} does not answer; its data there is deleted when the node is back"

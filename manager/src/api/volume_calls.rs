@@ -1,20 +1,17 @@
 //! Handles the RPCs about volumes.
 
 use crate::api::blocking::block_in_place_if_large;
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
+use crate::api::control_service::{Answer, ControlService};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::volume;
 use crate::propose::retry::Consistency;
 use crate::request_context::Scope;
 use crate::store::State;
-use tonic::Request;
-use tonic::Response;
-use weft_proto::VolumeId;
+use tonic::{Request, Response};
 use weft_proto::object::Volume;
 use weft_proto::spec::VolumeSpec;
-use weft_proto::wire;
+use weft_proto::{VolumeId, wire};
 
 impl ControlService {
     /// Creates a volume. Without a name it gets its identifier as one.
@@ -33,16 +30,13 @@ impl ControlService {
         let spec = VolumeSpec::try_from(spec).map_err(ApiError::Field)?;
         let scope = Scope::current();
         let create = |state: &State| volume::create(state, &scope, id, &spec);
-        let done = self
-            .transact_idempotent(name.command(call), Consistency::Linearizable, create)
-            .await?;
+        let done =
+            self.transact_idempotent(name.command(call), Consistency::Linearizable, create).await?;
         let (decided, view) = done.parts();
         let stored = view.and_then(|view| view.volume(id).map(|found| Volume::clone(found)));
         let volume = stored.or(decided).ok_or(ApiError::MadeAndGone("volume"))?;
         tracing::info!(id = %volume.id, name = %spec.name, "volume created");
-        Ok(Response::new(wire::CreateVolumeResponse {
-            volume: Some((&volume).into()),
-        }))
+        Ok(Response::new(wire::CreateVolumeResponse { volume: Some((&volume).into()) }))
     }
 
     /// Lists volumes.
@@ -65,17 +59,11 @@ impl ControlService {
         &self,
         request: Request<wire::RemoveVolumeRequest>,
     ) -> Answer<wire::RemoveVolumeResponse> {
-        let wire::RemoveVolumeRequest {
-            target,
-            force,
-            request_id,
-        } = request.into_inner();
+        let wire::RemoveVolumeRequest { target, force, request_id } = request.into_inner();
         let id = RequestId::read(&request_id)?.command("remove volume");
         let scope = Scope::current();
         let remove = |state: &State| volume::remove(state, &scope, &target, force);
-        let removed = self
-            .transact_idempotent(id, Consistency::Linearizable, remove)
-            .await?;
+        let removed = self.transact_idempotent(id, Consistency::Linearizable, remove).await?;
         // When an earlier attempt removed it, only the caller's own word for it is left.
         let removed = removed.parts().0;
         let (id, name, notes) = match removed {
@@ -83,10 +71,6 @@ impl ControlService {
             None => (String::new(), target, Vec::new()),
         };
         tracing::info!(id, name, force, "volume removed");
-        Ok(Response::new(wire::RemoveVolumeResponse {
-            volume_id: id,
-            name,
-            notes,
-        }))
+        Ok(Response::new(wire::RemoveVolumeResponse { volume_id: id, name, notes }))
     }
 }

@@ -8,22 +8,14 @@ use crate::api::Replica;
 use crate::api::to_api::object_to_api;
 use crate::api::watch_filter::WatchFilter;
 use crate::propose::Proposer;
-use crate::store::Delta;
-use crate::store::Item;
-use crate::store::Lagged;
-use crate::store::Store;
-use crate::store::View;
-use futures::Stream;
-use futures::stream;
+use crate::store::{Delta, Item, Lagged, Store, View};
+use futures::{Stream, stream};
 use prost::Message;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::timeout;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
 use weft_proto::object::ObjectKey;
 use weft_proto::spec::SecretOrConfigKind;
@@ -218,10 +210,7 @@ impl Watcher {
 
     fn resync(&mut self, reason: String) -> Event {
         self.begun = false;
-        Event::Resync(wire::WatchResync {
-            since_revision: self.position,
-            reason,
-        })
+        Event::Resync(wire::WatchResync { since_revision: self.position, reason })
     }
 
     /// Waits for a change after `revision`. Returns an event when there is something to say without

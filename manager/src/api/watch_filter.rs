@@ -3,17 +3,12 @@
 
 use crate::api::to_api::object_to_api;
 use crate::request_context;
-use crate::request_context::Grant;
-use crate::request_context::Scope;
-use crate::store::Item;
-use crate::store::State;
-use crate::store::Step;
+use crate::request_context::{Grant, Scope};
+use crate::store::{Item, State, Step};
 use std::collections::BTreeSet;
-use weft_proto::ServiceId;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::UserRole;
-use weft_proto::wire;
+use weft_proto::object::{ObjectKey, UserRole};
 use weft_proto::wire::watch_step::Kind as StepKind;
+use weft_proto::{ServiceId, wire};
 
 /// Filters events for one watcher. For a watcher limited to a stack it also remembers what they
 /// have seen: an object that leaves the stack is reported as deleted, and objects never seen are
@@ -124,28 +119,19 @@ impl WatchFilter {
     fn tasks(&mut self, state: &State, service: ServiceId) -> Vec<wire::WatchStep> {
         let tasks = state.tasks_of_service(service).cloned().map(Item::Task);
         let seen = &mut self.seen;
-        tasks
-            .filter(|item| seen.insert(item.key()))
-            .map(|item| put(&item))
-            .collect()
+        tasks.filter(|item| seen.insert(item.key())).map(|item| put(&item)).collect()
     }
 
     /// Reports the tasks of a service that left it.
     fn tasks_gone(&mut self, state: &State, service: ServiceId) -> Vec<wire::WatchStep> {
         let tasks = state.tasks_of_service(service).cloned().map(Item::Task);
         let seen = &mut self.seen;
-        tasks
-            .filter(|item| seen.remove(&item.key()))
-            .map(|item| deleted(&item))
-            .collect()
+        tasks.filter(|item| seen.remove(&item.key())).map(|item| deleted(&item)).collect()
     }
 }
 
 fn put(item: &Item) -> wire::WatchStep {
-    wire::WatchStep {
-        kind: Some(StepKind::Put(object_to_api(item))),
-        before: None,
-    }
+    wire::WatchStep { kind: Some(StepKind::Put(object_to_api(item))), before: None }
 }
 
 fn deleted(item: &Item) -> wire::WatchStep {
@@ -164,8 +150,7 @@ mod tests {
     use crate::fixture;
     use std::sync::Arc;
     use weft_proto::UserId;
-    use weft_proto::object::Object;
-    use weft_proto::object::Service;
+    use weft_proto::object::{Object, Service};
     use weft_proto::spec::STACK_LABEL;
 
     fn filter(role: UserRole, stack: Option<&str>) -> WatchFilter {
@@ -209,10 +194,9 @@ mod tests {
         let state = fixture::state(Vec::new());
         let node = item(fixture::node(1).into());
         let network = item(fixture::network(1).into());
-        for (role, stack, node_too, network_too) in [
-            (UserRole::Viewer, None, true, true),
-            (UserRole::Operator, Some("shop"), false, false),
-        ] {
+        for (role, stack, node_too, network_too) in
+            [(UserRole::Viewer, None, true, true), (UserRole::Operator, Some("shop"), false, false)]
+        {
             let mut filter = filter(role, stack);
             assert_eq!(filter.shows(&state, &node), node_too);
             assert_eq!(filter.shows(&state, &network), network_too);
@@ -243,22 +227,13 @@ mod tests {
         let mut filter = filter(UserRole::Viewer, Some("shop"));
         let others = Step::Put(service_of("bank"));
         assert_eq!(told(&filter.steps(&theirs, &others)), "");
-        assert_eq!(
-            told(&filter.steps(&theirs, &Step::Put(task_item.clone()))),
-            ""
-        );
-        assert_eq!(
-            told(&filter.steps(&theirs, &Step::Deleted(task_item.clone()))),
-            ""
-        );
+        assert_eq!(told(&filter.steps(&theirs, &Step::Put(task_item.clone()))), "");
+        assert_eq!(told(&filter.steps(&theirs, &Step::Deleted(task_item.clone()))), "");
         // It enters the stack with its task, changes, and leaves again.
         let put = Step::Put(service_of("shop"));
         assert_eq!(told(&filter.steps(&ours, &put)), "++");
         assert_eq!(told(&filter.steps(&ours, &put)), "+");
-        assert_eq!(
-            told(&filter.steps(&ours, &Step::Put(task_item.clone()))),
-            "+"
-        );
+        assert_eq!(told(&filter.steps(&ours, &Step::Put(task_item.clone()))), "+");
         assert_eq!(told(&filter.steps(&theirs, &others)), "--");
         assert_eq!(told(&filter.steps(&theirs, &Step::Put(task_item))), "");
         assert_eq!(told(&filter.steps(&theirs, &others)), "");
@@ -273,10 +248,7 @@ mod tests {
         assert!(filter.shows(&before, &item));
         let after = fixture::state(vec![task.into()]);
         assert_eq!(told(&filter.steps(&after, &Step::Put(item.clone()))), "+");
-        assert_eq!(
-            told(&filter.steps(&after, &Step::Deleted(item.clone()))),
-            "-"
-        );
+        assert_eq!(told(&filter.steps(&after, &Step::Deleted(item.clone()))), "-");
         assert_eq!(told(&filter.steps(&after, &Step::Deleted(item))), "");
     }
 }

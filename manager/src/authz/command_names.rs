@@ -5,10 +5,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("/weft.v1.Control/Access", "exec"),
     ("/weft.v1.Control/Backup", "cluster backup"),
     ("/weft.v1.Control/CreateConfig", "config create"),
-    (
-        "/weft.v1.Control/CreateJoinToken",
-        "cluster join-token create",
-    ),
+    ("/weft.v1.Control/CreateJoinToken", "cluster join-token create"),
     ("/weft.v1.Control/CreateNetwork", "network create"),
     ("/weft.v1.Control/CreateSecret", "secret create"),
     ("/weft.v1.Control/CreateService", "service create"),

@@ -1,36 +1,20 @@
 //! Checks every call of a listener against the permission table, as a tower layer.
 
-use crate::authz::Caller;
-use crate::authz::Denied;
-use crate::authz::Directory;
-use crate::authz::RevocableBody;
-use crate::authz::authorize;
-use crate::authz::authorize_stack;
+use crate::authz::{Caller, Denied, Directory, RevocableBody, authorize, authorize_stack};
 use crate::request_context;
-use crate::request_context::Grant;
-use crate::request_context::LogLimiter;
-use crate::request_context::Origin;
-use crate::request_context::RequestContext;
-use futures::future::BoxFuture;
-use futures::future::Either;
-use futures::future::Ready;
-use futures::future::ready;
+use crate::request_context::{Grant, LogLimiter, Origin, RequestContext};
+use futures::future::{BoxFuture, Either, Ready, ready};
 use pin_project_lite::pin_project;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use tokio::task::futures::TaskLocalFuture;
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::transport::server::UdsConnectInfo;
-use tower::Layer;
-use tower::Service;
-use weft_pki::PeerIdentity;
-use weft_pki::UserProof;
-use weft_pki::peer_of;
-use weft_pki::removed_status;
+use tower::{Layer, Service};
+use weft_pki::{PeerIdentity, UserProof, peer_of, removed_status};
 use weft_proto::Role;
 
 /// Identifies the listener that calls come in on.
@@ -72,10 +56,7 @@ impl AuthorizeLayer {
     }
 
     fn of(listener: Listener) -> Self {
-        Self {
-            listener,
-            denials: Arc::default(),
-        }
+        Self { listener, denials: Arc::default() }
     }
 }
 
@@ -83,11 +64,7 @@ impl<S> Layer<S> for AuthorizeLayer {
     type Service = Authorize<S>;
 
     fn layer(&self, inner: S) -> Authorize<S> {
-        Authorize {
-            inner,
-            listener: self.listener.clone(),
-            denials: self.denials.clone(),
-        }
+        Authorize { inner, listener: self.listener.clone(), denials: self.denials.clone() }
     }
 }
 
@@ -199,9 +176,7 @@ struct AdmittedUser {
 impl AdmittedUser {
     /// Resolves when the user's rights change.
     fn until(&self, path: &str) -> BoxFuture<'static, Status> {
-        let grant_changed = self
-            .directory
-            .grant_changed(self.user.clone(), self.grant.clone());
+        let grant_changed = self.directory.grant_changed(self.user.clone(), self.grant.clone());
         let (path, name) = (path.to_owned(), self.user.identity.name.clone());
         Box::pin(async move {
             grant_changed.await;
@@ -231,11 +206,7 @@ fn admit(
     if let Some(stack) = &grant.stack {
         authorize_stack(path, stack)?;
     }
-    Ok(Some(AdmittedUser {
-        user,
-        grant,
-        directory: directory.clone(),
-    }))
+    Ok(Some(AdmittedUser { user, grant, directory: directory.clone() }))
 }
 
 /// Error message for removed nodes, whatever they call.

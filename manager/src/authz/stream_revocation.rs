@@ -1,13 +1,10 @@
 //! Ends open response streams when the caller's rights are revoked.
 
 use futures::future::BoxFuture;
-use http_body::Body;
-use http_body::Frame;
-use http_body::SizeHint;
+use http_body::{Body, Frame, SizeHint};
 use std::fmt;
 use std::pin::Pin;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use tonic::Status;
 
 /// Wraps a response body. That of a user ends with an error as soon as their rights change: an open
@@ -28,18 +25,12 @@ enum Until {
 impl<B> RevocableBody<B> {
     /// Wraps a body that ends only by itself.
     pub(super) fn unlimited(inner: B) -> Self {
-        RevocableBody {
-            inner,
-            until: Until::Free,
-        }
+        RevocableBody { inner, until: Until::Free }
     }
 
     /// Wraps a body that ends with the status of `event`, unless it has ended before.
     pub(super) fn until(inner: B, event: BoxFuture<'static, Status>) -> Self {
-        RevocableBody {
-            inner,
-            until: Until::Event(event),
-        }
+        RevocableBody { inner, until: Until::Event(event) }
     }
 }
 

@@ -1,8 +1,7 @@
 //! Defines the permission table: the callers that each RPC is open to.
 
-use crate::authz::Caller;
-use crate::authz::Denied;
 use crate::authz::command_names::describe;
+use crate::authz::{Caller, Denied};
 use weft_proto::Name;
 use weft_proto::object::UserRole;
 
@@ -15,13 +14,7 @@ const ADMINS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN];
 /// Everybody who deploys services.
 const OPERATORS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN, OPERATOR];
 /// Everybody who may read.
-const VIEWERS: &[Caller] = &[
-    Caller::LocalSocket,
-    Caller::Manager,
-    ADMIN,
-    OPERATOR,
-    VIEWER,
-];
+const VIEWERS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN, OPERATOR, VIEWER];
 /// Users with a certificate, for calls about themselves.
 const USERS: &[Caller] = &[ADMIN, OPERATOR, VIEWER];
 /// Managers among themselves.
@@ -29,12 +22,8 @@ const MANAGERS: &[Caller] = &[Caller::Manager];
 /// All nodes of the cluster.
 const MEMBERS: &[Caller] = &[Caller::Manager, Caller::Worker];
 /// Everybody who reaches the port: the join token in the request is the credential.
-const EVERYONE: &[Caller] = &[
-    Caller::LocalSocket,
-    Caller::Manager,
-    Caller::Worker,
-    Caller::Anonymous,
-];
+const EVERYONE: &[Caller] =
+    &[Caller::LocalSocket, Caller::Manager, Caller::Worker, Caller::Anonymous];
 
 const ADMIN: Caller = Caller::User(UserRole::Admin);
 const OPERATOR: Caller = Caller::User(UserRole::Operator);
@@ -176,10 +165,7 @@ pub fn authorize_stack(path: &str, stack: &Name) -> Result<(), Denied> {
     if STACK_SCOPED.contains(&path) {
         return Ok(());
     }
-    Err(Denied::OtherThanStack {
-        path: describe(path),
-        stack: stack.clone(),
-    })
+    Err(Denied::OtherThanStack { path: describe(path), stack: stack.clone() })
 }
 
 /// Checks whether `caller` may call the RPC at `path` (`/package.Service/Method`). RPCs missing
@@ -196,11 +182,9 @@ pub fn authorize(path: &str, caller: Caller) -> Result<(), Denied> {
         Some(_) | None if caller == Caller::Anonymous => {
             Err(Denied::Unauthenticated { path: shown() })
         }
-        Some((_, allowed)) => Err(Denied::Forbidden {
-            path: describe(path),
-            caller,
-            remedy: remedy(allowed, caller),
-        }),
+        Some((_, allowed)) => {
+            Err(Denied::Forbidden { path: describe(path), caller, remedy: remedy(allowed, caller) })
+        }
         None => Err(Denied::Unknown { path: shown() }),
     }
 }

@@ -1,34 +1,16 @@
-use crate::authz::AuthorizeLayer;
-use crate::authz::Caller;
-use crate::authz::Denied;
-use crate::authz::Directory;
-use crate::authz::authorize;
-use crate::authz::authorize_stack;
-use crate::authz::table::STACK_SCOPED;
-use crate::authz::table::TABLE;
+use crate::authz::table::{STACK_SCOPED, TABLE};
+use crate::authz::{AuthorizeLayer, Caller, Denied, Directory, authorize, authorize_stack};
 use crate::request_context::Grant;
 use futures::future::BoxFuture;
 use prost::Message;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
-use tonic::Code;
-use tonic::Status;
-use tower::Layer;
-use tower::ServiceExt;
-use tower::service_fn;
-use weft_pki::NodeIdentity;
-use weft_pki::PeerIdentity;
-use weft_pki::UserIdentity;
-use weft_pki::UserProof;
-use weft_proto::ClusterId;
-use weft_proto::Name;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_proto::UserId;
-use weft_proto::object::KeyDigest;
-use weft_proto::object::UserRole;
-use weft_proto::wire;
+use tonic::{Code, Status};
+use tower::{Layer, ServiceExt, service_fn};
+use weft_pki::{NodeIdentity, PeerIdentity, UserIdentity, UserProof};
+use weft_proto::object::{KeyDigest, UserRole};
+use weft_proto::{ClusterId, Name, NodeId, Role, UserId, wire};
 
 const ADMIN: Caller = Caller::User(UserRole::Admin);
 const OPERATOR: Caller = Caller::User(UserRole::Operator);
@@ -133,8 +115,7 @@ enum For {
 
 impl For {
     fn callers(self) -> &'static [Caller] {
-        use Caller::LocalSocket;
-        use Caller::Manager;
+        use Caller::{LocalSocket, Manager};
         match self {
             For::Viewers => &[LocalSocket, Manager, ADMIN, OPERATOR, VIEWER],
             For::Operators => &[LocalSocket, Manager, ADMIN, OPERATOR],
@@ -174,15 +155,10 @@ fn every_call_has_exactly_one_row_and_every_row_a_call() {
 
 #[test]
 fn each_service_is_open_to_whom_it_is_for_and_to_nobody_else() {
-    use Caller::Anonymous;
-    use Caller::LocalSocket;
-    use Caller::Manager;
-    use Caller::Worker;
+    use Caller::{Anonymous, LocalSocket, Manager, Worker};
     for path in described_calls() {
-        let allowed: Vec<Caller> = ALL
-            .into_iter()
-            .filter(|caller| authorize(&path, *caller).is_ok())
-            .collect();
+        let allowed: Vec<Caller> =
+            ALL.into_iter().filter(|caller| authorize(&path, *caller).is_ok()).collect();
         let service = path.split('/').nth(1).unwrap();
         let expected: &[Caller] = match (service, path.as_str()) {
             (_, "/weft.v1.Ca/Issue") => &[LocalSocket, Manager, Worker, Anonymous],
@@ -205,17 +181,12 @@ fn each_service_is_open_to_whom_it_is_for_and_to_nobody_else() {
 #[test]
 fn people_of_one_stack_make_the_calls_that_look_at_stacks_and_no_others() {
     let shop: Name = "shop".parse().unwrap();
-    let open: BTreeSet<String> = described_calls()
-        .into_iter()
-        .filter(|path| authorize_stack(path, &shop).is_ok())
-        .collect();
+    let open: BTreeSet<String> =
+        described_calls().into_iter().filter(|path| authorize_stack(path, &shop).is_ok()).collect();
     let known: BTreeSet<String> = STACK_SCOPED.iter().map(|path| (*path).to_owned()).collect();
     assert_eq!(open, known, "a call of the list does not exist");
     for path in &open {
-        assert!(
-            authorize(path, OPERATOR).is_ok(),
-            "{path} is for nobody of a stack"
-        );
+        assert!(authorize(path, OPERATOR).is_ok(), "{path} is for nobody of a stack");
         let about = [
             "Network",
             "Volume",
@@ -232,10 +203,7 @@ fn people_of_one_stack_make_the_calls_that_look_at_stacks_and_no_others() {
         assert!(about.iter().any(|word| path.contains(word)), "{path}");
     }
     let denied = authorize_stack("/weft.v1.Control/ListNodes", &shop).unwrap_err();
-    assert!(
-        denied.to_string().contains("you are limited to shop"),
-        "{denied}"
-    );
+    assert!(denied.to_string().contains("you are limited to shop"), "{denied}");
 }
 
 #[test]
@@ -260,17 +228,11 @@ fn a_denial_says_what_to_do() {
     assert!(denied.to_string().contains("run the command on a manager"));
     let denied = authorize("/weft.v1.Control/CreateService", VIEWER).unwrap_err();
     let said = denied.to_string();
-    assert!(
-        said.contains("users of role viewer: ask an operator"),
-        "{said}"
-    );
+    assert!(said.contains("users of role viewer: ask an operator"), "{said}");
     let denied = authorize("/weft.v1.Control/GetJoinToken", OPERATOR).unwrap_err();
     assert!(denied.to_string().ends_with("ask an admin"), "{denied}");
     let denied = authorize("/weft.v1.Local/Init", ADMIN).unwrap_err();
-    assert!(
-        denied.to_string().contains("on the node itself"),
-        "{denied}"
-    );
+    assert!(denied.to_string().contains("on the node itself"), "{denied}");
     let denied = authorize("/weft.v1.Ca/Renew", Caller::Anonymous).unwrap_err();
     assert!(matches!(denied, Denied::Unauthenticated { .. }));
     assert!(denied.to_string().contains("weft cluster join"));
@@ -306,16 +268,11 @@ impl Directory for AllBut {
 
 fn by_user(path: &str, name: &str, key: u8) -> http::Request<()> {
     let mut request = request(path, None);
-    let identity = UserIdentity {
-        cluster: ClusterId::from_entropy(1),
-        name: name.parse().unwrap(),
-    };
+    let identity =
+        UserIdentity { cluster: ClusterId::from_entropy(1), name: name.parse().unwrap() };
     request.extensions_mut().insert(PeerIdentity {
         node: None,
-        user: Some(Arc::new(UserProof {
-            identity,
-            key: KeyDigest::from_bytes([key; 32]),
-        })),
+        user: Some(Arc::new(UserProof { identity, key: KeyDigest::from_bytes([key; 32]) })),
         remote: "192.0.2.9:1".parse().unwrap(),
         revoked: false,
     });
@@ -330,28 +287,13 @@ async fn a_person_is_what_the_state_says_and_not_what_her_certificate_says() {
         (create, "alice", 1, Code::Ok),
         (create, "alice", 0, Code::PermissionDenied),
         (create, "mallory", 1, Code::PermissionDenied),
-        (
-            "/weft.v1.Control/GetJoinToken",
-            "alice",
-            1,
-            Code::PermissionDenied,
-        ),
-        (
-            "/weft.v1.Dispatcher/Session",
-            "alice",
-            1,
-            Code::PermissionDenied,
-        ),
+        ("/weft.v1.Control/GetJoinToken", "alice", 1, Code::PermissionDenied),
+        ("/weft.v1.Dispatcher/Session", "alice", 1, Code::PermissionDenied),
         ("/weft.v1.Raft/Append", "alice", 1, Code::PermissionDenied),
         ("/weft.v1.Ca/Renew", "alice", 1, Code::PermissionDenied),
         (create, "carol", 1, Code::Ok),
         ("/weft.v1.Control/ListNodes", "alice", 1, Code::Ok),
-        (
-            "/weft.v1.Control/ListNodes",
-            "carol",
-            1,
-            Code::PermissionDenied,
-        ),
+        ("/weft.v1.Control/ListNodes", "carol", 1, Code::PermissionDenied),
         ("/weft.v1.Control/Watch", "carol", 1, Code::Ok),
         ("/weft.v1.Control/GetCa", "carol", 1, Code::PermissionDenied),
     ] {
@@ -387,12 +329,7 @@ fn request(path: &str, role: Option<Option<Role>>) -> http::Request<()> {
             node: NodeId::from_entropy(2),
         });
         let remote = "192.0.2.9:1".parse().unwrap();
-        request.extensions_mut().insert(PeerIdentity {
-            node,
-            user: None,
-            remote,
-            revoked: false,
-        });
+        request.extensions_mut().insert(PeerIdentity { node, user: None, remote, revoked: false });
     }
     request
 }
@@ -464,11 +401,7 @@ async fn a_manager_that_was_made_a_worker_is_one_whatever_its_certificate_says()
         // A member that is behind must be able to follow a leader it does not know yet.
         "/weft.v1.Raft/Append",
     ] {
-        assert_eq!(
-            code(tls.clone(), of(7, path, false)).await,
-            Code::Ok,
-            "{path}"
-        );
+        assert_eq!(code(tls.clone(), of(7, path, false)).await, Code::Ok, "{path}");
     }
 }
 

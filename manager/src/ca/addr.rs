@@ -3,12 +3,9 @@
 
 use crate::ca::error::AddressError;
 use crate::store::State;
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
+use ipnet::{IpNet, Ipv4Net};
+use std::net::{IpAddr, SocketAddr};
+use weft_proto::object::{Node, NodeState};
 
 pub(super) const DATA: &str = "--data-path-addr";
 pub(super) const ADVERTISE: &str = "--advertise-addr";

@@ -3,15 +3,10 @@
 use crate::ca::error::CaError;
 use crate::store::State;
 use std::sync::Arc;
-use weft_pki::JoinToken;
-use weft_pki::RootDigest;
-use weft_pki::TokenVerifier;
+use weft_pki::{JoinToken, RootDigest, TokenVerifier};
 use weft_proto::Role;
-use weft_proto::command::Change;
-use weft_proto::command::Precondition;
-use weft_proto::object::Cluster;
-use weft_proto::object::IssuedToken;
-use weft_proto::object::ObjectKey;
+use weft_proto::command::{Change, Precondition};
+use weft_proto::object::{Cluster, IssuedToken, ObjectKey};
 use weft_proto::time::Timestamp;
 
 /// Holds what a valid token permits.
@@ -32,10 +27,7 @@ pub(super) fn admit(
     now: Timestamp,
 ) -> Result<Admission, CaError> {
     if presented.cluster() != cluster.id {
-        return Err(CaError::OtherCluster {
-            theirs: presented.cluster(),
-            ours: cluster.id,
-        });
+        return Err(CaError::OtherCluster { theirs: presented.cluster(), ours: cluster.id });
     }
     let role = presented.role();
     let standing = match role {
@@ -75,15 +67,9 @@ pub(super) fn check_token(
         return Err(CaError::TokenExpired(token.id));
     }
     if token.is_used_up() {
-        return Err(CaError::TokenUsedUp {
-            id: token.id,
-            used: token.used,
-        });
+        return Err(CaError::TokenUsedUp { id: token.id, used: token.used });
     }
-    Ok(Admission {
-        role,
-        issued: Some(token.clone()),
-    })
+    Ok(Admission { role, issued: Some(token.clone()) })
 }
 
 /// Checks whether this is the root CA that the cluster is rotating to.

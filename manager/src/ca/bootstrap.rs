@@ -4,38 +4,17 @@ use crate::ca::addr;
 use crate::ca::enrol::new_node;
 use crate::ca::error::AddressError;
 use std::fmt;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::SystemTime;
-use weft_pki::Credentials;
-use weft_pki::CredentialsError;
-use weft_pki::EntropyError;
-use weft_pki::IssueError;
-use weft_pki::JoinToken;
-use weft_pki::KeyError;
-use weft_pki::NodeIdentity;
-use weft_pki::PrivateKey;
-use weft_pki::RequestError;
-use weft_pki::Root;
-use weft_pki::RootError;
-use weft_pki::TokenSecret;
-use weft_pki::UnlockKey;
-use weft_pki::certificate_request;
-use weft_pki::issue;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_proto::SecretText;
-use weft_proto::addr::NodeNumber;
-use weft_proto::addr::NodeNumberError;
+use weft_pki::{
+    Credentials, CredentialsError, EntropyError, IssueError, JoinToken, KeyError, NodeIdentity,
+    PrivateKey, RequestError, Root, RootError, TokenSecret, UnlockKey, certificate_request, issue,
+};
+use weft_proto::addr::{NodeNumber, NodeNumberError};
 use weft_proto::command::Change;
-use weft_proto::object::Cluster;
-use weft_proto::object::ClusterSettings;
-use weft_proto::object::ManagerStatus;
-use weft_proto::object::Meta;
-use weft_proto::object::NodeDescription;
-use weft_proto::object::Object;
+use weft_proto::object::{Cluster, ClusterSettings, ManagerStatus, Meta, NodeDescription, Object};
 use weft_proto::spec::Availability;
+use weft_proto::{ClusterId, NodeId, Role, SecretText};
 use zeroize::Zeroizing;
 
 /// Raft id of the first manager.
@@ -139,10 +118,7 @@ pub fn bootstrap(params: BootstrapParams) -> Result<BootstrappedCluster, Bootstr
         previous_root: None,
         keys_wanted: 0,
     };
-    let manager = ManagerStatus {
-        raft_id: FIRST_RAFT_ID,
-        addr: params.advertise_addr,
-    };
+    let manager = ManagerStatus { raft_id: FIRST_RAFT_ID, addr: params.advertise_addr };
     let node = new_node(
         identity.node,
         params.description,
@@ -164,11 +140,7 @@ impl BootstrappedCluster {
     #[must_use]
     pub fn available(mut self, availability: Availability) -> Self {
         for change in &mut self.changes {
-            if let Change::Put {
-                object: Object::Node(node),
-                ..
-            } = change
-            {
+            if let Change::Put { object: Object::Node(node), .. } = change {
                 node.spec.availability = availability;
             }
         }

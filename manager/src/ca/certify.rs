@@ -2,20 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::time::SystemTime;
-use weft_pki::Authority;
-use weft_pki::Credentials;
-use weft_pki::CredentialsError;
-use weft_pki::IssueError;
-use weft_pki::KeyError;
-use weft_pki::NodeIdentity;
-use weft_pki::PrivateKey;
-use weft_pki::RequestError;
-use weft_pki::certificate_request;
-use weft_pki::host_certificate::HostCertificate;
-use weft_pki::host_certificate::HostCertificateError;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use weft_pki::host_certificate::{HostCertificate, HostCertificateError};
+use weft_pki::{
+    Authority, Credentials, CredentialsError, IssueError, KeyError, NodeIdentity, PrivateKey,
+    RequestError, certificate_request,
+};
 use weft_proto::object::Cluster;
+use weft_proto::{NodeId, Role};
 
 /// Explains why a certificate could not be issued.
 #[derive(Debug, thiserror::Error)]
@@ -51,11 +44,7 @@ pub fn certify(
 ) -> Result<Credentials, CertifyError> {
     let authority = Authority::of(cluster).map_err(CertifyError::Root)?;
     let key = PrivateKey::generate()?;
-    let identity = NodeIdentity {
-        cluster: cluster.id,
-        role: Role::Manager,
-        node,
-    };
+    let identity = NodeIdentity { cluster: cluster.id, role: Role::Manager, node };
     let ttl = cluster.settings.certificate_ttl;
     let chain = authority.issue(&certificate_request(&key)?, &identity, now, ttl)?;
     Ok(Credentials::new(key, chain, authority.trust().clone())?)

@@ -5,24 +5,15 @@ use crate::ca::addr;
 use crate::ca::error::CaError;
 use crate::propose::retry::Decision;
 use crate::store::State;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use weft_proto::NodeId;
-use weft_proto::Role;
 use weft_proto::command::Change;
-use weft_proto::object::Cluster;
-use weft_proto::object::ManagerStatus;
-use weft_proto::object::Meta;
-use weft_proto::object::Node;
-use weft_proto::object::NodeDescription;
-use weft_proto::object::NodeState;
-use weft_proto::object::NodeStatus;
-use weft_proto::spec::Availability;
-use weft_proto::spec::Labels;
-use weft_proto::spec::NodeSpec;
+use weft_proto::object::{
+    Cluster, ManagerStatus, Meta, Node, NodeDescription, NodeState, NodeStatus,
+};
+use weft_proto::spec::{Availability, Labels, NodeSpec};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{NodeId, Role, wire};
 
 /// Longest host name (RFC 1035 s. 2.3.4), and far more than the other texts need. They are
 /// replicated, so a joining machine must not be able to fill the log with them.
@@ -52,9 +43,8 @@ impl JoiningNode {
         request: &wire::IssueRequest,
     ) -> Result<Self, CaError> {
         let description = request.description.clone();
-        let mut description: NodeDescription = description
-            .ok_or(CaError::Incomplete("description of the node"))?
-            .into();
+        let mut description: NodeDescription =
+            description.ok_or(CaError::Incomplete("description of the node"))?.into();
         if description.hostname.is_empty() {
             return Err(CaError::Incomplete("host name"));
         }
@@ -124,28 +114,16 @@ pub(super) fn enrol(
     joining: &JoiningNode,
     now: Timestamp,
 ) -> Result<Decision<Node>, CaError> {
-    let JoiningNode {
-        id,
-        description,
-        data_addr,
-        advertise_addr,
-        labels,
-        availability,
-    } = joining;
+    let JoiningNode { id, description, data_addr, advertise_addr, labels, availability } = joining;
     let role = advertise_addr.map_or(Role::Worker, |_| Role::Manager);
     check_release(state, description, role)?;
     addr::check_ingress(*data_addr, cluster.settings.ingress_pool)?;
     addr::check_networks(state, *data_addr)?;
     let earlier =
         addr::earlier_attempts(state, &description.hostname, *data_addr, *advertise_addr)?;
-    let mut changes: Vec<Change> = earlier
-        .into_iter()
-        .map(|node| Change::remove(node.clone()))
-        .collect();
-    let manager = advertise_addr.map(|addr| ManagerStatus {
-        raft_id: cluster.next_raft_id,
-        addr,
-    });
+    let mut changes: Vec<Change> =
+        earlier.into_iter().map(|node| Change::remove(node.clone())).collect();
+    let manager = advertise_addr.map(|addr| ManagerStatus { raft_id: cluster.next_raft_id, addr });
     if manager.is_some() {
         let mut cluster = cluster.clone();
         cluster.next_raft_id += 1;
@@ -156,10 +134,7 @@ pub(super) fn enrol(
     node.spec.labels = labels.clone();
     node.spec.availability = *availability;
     changes.push(Change::create(node.clone()));
-    Ok(Decision {
-        changes,
-        outcome: node,
-    })
+    Ok(Decision { changes, outcome: node })
 }
 
 /// Builds a node that has not been heard of yet.

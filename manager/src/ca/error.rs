@@ -6,16 +6,10 @@ use ipnet::IpNet;
 use std::net::IpAddr;
 use std::time::Duration;
 use tonic::Status;
-use weft_pki::AuthorityError;
-use weft_pki::IssueError;
-use weft_pki::ParseTokenError;
 use weft_pki::proof::ProofError;
-use weft_proto::ClusterId;
-use weft_proto::JoinTokenId;
-use weft_proto::Name;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use weft_pki::{AuthorityError, IssueError, ParseTokenError};
 use weft_proto::object::NodeState;
+use weft_proto::{ClusterId, JoinTokenId, Name, NodeId, Role};
 
 /// Explains why a node cannot have an address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -152,11 +146,7 @@ pub(crate) enum CaError {
         "node {node} is a {role}, and this token is for a {given}: take one from `weft cluster \
          join-token {role}`"
     )]
-    OtherRole {
-        node: NodeId,
-        role: Role,
-        given: Role,
-    },
+    OtherRole { node: NodeId, role: Role, given: Role },
     #[error(
         "release {version} of this machine does not know {what}, which are in use in this cluster: \
          install the release of its managers, and join again"

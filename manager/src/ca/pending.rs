@@ -1,24 +1,18 @@
 //! Keeps joining nodes waiting until an administrator approves them. They wait as part of their
 //! join token in the state and hold no connection: they poll any manager they like.
 
-use crate::ca::addr;
 use crate::ca::admit::used;
-use crate::ca::enrol;
 use crate::ca::enrol::JoiningNode;
 use crate::ca::error::CaError;
+use crate::ca::{addr, enrol};
 use crate::propose::retry::Decision;
 use crate::store::State;
 use std::time::Duration;
 use weft_pki::requested_key_bits;
-use weft_proto::NodeId;
-use weft_proto::Role;
 use weft_proto::command::Change;
-use weft_proto::object::Cluster;
-use weft_proto::object::IssuedToken;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::PendingNode;
+use weft_proto::object::{Cluster, IssuedToken, Node, NodeState, PendingNode};
 use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, Role};
 
 /// Most waiting nodes per token, including rejected ones: each takes about a kilobyte of the state.
 const MAX_PENDING: usize = 64;
@@ -70,9 +64,7 @@ pub(super) fn add(
         joining.advertise_addr,
     )?;
     let mut token = used(token);
-    token
-        .pending
-        .retain(|node| now.since(node.asked) < PENDING_TTL);
+    token.pending.retain(|node| now.since(node.asked) < PENDING_TTL);
     if token.pending.len() >= MAX_PENDING {
         return Err(CaError::Crowded(token.id));
     }
@@ -103,9 +95,7 @@ pub(crate) fn accept(
         id: pending.id,
         description: pending.description.clone(),
         data_addr: pending.data_addr,
-        advertise_addr: pending
-            .advertise_addr
-            .filter(|_| token.role == Role::Manager),
+        advertise_addr: pending.advertise_addr.filter(|_| token.role == Role::Manager),
         labels: token.labels.clone(),
         availability: pending.availability,
     };
@@ -122,8 +112,5 @@ pub(crate) fn reject(token: &IssuedToken, pending: &PendingNode) -> Decision<()>
     for node in &mut token.pending {
         node.rejected |= node.id == pending.id;
     }
-    Decision {
-        changes: vec![Change::update(token)],
-        outcome: (),
-    }
+    Decision { changes: vec![Change::update(token)], outcome: () }
 }

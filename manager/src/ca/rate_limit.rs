@@ -70,14 +70,8 @@ struct Due<K> {
 impl<K: Ord> RateLimiter<K> {
     /// Creates a limiter for this rate.
     pub(super) fn new(rate: Rate) -> Self {
-        let due = Due {
-            total: None,
-            callers: BTreeMap::new(),
-        };
-        RateLimiter {
-            rate,
-            due: Mutex::new(due),
-        }
+        let due = Due { total: None, callers: BTreeMap::new() };
+        RateLimiter { rate, due: Mutex::new(due) }
     }
 
     /// Admits a request at the returned time, or refuses it with the time until it could be

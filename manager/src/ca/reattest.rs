@@ -3,14 +3,10 @@
 
 use crate::ca::error::CaError;
 use crate::store::State;
-use weft_pki::CertificateChain;
-use weft_pki::IdentityError;
-use weft_pki::TrustBundle;
-use weft_pki::proof::ProofError;
-use weft_pki::proof::verify_proof;
-use weft_proto::Role;
+use weft_pki::proof::{ProofError, verify_proof};
+use weft_pki::{CertificateChain, IdentityError, TrustBundle};
 use weft_proto::object::Node;
-use weft_proto::wire;
+use weft_proto::{Role, wire};
 
 /// Verifies the proof and returns the node, which must still be a member. `given` is the role of
 /// the token, which must match.
@@ -31,11 +27,7 @@ pub(super) fn reattest<'a>(
         None => Role::Worker,
     };
     if role != given {
-        return Err(CaError::OtherRole {
-            node: node.id,
-            role,
-            given,
-        });
+        return Err(CaError::OtherRole { node: node.id, role, given });
     }
     Ok(node)
 }

@@ -1,20 +1,15 @@
 //! Implements `weft.v1.Ca`: issues certificates to joining nodes and renews them.
 
-use crate::ca::admit::Admission;
-use crate::ca::admit::admit;
-use crate::ca::enrol;
+use crate::ca::admit::{Admission, admit};
 use crate::ca::enrol::JoiningNode;
 use crate::ca::error::CaError;
-use crate::ca::pending;
-use crate::ca::rate_limit::JOINS;
-use crate::ca::rate_limit::RENEWALS;
-use crate::ca::rate_limit::RateLimiter;
+use crate::ca::rate_limit::{JOINS, RENEWALS, RateLimiter};
 use crate::ca::reattest::reattest;
+use crate::ca::{enrol, pending};
 use crate::entropy::Entropy;
 use crate::managers::manager_addrs;
 use crate::propose::Proposer;
-use crate::propose::retry::Decision;
-use crate::propose::retry::transact;
+use crate::propose::retry::{Decision, transact};
 use crate::request_context;
 use crate::request_context::LogLimiter;
 use crate::store::State;
@@ -23,25 +18,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use weft_pki::Authority;
-use weft_pki::CertificateChain;
-use weft_pki::JoinToken;
-use weft_pki::NodeIdentity;
-use weft_pki::peer_of;
-use weft_pki::source_network;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_proto::command::Change;
-use weft_proto::command::Precondition;
-use weft_proto::object::Cluster;
-use weft_proto::object::Node;
-use weft_proto::object::ObjectKey;
+use tonic::{Request, Response, Status};
+use weft_pki::{Authority, CertificateChain, JoinToken, NodeIdentity, peer_of, source_network};
+use weft_proto::command::{Change, Precondition};
+use weft_proto::object::{Cluster, Node, ObjectKey};
 use weft_proto::time::Clock;
-use weft_proto::wire;
 use weft_proto::wire::ca_server::Ca;
+use weft_proto::{NodeId, Role, wire};
 
 /// Implements the gRPC service `weft.v1.Ca`, the same on every manager.
 pub struct CaService {
@@ -104,10 +87,8 @@ impl CaService {
         self.wait_for_turn(&here, from, &token, request).await?;
         let id = NodeId::from_entropy(self.ids.bits());
         let _one_at_a_time = self.joining.lock().await;
-        let done = transact(&*self.proposer, |state| {
-            self.decide(state, id, &token, request)
-        })
-        .await?;
+        let done =
+            transact(&*self.proposer, |state| self.decide(state, id, &token, request)).await?;
         log_outcome(&done.outcome, &token, from);
         Ok(response(done.outcome, done.view.as_deref()))
     }
@@ -122,11 +103,7 @@ impl CaService {
         request: &wire::IssueRequest,
     ) -> Result<(), CaError> {
         let known = self.check_admission(here, token, request).is_ok();
-        let limit = if known {
-            &self.join_limit
-        } else {
-            &self.unknown_token_limit
-        };
+        let limit = if known { &self.join_limit } else { &self.unknown_token_limit };
         let turn = limit.acquire(from.map(source_network), Instant::now());
         tokio::time::sleep_until(turn.map_err(CaError::Busy)?).await;
         if !known {
@@ -165,10 +142,7 @@ impl CaService {
         match place {
             None => Ok(None),
             Some(node) if node.rejected => Err(CaError::Rejected(node.id)),
-            Some(node) => Ok(Some(Outcome::Pending {
-                id: node.id,
-                role: issued.role,
-            })),
+            Some(node) => Ok(Some(Outcome::Pending { id: node.id, role: issued.role })),
         }
     }
 
@@ -211,18 +185,13 @@ impl CaService {
             joining.id = pending::id_of(&request.csr_der).unwrap_or(id);
             let (id, role) = (joining.id, *role);
             let change = pending::add(state, &cluster, issued, joining, now)?;
-            return Ok(Decision {
-                changes: vec![change],
-                outcome: Outcome::Pending { id, role },
-            });
+            return Ok(Decision { changes: vec![change], outcome: Outcome::Pending { id, role } });
         }
         if let Some(issued) = issued {
             joining.labels = issued.labels.clone();
         }
         let enrolled = enrol::enrol(state, &cluster, &joining, now)?;
-        let changes = [guard, admission.consume(&cluster)]
-            .into_iter()
-            .chain(enrolled.changes);
+        let changes = [guard, admission.consume(&cluster)].into_iter().chain(enrolled.changes);
         Ok(Decision {
             changes: changes.collect(),
             outcome: self.certify(&cluster, enrolled.outcome, request)?,
@@ -273,14 +242,9 @@ impl CaService {
         let view = self.proposer.fresh_view().await?;
         let cluster = enrol::cluster(&view)?;
         if caller.cluster != cluster.id {
-            return Err(CaError::Stranger {
-                node: caller.node,
-                ours: cluster.id,
-            });
+            return Err(CaError::Stranger { node: caller.node, ours: cluster.id });
         }
-        let node = view
-            .node(caller.node)
-            .ok_or(CaError::Removed(caller.node))?;
+        let node = view.node(caller.node).ok_or(CaError::Removed(caller.node))?;
         // The current role counts, neither that of the old certificate nor the future one: a
         // manager votes until the others have removed it.
         let role = match node.manager {
@@ -305,13 +269,7 @@ fn response(outcome: Outcome, view: Option<&State>) -> wire::IssueResponse {
     // A node without a certificate waits for approval.
     let waits = matches!(outcome, Outcome::Pending { .. });
     let (node, role, chain_der, manager, given) = match outcome {
-        Outcome::Enrolled {
-            node,
-            identity,
-            chain,
-            unlock_key,
-            policy,
-        } => {
+        Outcome::Enrolled { node, identity, chain, unlock_key, policy } => {
             let chain = der(&chain);
             let given = (unlock_key, Some(policy));
             (node.id, identity.role, chain, node.manager, given)
@@ -338,10 +296,7 @@ fn response(outcome: Outcome, view: Option<&State>) -> wire::IssueResponse {
 
 /// Returns a decision that changes nothing.
 fn unchanged(outcome: Outcome) -> Decision<Outcome> {
-    Decision {
-        changes: Vec::new(),
-        outcome,
-    }
+    Decision { changes: Vec::new(), outcome }
 }
 
 /// Logs which token admitted which node, and from where.
@@ -376,10 +331,7 @@ impl Ca for CaService {
         request: Request<wire::IssueRequest>,
     ) -> Result<Response<wire::IssueResponse>, Status> {
         let from = peer_of(request.extensions()).map(|peer| peer.remote);
-        match self
-            .issue(from.map(|from| from.ip()), request.get_ref())
-            .await
-        {
+        match self.issue(from.map(|from| from.ip()), request.get_ref()).await {
             Ok(response) => Ok(Response::new(response)),
             Err(error) => {
                 if let Some(skipped) = self.refusals.allow(Instant::now()) {

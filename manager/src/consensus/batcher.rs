@@ -5,13 +5,11 @@
 //! callers. Each batch pays once for what every command would otherwise pay: a log entry, an fsync,
 //! a message to each manager, and a new state.
 
-use crate::consensus::retry::Attempt;
-use crate::consensus::retry::Logged;
+use crate::consensus::retry::{Attempt, Logged};
 use crate::propose::ProposeError;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 /// Batches in flight. With two, the next one is collected and sent while the first is on the disks.
 /// With more, batches are smaller and the disks sync more often for the same commands.
@@ -42,10 +40,7 @@ pub(super) struct BatchSender {
 /// Creates a batcher and its sender.
 pub(super) fn batcher() -> (ProposalBatcher, BatchSender) {
     let (sender, receiver) = mpsc::channel(QUEUE);
-    (
-        ProposalBatcher { queue: sender },
-        BatchSender { queue: receiver },
-    )
+    (ProposalBatcher { queue: sender }, BatchSender { queue: receiver })
 }
 
 impl ProposalBatcher {
@@ -161,11 +156,7 @@ mod tests {
             }
         });
         tokio::spawn(run);
-        SlowLink {
-            batcher,
-            open,
-            batches: seen,
-        }
+        SlowLink { batcher, open, batches: seen }
     }
 
     #[tokio::test]

@@ -2,11 +2,8 @@
 
 use std::sync::Arc;
 use tonic::transport::Channel;
-use weft_pki::Expect;
-use weft_pki::LiveCredentials;
-use weft_pki::channel;
-use weft_raft::Dialer;
-use weft_raft::Member;
+use weft_pki::{Expect, LiveCredentials, channel};
+use weft_raft::{Dialer, Member};
 
 /// Opens connections to other managers with mutual authentication: the peer must be the very node
 /// that the Raft membership names.

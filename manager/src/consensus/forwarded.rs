@@ -1,8 +1,7 @@
 //! Serves, on the leader, the proposals and reads that other managers forward to it.
 
 use crate::consensus::ClusterProposer;
-use crate::consensus::retry::Attempt;
-use crate::consensus::retry::Logged;
+use crate::consensus::retry::{Attempt, Logged};
 use crate::propose::ProposeError;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -21,15 +20,10 @@ impl ClusterProposer {
         request: wire::ProposeManyRequest,
     ) -> wire::ProposeManyResponse {
         let outcomes = self.log().propose_all(request.commands).await;
-        if outcomes
-            .iter()
-            .any(|outcome| !matches!(outcome, Attempt::Done(_)))
-        {
+        if outcomes.iter().any(|outcome| !matches!(outcome, Attempt::Done(_))) {
             sleep(PAUSE).await;
         }
-        wire::ProposeManyResponse {
-            outcomes: outcomes.into_iter().map(outcome).collect(),
-        }
+        wire::ProposeManyResponse { outcomes: outcomes.into_iter().map(outcome).collect() }
     }
 
     /// Appends a single command, from managers that send no batches.
@@ -64,10 +58,7 @@ impl ClusterProposer {
 }
 
 fn done(logged: Logged) -> wire::ProposeResponse {
-    wire::ProposeResponse {
-        index: logged.index,
-        result: logged.result,
-    }
+    wire::ProposeResponse { index: logged.index, result: logged.result }
 }
 
 fn outcome(outcome: Attempt<Logged>) -> wire::ProposeOutcome {

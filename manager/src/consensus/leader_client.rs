@@ -6,15 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
-use tonic::Code;
-use tonic::Response;
-use tonic::Status;
 use tonic::transport::Channel;
+use tonic::{Code, Response, Status};
 use weft_proto::wire;
 use weft_proto::wire::peer_client::PeerClient;
-use weft_raft::Dialer;
-use weft_raft::Member;
-use weft_raft::RaftNode;
+use weft_raft::{Dialer, Member, RaftNode};
 
 /// Timeout of one call: a leader may disappear without closing its connections.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -30,19 +26,12 @@ pub(super) struct LeaderClient {
 
 impl LeaderClient {
     pub(super) fn new(raft: RaftNode, dialer: Arc<dyn Dialer>) -> Self {
-        LeaderClient {
-            raft,
-            dialer,
-            channels: Mutex::default(),
-        }
+        LeaderClient { raft, dialer, channels: Mutex::default() }
     }
 
     pub(super) fn channel(&self, member: Member) -> Channel {
         let mut channels = self.channels.lock();
-        channels
-            .entry(member)
-            .or_insert_with(|| self.dialer.channel(&member))
-            .clone()
+        channels.entry(member).or_insert_with(|| self.dialer.channel(&member)).clone()
     }
 
     pub(super) fn peer(&self, member: Member) -> PeerClient<Channel> {

@@ -1,8 +1,6 @@
 //! Reads the newest state on any manager: asks the leader for a read index, and waits until that is applied here.
 
-use crate::consensus::proposer::ClusterProposer;
-use crate::consensus::proposer::Leader;
-use crate::consensus::proposer::no_leader;
+use crate::consensus::proposer::{ClusterProposer, Leader, no_leader};
 use crate::consensus::retry::Attempt;
 use crate::propose::ProposeError;
 use crate::store::View;

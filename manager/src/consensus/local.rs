@@ -1,17 +1,12 @@
 //! Proposes and reads through this manager's own Raft node while it is the leader.
 
-use crate::consensus::batcher::BatchSender;
-use crate::consensus::batcher::ProposalBatcher;
-use crate::consensus::batcher::batcher;
+use crate::consensus::batcher::{BatchSender, ProposalBatcher, batcher};
 use crate::consensus::read_index_batcher::ReadIndexBatcher;
-use crate::consensus::retry::Attempt;
-use crate::consensus::retry::Logged;
+use crate::consensus::retry::{Attempt, Logged};
 use futures::future::join_all;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
-use weft_proto::convert::decode_results;
-use weft_proto::convert::encode_entry;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use weft_proto::convert::{decode_results, encode_entry};
 use weft_raft::RaftNode;
 
 /// Accepts proposals and reads on the leader, both local and forwarded ones. Clones share
@@ -92,10 +87,7 @@ impl LocalLog {
 
 async fn write_one(raft: &RaftNode, command: Vec<u8>) -> Attempt<Logged> {
     match raft.propose(command).await {
-        Ok(applied) => Attempt::Done(Logged {
-            index: applied.index,
-            result: applied.response,
-        }),
+        Ok(applied) => Attempt::Done(Logged { index: applied.index, result: applied.response }),
         Err(error) => error.into(),
     }
 }
@@ -113,10 +105,9 @@ async fn write(raft: RaftNode, commands: Vec<Vec<u8>>) -> Vec<Attempt<Logged>> {
     };
     let index = logged.index;
     match decode_results(&logged.result) {
-        Ok(results) if results.len() == count => results
-            .into_iter()
-            .map(|result| Attempt::Done(Logged { index, result }))
-            .collect(),
+        Ok(results) if results.len() == count => {
+            results.into_iter().map(|result| Attempt::Done(Logged { index, result })).collect()
+        }
         Ok(_) | Err(_) => vec![Attempt::Retry("an odd result".to_owned()); count],
     }
 }

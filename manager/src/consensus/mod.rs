@@ -45,7 +45,6 @@ mod state_machine;
 #[cfg(test)]
 pub(crate) use dialer::Alone;
 pub use dialer::ManagerDialer;
-pub use proposer::ClusterProposer;
-pub use proposer::ProposerWork;
+pub use proposer::{ClusterProposer, ProposerWork};
 pub use raft_config::raft_config;
 pub use state_machine::StoreMachine;

@@ -1,42 +1,28 @@
 //! Proposes changes from any manager: through its own Raft node on the leader, else by forwarding.
 
-use crate::consensus::batcher::BatchSender;
-use crate::consensus::batcher::ProposalBatcher;
-use crate::consensus::batcher::batcher;
+use crate::consensus::batcher::{BatchSender, ProposalBatcher, batcher};
 use crate::consensus::leader_client::LeaderClient;
-use crate::consensus::local::LocalLog;
-use crate::consensus::local::LocalWork;
+use crate::consensus::local::{LocalLog, LocalWork};
 use crate::consensus::quorum_probe;
 use crate::consensus::quorum_probe::Voters;
 use crate::consensus::read_index_batcher::ReadIndexBatcher;
-use crate::consensus::retry::Attempt;
-use crate::consensus::retry::Logged;
+use crate::consensus::retry::{Attempt, Logged};
 use crate::entropy::Entropy;
-use crate::propose::BoxFuture;
-use crate::propose::ProposeError;
-use crate::propose::Proposer;
+use crate::propose::{BoxFuture, ProposeError, Proposer};
 use crate::request_context;
-use crate::store::Store;
-use crate::store::View;
+use crate::store::{Store, View};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::timeout;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
-use weft_proto::CommandId;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
-use weft_proto::command::CommandResult;
+use weft_proto::command::{Change, Command, CommandResult};
 use weft_proto::convert::decode_result;
 use weft_proto::time::Clock;
-use weft_proto::wire;
 use weft_proto::wire::peer_client::PeerClient;
 use weft_proto::wire::propose_outcome::Kind as OutcomeKind;
-use weft_raft::Dialer;
-use weft_raft::Member;
-use weft_raft::RaftNode;
+use weft_proto::{CommandId, wire};
+use weft_raft::{Dialer, Member, RaftNode};
 
 /// Timeout for finding a leader: longer than an election on a busy machine, shorter than users wait
 /// for an answer.
@@ -58,9 +44,7 @@ pub struct ClusterProposer {
 
 impl std::fmt::Debug for ClusterProposer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ClusterProposer")
-            .field("raft", &self.raft)
-            .finish_non_exhaustive()
+        f.debug_struct("ClusterProposer").field("raft", &self.raft).finish_non_exhaustive()
     }
 }
 
@@ -112,11 +96,7 @@ impl ClusterProposer {
             to_leader,
             reads: ReadIndexBatcher::default(),
         });
-        let work = ProposerWork {
-            proposer: proposer.clone(),
-            log: local,
-            to_leader: batches,
-        };
+        let work = ProposerWork { proposer: proposer.clone(), log: local, to_leader: batches };
         (proposer, work)
     }
 
@@ -160,9 +140,7 @@ impl ClusterProposer {
 
     /// Returns the local state once it has applied the entry; `None` on timeout.
     pub(super) async fn applied(&self, index: u64) -> Option<View> {
-        timeout(LEADER_TIMEOUT, self.store.wait_applied(index))
-            .await
-            .ok()
+        timeout(LEADER_TIMEOUT, self.store.wait_applied(index)).await.ok()
     }
 
     async fn try_propose(&self, command: &[u8]) -> Attempt<Logged> {
@@ -183,20 +161,13 @@ impl ClusterProposer {
         };
         let request = wire::ProposeManyRequest { commands };
         let mut peer = self.peer(leader);
-        let outcomes = match self
-            .leader_client
-            .call(leader, peer.propose_many(request))
-            .await
-        {
+        let outcomes = match self.leader_client.call(leader, peer.propose_many(request)).await {
             Ok(answer) => answer.outcomes,
             Err(why) => return vec![Attempt::Retry(why); count],
         };
         let mut outcomes: Vec<_> = outcomes.into_iter().map(read_outcome).collect();
         // If responses are missing, the outcome of those commands is unknown.
-        outcomes.resize(
-            count,
-            Attempt::Retry(format!("{leader}: not all was answered")),
-        );
+        outcomes.resize(count, Attempt::Retry(format!("{leader}: not all was answered")));
         outcomes
     }
 
@@ -207,10 +178,7 @@ impl ClusterProposer {
         let others: Vec<Member> = members.filter(|member| *member != me).collect();
         let answers = |member| self.leader_client.answers(member);
         let up = quorum_probe::answering(&others, answers, patience).await;
-        up.iter()
-            .chain([&me])
-            .map(|member| member.raft_id.0)
-            .collect()
+        up.iter().chain([&me]).map(|member| member.raft_id.0).collect()
     }
 
     /// Attempts until one succeeds, there is no majority that could elect a leader, or the time is
@@ -283,10 +251,9 @@ pub(super) fn no_leader<T>() -> Attempt<T> {
 
 fn read_outcome(outcome: wire::ProposeOutcome) -> Attempt<Logged> {
     match outcome.kind {
-        Some(OutcomeKind::Done(done)) => Attempt::Done(Logged {
-            index: done.index,
-            result: done.result,
-        }),
+        Some(OutcomeKind::Done(done)) => {
+            Attempt::Done(Logged { index: done.index, result: done.result })
+        }
         Some(OutcomeKind::Later(why)) => Attempt::Retry(why),
         Some(OutcomeKind::TooLarge(why)) => Attempt::Fail(ProposeError::TooLarge(why)),
         None => Attempt::Retry("the leader's answer is not understood".to_owned()),
@@ -318,17 +285,13 @@ impl Proposer for ClusterProposer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::command::Conflict;
-    use weft_proto::command::ConflictKind;
+    use weft_proto::command::{Conflict, ConflictKind};
 
     #[test]
     fn whoever_changed_something_is_told_so_also_by_a_manager_that_lags() {
         assert_eq!(outcome(Ok(7), true), Ok(7));
         assert_eq!(outcome(Ok(7), false), Err(ProposeError::Unseen));
-        let refused = Conflict {
-            kind: ConflictKind::Taken,
-            message: "it is taken".to_owned(),
-        };
+        let refused = Conflict { kind: ConflictKind::Taken, message: "it is taken".to_owned() };
         for seen in [true, false] {
             let told = outcome(Err(refused.clone()), seen);
             assert_eq!(told, Err(ProposeError::Conflict(refused.clone())));

@@ -2,11 +2,8 @@
 
 use futures::future::join_all;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use weft_raft::Member;
-use weft_raft::RaftStatus;
+use tokio::time::{Instant, sleep, timeout};
+use weft_raft::{Member, RaftStatus};
 
 /// Time in which a majority must answer. Several elections long, and users hear within two seconds
 /// what is wrong.
@@ -31,10 +28,7 @@ impl From<&RaftStatus> for Voters {
         let others = status.members.values().filter(votes);
         let me = status.me.raft_id;
         Voters {
-            others: others
-                .filter(|member| member.raft_id != me)
-                .copied()
-                .collect(),
+            others: others.filter(|member| member.raft_id != me).copied().collect(),
             own: status.voters.contains(&me),
         }
     }
@@ -54,9 +48,7 @@ where
         async move { (*member, answer.await == Ok(true)) }
     });
     let heard = join_all(asked).await.into_iter();
-    heard
-        .filter_map(|(member, up)| up.then_some(member))
-        .collect()
+    heard.filter_map(|(member, up)| up.then_some(member)).collect()
 }
 
 /// Resolves when too few voters answer to elect a leader, and says how many do.
@@ -110,10 +102,7 @@ mod tests {
             node_id: NodeId::from_entropy(1),
             addr: "192.0.2.1:2377".parse().unwrap(),
         };
-        let voters = || Voters {
-            others: (0..others.len()).map(member).collect(),
-            own: true,
-        };
+        let voters = || Voters { others: (0..others.len()).map(member).collect(), own: true };
         let answers = |member: Member| {
             let other = others[usize::try_from(member.raft_id.0).unwrap()];
             asked.set(asked.get() + 1);
@@ -127,11 +116,7 @@ mod tests {
         };
         let begun = Instant::now();
         let lost = timeout(Duration::from_secs(60), quorum_lost(voters, answers)).await;
-        Some((
-            lost.ok()?,
-            begun.elapsed().as_millis(),
-            asked.get() / others.len(),
-        ))
+        Some((lost.ok()?, begun.elapsed().as_millis(), asked.get() / others.len()))
     }
 
     #[tokio::test(start_paused = true)]
@@ -147,10 +132,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_member_that_knows_no_voters_yet_has_lost_none() {
-        let nobody = || Voters {
-            others: Vec::new(),
-            own: false,
-        };
+        let nobody = || Voters { others: Vec::new(), own: false };
         let lost = quorum_lost(nobody, |_| pending());
         timeout(Duration::from_secs(60), lost).await.unwrap_err();
     }
@@ -158,11 +140,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_election_is_waited_for_while_a_majority_is_up() {
         use Other::*;
-        for others in [
-            &[][..],
-            &[Answers, Silent],
-            &[Answers, Refuses, Answers, Silent],
-        ] {
+        for others in [&[][..], &[Answers, Silent], &[Answers, Refuses, Answers, Silent]] {
             assert_eq!(lost(others).await, None, "{others:?}");
         }
     }

@@ -4,10 +4,7 @@ use crate::vault::Vault;
 use std::path::Path;
 use std::sync::Arc;
 use weft_proto::ClusterId;
-use weft_raft::KeyFileError;
-use weft_raft::Member;
-use weft_raft::RaftConfig;
-use weft_raft::Sealing;
+use weft_raft::{KeyFileError, Member, RaftConfig, Sealing};
 
 /// Returns the configuration of a member whose log is in `dir`. Its content is encrypted with keys
 /// from the vault, so that a copy of the directory alone reveals nothing. Creates the keys of a new

@@ -1,8 +1,7 @@
 //! Shares one read-index round among concurrent linearizable reads (singleflight).
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
-use futures::future::Shared;
+use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -23,13 +22,8 @@ struct State<T: Clone> {
 
 impl<T: Clone> Default for ReadIndexBatcher<T> {
     fn default() -> Self {
-        let state = State {
-            begun: None,
-            next: None,
-        };
-        ReadIndexBatcher {
-            state: Arc::new(Mutex::new(state)),
-        }
+        let state = State { begun: None, next: None };
+        ReadIndexBatcher { state: Arc::new(Mutex::new(state)) }
     }
 }
 
@@ -83,8 +77,7 @@ where
 mod tests {
     use super::*;
     use futures::future::join_all;
-    use std::sync::atomic::AtomicU32;
-    use std::sync::atomic::Ordering;
+    use std::sync::atomic::{AtomicU32, Ordering};
     use tokio::sync::Semaphore;
 
     struct Oracle {
@@ -93,10 +86,7 @@ mod tests {
     }
 
     fn oracle() -> Arc<Oracle> {
-        Arc::new(Oracle {
-            asked: AtomicU32::new(0),
-            open: Semaphore::new(0),
-        })
+        Arc::new(Oracle { asked: AtomicU32::new(0), open: Semaphore::new(0) })
     }
 
     async fn ask(oracle: Arc<Oracle>) -> u32 {
@@ -132,11 +122,7 @@ mod tests {
         assert!(futures::poll!(&mut first).is_pending());
         drop(first);
         oracle.open.add_permits(2);
-        assert_eq!(
-            read(&reads, &oracle).await,
-            2,
-            "never the answer of a round begun before"
-        );
+        assert_eq!(read(&reads, &oracle).await, 2, "never the answer of a round begun before");
     }
 
     #[tokio::test]

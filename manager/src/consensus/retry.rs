@@ -1,8 +1,7 @@
 //! Classifies the outcome of an attempt to reach the leader: done, retry, or fail.
 
 use crate::propose::ProposeError;
-use weft_raft::ProposeError as RaftError;
-use weft_raft::ReadError;
+use weft_raft::{ProposeError as RaftError, ReadError};
 
 /// Holds the outcome of an attempt.
 #[derive(Clone, Debug)]

@@ -1,20 +1,11 @@
 //! Applies committed log entries to the store (the Raft state machine).
 
-use crate::store::State;
-use crate::store::Store;
+use crate::store::{State, Store};
 use std::io::Read;
 use std::sync::Arc;
-use weft_proto::command::Command;
-use weft_proto::command::Conflict;
-use weft_proto::command::ConflictKind;
-use weft_proto::command::StoreSnapshot;
-use weft_proto::convert::ConvertError;
-use weft_proto::convert::decode_entry;
-use weft_proto::convert::encode_result;
-use weft_proto::convert::encode_results;
-use weft_raft::Capture;
-use weft_raft::RestoreError;
-use weft_raft::StateMachine;
+use weft_proto::command::{Command, Conflict, ConflictKind, StoreSnapshot};
+use weft_proto::convert::{ConvertError, decode_entry, encode_result, encode_results};
+use weft_raft::{Capture, RestoreError, StateMachine};
 
 /// Implements the Raft state machine on a [`Store`].
 #[derive(Clone, Debug)]
@@ -62,10 +53,7 @@ impl StateMachine for StoreMachine {
 /// Committed entries are the same on every replica, so all of them refuse it alike.
 fn undecodable(index: u64, problem: &ConvertError) -> Conflict {
     tracing::error!(index, %problem, "cannot decode a log entry");
-    Conflict {
-        kind: ConflictKind::Invalid,
-        message: problem.to_string(),
-    }
+    Conflict { kind: ConflictKind::Invalid, message: problem.to_string() }
 }
 
 #[cfg(test)]
@@ -73,12 +61,8 @@ mod tests {
     use super::*;
     use crate::fixture::network;
     use weft_proto::CommandId;
-    use weft_proto::command::Change;
-    use weft_proto::command::CommandResult;
-    use weft_proto::command::Precondition;
-    use weft_proto::convert::decode_result;
-    use weft_proto::convert::decode_results;
-    use weft_proto::convert::encode_entry;
+    use weft_proto::command::{Change, CommandResult, Precondition};
+    use weft_proto::convert::{decode_result, decode_results, encode_entry};
     use weft_proto::time::Timestamp;
 
     fn machine() -> StoreMachine {
@@ -116,19 +100,12 @@ mod tests {
         let view = second.0.view();
         assert_eq!((view.revision(), view.networks().count()), (5, 1));
         let again = decode_result(&second.apply(6, &create(1))).unwrap();
-        assert_eq!(
-            again,
-            Ok(1),
-            "a retried command is recognised across snapshots"
-        );
+        assert_eq!(again, Ok(1), "a retried command is recognised across snapshots");
     }
 
     fn results(bytes: &[u8]) -> Vec<CommandResult> {
         let results = decode_results(bytes).unwrap();
-        results
-            .iter()
-            .map(|one| decode_result(one).unwrap())
-            .collect()
+        results.iter().map(|one| decode_result(one).unwrap()).collect()
     }
 
     #[test]
@@ -147,10 +124,7 @@ mod tests {
         let next = machine.apply(6, &create(3));
         assert_eq!(decode_result(&next).unwrap(), Ok(7));
         machine.advance(20);
-        assert_eq!(
-            decode_result(&machine.apply(21, &create(4))).unwrap(),
-            Ok(21)
-        );
+        assert_eq!(decode_result(&machine.apply(21, &create(4))).unwrap(), Ok(21));
     }
 
     #[test]
@@ -159,19 +133,10 @@ mod tests {
         machine.apply(1, &create(1));
         let object = network(1);
         let write = |n: u8, expect| {
-            let changes = vec![Change::Put {
-                object: object.clone().into(),
-                expect,
-            }];
+            let changes = vec![Change::Put { object: object.clone().into(), expect }];
             let id = CommandId::from_entropy(n.into());
             let at = Timestamp::from_millis(1);
-            Command {
-                id,
-                at,
-                changes,
-                actor: None,
-            }
-            .encode()
+            Command { id, at, changes, actor: None }.encode()
         };
         let entry = encode_entry(vec![
             write(2, Precondition::Version(1)),

@@ -4,38 +4,22 @@
 use crate::dispatcher::http_routes;
 use crate::dispatcher::http_routes::ClusterRoutes;
 use crate::dispatcher::route_sync::RouteSync;
-use crate::http_routing::ServiceCluster;
-use crate::http_routing::cluster_of_edge;
+use crate::http_routing::{ServiceCluster, cluster_of_edge};
 use crate::keys::Tunnels;
-use crate::store::Claim;
-use crate::store::State;
+use crate::store::{Claim, State};
 use crate::volumes;
 use ipnet::Ipv4Net;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::SecretOrConfigId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Backend;
-use weft_proto::assignment::EndpointRecord;
-use weft_proto::assignment::NetworkRecord;
-use weft_proto::assignment::PeerRecord;
-use weft_proto::assignment::PublishedRecord;
-use weft_proto::assignment::SecretOrConfigRecord;
-use weft_proto::assignment::ServiceRecord;
-use weft_proto::object::NodeState;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::assignment::{
+    Assignment, AssignmentKey, Backend, EndpointRecord, NetworkRecord, PeerRecord, PublishedRecord,
+    SecretOrConfigRecord, ServiceRecord,
+};
+use weft_proto::object::{NodeState, ObjectKey, Service, Task};
+use weft_proto::spec::{Protocol, SecretOrConfigKind};
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::{NetworkId, NodeId, SecretOrConfigId};
 
 /// Returns the assignments of `node`: its own tasks, ended ones too; secrets and configs of those
 /// that have not ended; their networks, with all endpoints and services there; all published ports
@@ -47,9 +31,8 @@ pub fn assignments_for(view: &State, node: NodeId) -> BTreeMap<AssignmentKey, As
     let networks = own.iter().flat_map(|id| of_network(view, *id));
     let mut secrets_and_configs = secrets_and_configs_of(view, node);
     secrets_and_configs.extend(RouteSync::at(view, node).secrets.iter());
-    let secrets_and_configs = secrets_and_configs
-        .iter()
-        .filter_map(|of| secret_or_config(view, *of));
+    let secrets_and_configs =
+        secrets_and_configs.iter().filter_map(|of| secret_or_config(view, *of));
     let tunnels = Tunnels::of(view, node);
     let cluster = cluster_of_edge(view, node);
     let routes = { cluster.iter() }.flat_map(|cluster| http_routes::services(view, cluster));
@@ -66,9 +49,7 @@ pub fn assignments_for(view: &State, node: NodeId) -> BTreeMap<AssignmentKey, As
 
 /// Returns the managers' addresses, ordered by node id.
 pub(super) fn managers(view: &State) -> Vec<SocketAddr> {
-    view.nodes()
-        .filter_map(|node| node.manager.map(|manager| manager.addr))
-        .collect()
+    view.nodes().filter_map(|node| node.manager.map(|manager| manager.addr)).collect()
 }
 
 /// Returns the assignments to upsert and the keys to remove to get from `old` to `new`.
@@ -81,11 +62,7 @@ pub fn diff(
         .filter(|(key, assignment)| old.get(key) != Some(assignment))
         .map(|(_, assignment)| assignment.clone())
         .collect();
-    let removals = old
-        .keys()
-        .filter(|key| !new.contains_key(key))
-        .copied()
-        .collect();
+    let removals = old.keys().filter(|key| !new.contains_key(key)).copied().collect();
     (upserts, removals)
 }
 
@@ -139,15 +116,13 @@ pub(super) fn secret_or_config(view: &State, (id, number): Version) -> Option<As
 
 /// Returns the node that a task is assigned to. One that is only meant for a node is not there yet.
 pub(super) fn assigned_node(task: &Task) -> Option<NodeId> {
-    task.node
-        .filter(|_| task.status.state >= TaskState::Assigned)
+    task.node.filter(|_| task.status.state >= TaskState::Assigned)
 }
 
 /// Returns the node's own tasks.
 pub(super) fn tasks(view: &State, node: NodeId) -> impl Iterator<Item = Assignment> {
     let own = view.tasks_of_node(node);
-    own.filter(|task| assigned_node(task).is_some())
-        .map(move |one| task(view, one))
+    own.filter(|task| assigned_node(task).is_some()).map(move |one| task(view, one))
 }
 
 /// Returns a task as its node gets it: with the drivers of its volumes.
@@ -157,14 +132,9 @@ pub(super) fn task(view: &State, task: &Task) -> Assignment {
 
 /// Returns a network with all its endpoints and services.
 pub(super) fn of_network(view: &State, id: NetworkId) -> impl Iterator<Item = Assignment> {
-    let endpoints = view
-        .tasks_of_network(id)
-        .filter_map(move |task| endpoint(view, task, id));
+    let endpoints = view.tasks_of_network(id).filter_map(move |task| endpoint(view, task, id));
     let services = view.services().filter_map(move |found| service(found, id));
-    network(view, id)
-        .into_iter()
-        .chain(endpoints)
-        .chain(services)
+    network(view, id).into_iter().chain(endpoints).chain(services)
 }
 
 /// Assignments that many nodes have, computed once for all of them.
@@ -178,10 +148,7 @@ pub(super) struct CommonAssignments {
 
 impl CommonAssignments {
     pub(super) fn of(view: &State) -> Self {
-        CommonAssignments {
-            all: common(view).collect(),
-            routes: ClusterRoutes::all(view),
-        }
+        CommonAssignments { all: common(view).collect(), routes: ClusterRoutes::all(view) }
     }
 }
 
@@ -259,11 +226,7 @@ pub(super) fn published(view: &State, protocol: Protocol, number: u16) -> Option
     let mut ports = service.ports.iter();
     let port = ports.find(|port| port.protocol == protocol && port.published == Some(number))?;
     let backend = |task: &Arc<Task>| {
-        Some(Backend {
-            task: task.id,
-            addr: backend(view, task)?,
-            port: port.target,
-        })
+        Some(Backend { task: task.id, addr: backend(view, task)?, port: port.target })
     };
     Some(Assignment::Published(PublishedRecord {
         protocol,
@@ -278,8 +241,7 @@ pub(super) fn published(view: &State, protocol: Protocol, number: u16) -> Option
 /// Returns the address where a task takes connections from published ports, while it is ready.
 pub(super) fn backend(view: &State, task: &Task) -> Option<Ipv4Addr> {
     let node = view.node(assigned_node(task)?)?;
-    task.ingress_addr
-        .filter(|_| is_ready(task, node.status.state))
+    task.ingress_addr.filter(|_| is_ready(task, node.status.state))
 }
 
 pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
@@ -295,8 +257,6 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         data_ports: settings.data_ports,
         ipv6: node.description.ipv6,
         ipv6_addrs: node.description.ipv6_addrs.clone(),
-        ipv4_addrs: { node.description.ipv4_nets.iter() }
-            .map(Ipv4Net::addr)
-            .collect(),
+        ipv4_addrs: { node.description.ipv4_nets.iter() }.map(Ipv4Net::addr).collect(),
     }))
 }

@@ -1,17 +1,14 @@
 //! Records the certificate that a node reports, and sends it the policy to renew it by.
 
-use crate::propose::ProposeError;
-use crate::propose::Proposer;
+use crate::propose::{ProposeError, Proposer};
 use crate::store::State;
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::sync::watch;
-use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::object::Node;
-use weft_proto::object::NodeCertificate;
-use weft_proto::wire;
+use weft_proto::object::{Node, NodeCertificate};
 use weft_proto::wire::manager_message::Kind;
+use weft_proto::{NodeId, wire};
 
 /// Most trusted roots recorded for a node: more than there ever are, few enough for the log.
 const MAX_TRUSTED: usize = 8;
@@ -50,9 +47,7 @@ impl Policy {
             return None;
         }
         self.said = Some(now.clone());
-        Some(wire::ManagerMessage {
-            kind: Some(Kind::Certificates(now)),
-        })
+        Some(wire::ManagerMessage { kind: Some(Kind::Certificates(now)) })
     }
 }
 
@@ -117,8 +112,7 @@ mod tests {
     use super::*;
     use crate::fixture::cluster;
     use crate::propose::fake::FakeProposer;
-    use weft_proto::object::RootRotation;
-    use weft_proto::object::RotationStage;
+    use weft_proto::object::{RootRotation, RotationStage};
 
     #[test]
     fn a_policy_is_said_once_and_again_when_it_changes() {
@@ -151,10 +145,6 @@ mod tests {
             started: weft_proto::time::Timestamp::default(),
         });
         write(cluster);
-        assert_eq!(
-            said(),
-            Some(vec![vec![2], vec![1]]),
-            "the issuing one first"
-        );
+        assert_eq!(said(), Some(vec![vec![2], vec![1]]), "the issuing one first");
     }
 }

@@ -1,45 +1,22 @@
 //! Computes how a change of the state changes the nodes' assignments, once for all sessions. Pure.
 
-use crate::dispatcher::assignment;
-use crate::dispatcher::assignment::Version;
-use crate::dispatcher::assignment::assigned_node;
-use crate::dispatcher::assignment::backend;
-use crate::dispatcher::assignment::endpoint;
-use crate::dispatcher::assignment::managers;
-use crate::dispatcher::assignment::network;
-use crate::dispatcher::assignment::networks_of;
-use crate::dispatcher::assignment::peer;
-use crate::dispatcher::assignment::published;
-use crate::dispatcher::assignment::service;
-use crate::dispatcher::assignment::versions_of;
-use crate::dispatcher::http_routes;
+use crate::dispatcher::assignment::{
+    Version, assigned_node, backend, endpoint, managers, network, networks_of, peer, published,
+    service, versions_of,
+};
 use crate::dispatcher::http_routes::RoutesDelta;
-use crate::http_routing::ServiceCluster;
-use crate::http_routing::challenges;
-use crate::http_routing::cluster_of_edge;
-use crate::http_routing::users_of_certificate;
-use crate::http_routing::users_of_secret;
-use crate::keys::encrypts_mesh;
-use crate::keys::nodes_on;
+use crate::dispatcher::{assignment, http_routes};
+use crate::http_routing::{
+    ServiceCluster, challenges, cluster_of_edge, users_of_certificate, users_of_secret,
+};
+use crate::keys::{encrypts_mesh, nodes_on};
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::SecretOrConfigId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::object::AcmeRecord;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Task;
-use weft_proto::spec::LOGIN_PREFIX;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::assignment::{Assignment, AssignmentKey};
+use weft_proto::object::{AcmeRecord, Node, NodeState, ObjectKey, Task};
+use weft_proto::spec::{LOGIN_PREFIX, Protocol, SecretOrConfigKind};
+use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
 
 /// An assignment to upsert, or to remove if `None`.
 pub(super) type AssignmentChange = (AssignmentKey, Option<Assignment>);
@@ -146,10 +123,8 @@ impl DeltaBuilder<'_> {
     fn task(&mut self, id: TaskId) {
         let (old, new) = (self.old.task(id), self.new.task(id));
         let key = AssignmentKey::Task(id);
-        let (was, is) = (
-            old.and_then(|task| assigned_node(task)),
-            new.and_then(|task| assigned_node(task)),
-        );
+        let (was, is) =
+            (old.and_then(|task| assigned_node(task)), new.and_then(|task| assigned_node(task)));
         if let Some(node) = was
             && is != was
         {
@@ -162,8 +137,7 @@ impl DeltaBuilder<'_> {
         if attached(self.old, old) != attached(self.new, new) {
             self.delta.reattached.extend(was.into_iter().chain(is));
             let both = old.into_iter().chain(new);
-            self.attached
-                .extend(both.flat_map(|task| task.addresses.keys().copied()));
+            self.attached.extend(both.flat_map(|task| task.addresses.keys().copied()));
         }
         self.tasks.insert(id);
         self.backend(old, new);
@@ -350,9 +324,5 @@ fn attached(
     task: Option<&Arc<Task>>,
 ) -> Option<(NodeId, Vec<NetworkId>, Vec<Version>)> {
     let task = task.filter(|task| !task.status.state.is_terminal())?;
-    Some((
-        assigned_node(task)?,
-        task.addresses.keys().copied().collect(),
-        versions_of(view, task),
-    ))
+    Some((assigned_node(task)?, task.addresses.keys().copied().collect(), versions_of(view, task)))
 }

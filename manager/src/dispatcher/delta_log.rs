@@ -3,16 +3,13 @@
 use crate::dispatcher::assignment::CommonAssignments;
 use crate::dispatcher::delta::AssignmentDelta;
 use crate::dispatcher::pacer::Pacer;
-use crate::store::Store;
-use crate::store::View;
+use crate::store::{Store, View};
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 use weft_proto::object::ObjectKey;
 
 /// Most deltas kept: ten seconds of full load. A session that is further behind compares its state
@@ -48,12 +45,7 @@ pub(super) struct DeltaLog {
 impl DeltaLog {
     pub(super) fn new(store: Arc<Store>) -> DeltaLog {
         let newest = watch::Sender::new(store.view());
-        DeltaLog {
-            store,
-            steps: Mutex::default(),
-            newest,
-            common: Mutex::default(),
-        }
+        DeltaLog { store, steps: Mutex::default(), newest, common: Mutex::default() }
     }
 
     /// Returns the newest state to which all deltas are known.
@@ -122,11 +114,7 @@ impl DeltaLog {
             let keys: BTreeSet<ObjectKey> = keys.copied().collect();
             AssignmentDelta::of(&old, &new, &keys)
         });
-        let step = DeltaEntry {
-            old,
-            new: Arc::clone(&new),
-            delta,
-        };
+        let step = DeltaEntry { old, new: Arc::clone(&new), delta };
         let mut steps = self.steps.lock();
         steps.push_back(Arc::new(step));
         let size = |step: &Arc<DeltaEntry>| step.delta.as_ref().map_or(0, AssignmentDelta::len);

@@ -8,8 +8,7 @@
 
 use crate::sessions::SessionRegistry;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tonic::Status;
 use weft_proto::NodeId;
 

@@ -1,33 +1,21 @@
 //! Computes what nodes that route HTTP requests are told: their router's settings, the services with
 //! routes that they serve, and the secrets of those. All other nodes get none of it. Pure.
 
-use crate::dispatcher::assignment::Version;
-use crate::dispatcher::assignment::backend;
+use crate::dispatcher::assignment::{Version, backend};
 use crate::dispatcher::delta::AssignmentChange;
-use crate::http_routing::ServiceCluster;
-use crate::http_routing::challenges;
-use crate::http_routing::cluster_of_edge;
-use crate::http_routing::clusters_of;
-use crate::http_routing::find_certificate;
-use crate::http_routing::find_secret;
-use crate::http_routing::named_secrets;
-use crate::store::ServiceRoutes;
-use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::http_routing::{
+    ServiceCluster, challenges, cluster_of_edge, clusters_of, find_certificate, find_secret,
+    named_secrets,
+};
+use crate::store::{ServiceRoutes, State};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::HttpBackend;
-use weft_proto::assignment::HttpRouterRecord;
-use weft_proto::assignment::HttpSecret;
-use weft_proto::assignment::HttpServiceRecord;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_routes::ordered_hosts;
-use weft_routes::ordered_name;
+use weft_proto::assignment::{
+    Assignment, AssignmentKey, HttpBackend, HttpRouterRecord, HttpSecret, HttpServiceRecord,
+};
+use weft_proto::object::{Service, Task};
+use weft_proto::{NodeId, ServiceId};
+use weft_routes::{ordered_hosts, ordered_name};
 
 /// Returns the settings of a node's router; `None` if the node does not route.
 pub(super) fn router(view: &State, node: NodeId) -> Option<Assignment> {
@@ -49,11 +37,7 @@ fn service(view: &State, id: ServiceId, cluster: &ServiceCluster) -> Option<Assi
     let mut all = routes.read().routes.iter();
     all.find(|route| route.service_cluster == *cluster)?;
     let to_backend = |task: &Arc<Task>| {
-        Some(HttpBackend {
-            task: task.id,
-            name: task.name(),
-            addr: backend(view, task)?,
-        })
+        Some(HttpBackend { task: task.id, name: task.name(), addr: backend(view, task)? })
     };
     Some(Assignment::HttpService(HttpServiceRecord {
         service: id,
@@ -78,11 +62,7 @@ fn secrets_of(
     let names: BTreeSet<&str> = here.clone().flat_map(named_secrets).collect();
     let found = names.into_iter().filter_map(|name| {
         let secret = find_secret(view, &service.spec.labels, name)?;
-        Some(HttpSecret {
-            name: name.to_owned(),
-            id: secret.id,
-            version: secret.current(),
-        })
+        Some(HttpSecret { name: name.to_owned(), id: secret.id, version: secret.current() })
     });
     let ordered: BTreeSet<_> = here.map(ordered_hosts).collect();
     let issued = ordered.iter().filter_map(|hosts| {

@@ -27,10 +27,8 @@ mod volume_removals;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use assignment::assignments_for;
-pub use assignment::diff;
-pub use server::Dispatcher;
-pub use server::DispatcherConfig;
+pub use assignment::{assignments_for, diff};
+pub use server::{Dispatcher, DispatcherConfig};
 
 use std::time::Duration;
 

@@ -2,10 +2,9 @@
 
 use crate::store::State;
 use std::collections::BTreeSet;
-use weft_proto::NodeId;
 use weft_proto::object::Service;
-use weft_proto::wire;
 use weft_proto::wire::manager_message::Kind;
+use weft_proto::{NodeId, wire};
 
 pub(super) fn answer(
     state: &State,
@@ -17,9 +16,7 @@ pub(super) fn answer(
         number: question.number,
         needed: needed(state, node, &asked).into_iter().collect(),
     };
-    wire::ManagerMessage {
-        kind: Some(Kind::ImageAnswer(answer)),
-    }
+    wire::ManagerMessage { kind: Some(Kind::ImageAnswer(answer)) }
 }
 
 /// Returns those of the images that a service has now, or had before its last update: a rollback returns to
@@ -56,12 +53,8 @@ fn may_start_on(state: &State, service: &Service, node: NodeId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_id;
-    use crate::fixture::service;
-    use crate::fixture::state;
-    use crate::fixture::task;
-    use weft_proto::spec::Image;
-    use weft_proto::spec::TaskSpec;
+    use crate::fixture::{node_id, service, state, task};
+    use weft_proto::spec::{Image, TaskSpec};
 
     #[test]
     fn a_node_keeps_what_a_rollback_or_a_stopped_service_may_start_there() {

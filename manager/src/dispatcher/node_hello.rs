@@ -1,28 +1,18 @@
 //! Reads the hello of an agent, and records its node's description, addresses and tunnel key.
 
 use crate::dispatcher::SessionTimings;
-use crate::propose::ProposeError;
-use crate::propose::Proposer;
-use crate::store::Claim;
-use crate::store::State;
+use crate::propose::{ProposeError, Proposer};
+use crate::store::{Claim, State};
 use ipnet::IpNet;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use tokio::sync::watch;
 use tonic::Status;
-use weft_proto::Name;
-use weft_proto::NodeId;
-use weft_proto::VolumeId;
 use weft_proto::command::Change;
 use weft_proto::key::TunnelKey;
-use weft_proto::object::Feature;
-use weft_proto::object::Node;
-use weft_proto::object::NodeDescription;
-use weft_proto::object::NodeState;
-use weft_proto::object::ObjectKey;
-use weft_proto::spec::GenericResources;
-use weft_proto::spec::is_volume_name;
-use weft_proto::wire;
+use weft_proto::object::{Feature, Node, NodeDescription, NodeState, ObjectKey};
+use weft_proto::spec::{GenericResources, is_volume_name};
+use weft_proto::{Name, NodeId, VolumeId, wire};
 
 /// Longest host name (RFC 1035 s. 2.3.4), and far more than the other texts need. They are
 /// replicated, so a node must not be able to fill the log with them.
@@ -133,10 +123,7 @@ impl NodeHello {
             && node.description == description
             && node.data_addr == data_addr
             && node.tunnel_key == tunnel_key
-            && !self
-                .removed_volumes
-                .iter()
-                .any(|id| node.volume_removals.contains_key(id))
+            && !self.removed_volumes.iter().any(|id| node.volume_removals.contains_key(id))
         {
             return None;
         }
@@ -295,9 +282,8 @@ fn has_older_manager(view: &State) -> bool {
 
 /// Keeps resources with a valid name, up to the limit.
 fn known(generic: GenericResources) -> GenericResources {
-    let named = generic
-        .into_iter()
-        .filter(|(name, count)| *count > 0 && name.parse::<Name>().is_ok());
+    let named =
+        generic.into_iter().filter(|(name, count)| *count > 0 && name.parse::<Name>().is_ok());
     named.take(MAX_GENERIC).collect()
 }
 
@@ -351,10 +337,7 @@ mod tests {
     fn a_node_has_only_so_many_kinds_of_things_and_only_such_as_can_be_asked_for() {
         let few = [("gpu", 2), ("", 1), ("No Name", 1), ("none", 0)];
         let few = few.map(|(name, count)| (name.to_owned(), count));
-        assert_eq!(
-            known(few.into()),
-            GenericResources::from([("gpu".to_owned(), 2)])
-        );
+        assert_eq!(known(few.into()), GenericResources::from([("gpu".to_owned(), 2)]));
         let many = (0..1000).map(|n| (format!("kind{n}"), 1)).collect();
         assert_eq!(known(many).len(), MAX_GENERIC);
     }

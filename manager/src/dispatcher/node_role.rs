@@ -1,10 +1,9 @@
 //! Sends a node its role (manager or worker), and whether it is drained, when that changes.
 
-use weft_proto::Role;
 use weft_proto::object::Node;
 use weft_proto::spec::Availability;
-use weft_proto::wire;
 use weft_proto::wire::manager_message::Kind;
+use weft_proto::{Role, wire};
 
 /// Last role sent. Begins as a worker's, which needs no message; a demoted manager asks by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,11 +15,7 @@ pub(super) struct SentRole {
 
 impl Default for SentRole {
     fn default() -> Self {
-        SentRole {
-            role: Role::Worker,
-            raft_id: 0,
-            drained: false,
-        }
+        SentRole { role: Role::Worker, raft_id: 0, drained: false }
     }
 }
 
@@ -41,9 +36,7 @@ impl SentRole {
             raft_id: now.raft_id,
             drained: now.drained,
         };
-        Some(wire::ManagerMessage {
-            kind: Some(Kind::Standing(standing)),
-        })
+        Some(wire::ManagerMessage { kind: Some(Kind::Standing(standing)) })
     }
 }
 
@@ -71,11 +64,7 @@ mod tests {
         assert!(standing.changed(&node).is_none());
         node.spec.availability = Availability::Drain;
         let told = standing.changed(&node).and_then(|message| message.kind);
-        let drained = wire::Standing {
-            version: 8,
-            drained: true,
-            ..expected
-        };
+        let drained = wire::Standing { version: 8, drained: true, ..expected };
         assert_eq!(told, Some(Kind::Standing(drained)));
     }
 }

@@ -18,18 +18,13 @@ pub(super) struct Pacer {
 
 impl Pacer {
     pub(super) fn new(interval: Duration, now: Instant) -> Self {
-        Pacer {
-            interval,
-            paid_until: now,
-        }
+        Pacer { interval, paid_until: now }
     }
 
     /// Returns when the next round may begin; a time in the past means now.
     pub(super) fn next(&self) -> Instant {
         let credit = self.interval * (BURST - 1);
-        self.paid_until
-            .checked_sub(credit)
-            .unwrap_or(self.paid_until)
+        self.paid_until.checked_sub(credit).unwrap_or(self.paid_until)
     }
 
     /// Records a round that begins now. One that costs more than an interval delays the next ones by

@@ -3,14 +3,11 @@
 use crate::dispatcher::node_hello::shorten;
 use crate::store::State;
 use std::collections::BTreeMap;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
 use weft_proto::command::Change;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
+use weft_proto::object::{Task, TaskStatus};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{NodeId, TaskId, wire};
 
 /// Longest message and error of a status. They are replicated and kept with the task's record.
 const MAX_TEXT: usize = 1024;
@@ -86,8 +83,5 @@ fn news(known: &TaskStatus, told: &TaskStatus) -> Option<TaskStatus> {
     }
     let waits = (TaskState::Accepted..TaskState::Running).contains(&known.state);
     let remark = known.state == told.state && known.message != told.message;
-    (waits && remark && told.at >= known.at).then(|| TaskStatus {
-        at: known.at,
-        ..told.clone()
-    })
+    (waits && remark && told.at >= known.at).then(|| TaskStatus { at: known.at, ..told.clone() })
 }

@@ -2,12 +2,8 @@
 
 use crate::dispatcher::SessionTimings;
 use crate::dispatcher::pacer::Pacer;
-use crate::dispatcher::report::Plan;
-use crate::dispatcher::report::Report;
-use crate::dispatcher::report::ReportKey;
-use crate::dispatcher::report::plan;
-use crate::propose::ProposeError;
-use crate::propose::Proposer;
+use crate::dispatcher::report::{Plan, Report, ReportKey, plan};
+use crate::propose::{ProposeError, Proposer};
 use crate::sessions::SessionRegistry;
 use crate::store::Store;
 use parking_lot::Mutex;
@@ -16,14 +12,10 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::sleep_until;
-use tokio::time::timeout;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use weft_proto::object::TaskStatus;
 use weft_proto::task_state::TaskState;
+use weft_proto::{NodeId, TaskId};
 
 /// Most reports in one proposal. Even the longest texts fit into a log entry; long specs may not,
 /// and then the batch is halved.
@@ -110,9 +102,7 @@ impl Reporter {
 
     fn take(&self) -> Option<Reports> {
         let mut waiting = self.waiting.lock();
-        let batch: Reports = in_turn(&mut waiting, &mut self.last.lock())
-            .take(BATCH)
-            .collect();
+        let batch: Reports = in_turn(&mut waiting, &mut self.last.lock()).take(BATCH).collect();
         (!batch.is_empty()).then_some(batch)
     }
 

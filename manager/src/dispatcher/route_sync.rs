@@ -5,15 +5,12 @@ use crate::dispatcher::delta::AssignmentDelta;
 use crate::dispatcher::delta_log::DeltaEntry;
 use crate::dispatcher::http_routes;
 use crate::dispatcher::http_routes::ClusterRoutes;
-use crate::http_routing::ServiceCluster;
-use crate::http_routing::cluster_of_edge;
+use crate::http_routing::{ServiceCluster, cluster_of_edge};
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
+use weft_proto::assignment::{Assignment, AssignmentKey};
 
 /// The part of a session that is about HTTP routes.
 #[derive(Debug, Default)]
@@ -30,10 +27,7 @@ impl RouteSync {
         let cluster = cluster_of_edge(view, node);
         let secrets = cluster.as_ref();
         let secrets = secrets.map(|cluster| http_routes::secrets(view, cluster));
-        RouteSync {
-            cluster,
-            secrets: Arc::new(secrets.unwrap_or_default()),
-        }
+        RouteSync { cluster, secrets: Arc::new(secrets.unwrap_or_default()) }
     }
 
     /// Returns a node's first assignments about routes. `all`: those of each service cluster.
@@ -62,10 +56,7 @@ impl RouteSync {
     ) -> bool {
         if delta.routers.contains(node) {
             let (was, is) = (&step.old, &step.new);
-            let (was, is) = (
-                http_routes::router(was, node),
-                http_routes::router(is, node),
-            );
+            let (was, is) = (http_routes::router(was, node), http_routes::router(is, node));
             if was != is {
                 pending.insert(AssignmentKey::HttpRouter, is);
             }

@@ -1,12 +1,10 @@
 //! Serves the gRPC call that agents hold their session on.
 
-use crate::access::AccessBroker;
-use crate::access::Frames;
-use crate::dispatcher::SessionTimings;
+use crate::access::{AccessBroker, Frames};
 use crate::dispatcher::delta_log::DeltaLog;
 use crate::dispatcher::reporter::Reporter;
-use crate::dispatcher::session;
 use crate::dispatcher::session::removed;
+use crate::dispatcher::{SessionTimings, session};
 use crate::logs::LogBroker;
 use crate::propose::Proposer;
 use crate::sessions::SessionRegistry;
@@ -15,19 +13,14 @@ use crate::trace::TraceBroker;
 use futures::StreamExt;
 use std::fmt;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use tonic::Streaming;
-use weft_proto::NodeId;
+use tonic::{Request, Response, Status, Streaming};
 use weft_proto::time::Clock;
-use weft_proto::wire;
 use weft_proto::wire::dispatcher_server;
+use weft_proto::{NodeId, wire};
 
 /// Most messages queued for a slow agent (backpressure). Few: later changes are merged into one
 /// delta.
@@ -176,12 +169,8 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         }
         self.admit(node).await?;
         let (outbound, messages) = mpsc::channel(OUTBOX);
-        let session = session::serve(
-            Arc::clone(&self.shared),
-            node,
-            request.into_inner(),
-            outbound,
-        );
+        let session =
+            session::serve(Arc::clone(&self.shared), node, request.into_inner(), outbound);
         self.shared.tasks.spawn(session);
         Ok(Response::new(ReceiverStream::new(messages)))
     }

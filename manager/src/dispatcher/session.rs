@@ -1,35 +1,26 @@
 //! Runs one agent's session: sends assignments, receives heartbeats and reports.
 
-use crate::dispatcher::certificates;
-use crate::dispatcher::duplicate_identity::already_connected;
-use crate::dispatcher::duplicate_identity::wait_for_takeover;
-use crate::dispatcher::needed_images;
-use crate::dispatcher::node_hello;
+use crate::dispatcher::duplicate_identity::{already_connected, wait_for_takeover};
 use crate::dispatcher::node_hello::NodeHello;
 use crate::dispatcher::node_role::SentRole;
-use crate::dispatcher::report;
 use crate::dispatcher::server::Shared;
 use crate::dispatcher::snapshot::send_snapshot;
 use crate::dispatcher::sync_state::AgentSyncState;
 use crate::dispatcher::volume_removals::SentRemovals;
+use crate::dispatcher::{certificates, needed_images, node_hello, report};
 use crate::sessions::SessionHandle;
-use crate::store::State;
-use crate::store::View;
+use crate::store::{State, View};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
-use tonic::Status;
-use tonic::Streaming;
-use weft_proto::NodeId;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep_until};
+use tonic::{Status, Streaming};
 use weft_proto::assignment::Assignments;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as FromAgent;
 use weft_proto::wire::manager_message::Kind as ToAgent;
+use weft_proto::{NodeId, wire};
 
 /// Missed heartbeats after which a session ends.
 const MISSED: u32 = 3;
@@ -245,9 +236,7 @@ impl Session<'_> {
         // they are.
         let steps = self.shared.delta_log.since(self.sync_state.seen());
         let progress = now >= self.said + self.progress_interval();
-        let delta = self
-            .sync_state
-            .next_delta(&view, steps.as_deref(), progress);
+        let delta = self.sync_state.next_delta(&view, steps.as_deref(), progress);
         if delta.is_some() {
             self.said = now;
         }
@@ -263,9 +252,7 @@ impl Session<'_> {
             }
             Some(FromAgent::Status(report)) => self.report(report),
             Some(FromAgent::Log(chunk)) => {
-                self.shared
-                    .logs
-                    .deliver(self.node, self.handle.session, chunk);
+                self.shared.logs.deliver(self.node, self.handle.session, chunk);
             }
             Some(FromAgent::Trace(report)) => {
                 self.shared.traces.deliver(self.handle.session, report);
@@ -319,15 +306,11 @@ pub(super) fn welcome(shared: &Shared, managers: &[SocketAddr]) -> wire::Manager
             .unwrap_or(u64::MAX),
         manager_addrs: managers.iter().map(ToString::to_string).collect(),
     };
-    wire::ManagerMessage {
-        kind: Some(ToAgent::Welcome(welcome)),
-    }
+    wire::ManagerMessage { kind: Some(ToAgent::Welcome(welcome)) }
 }
 
 pub(super) fn assignments(step: &Assignments) -> wire::ManagerMessage {
-    wire::ManagerMessage {
-        kind: Some(ToAgent::Assignments(step.into())),
-    }
+    wire::ManagerMessage { kind: Some(ToAgent::Assignments(step.into())) }
 }
 
 fn gone() -> Status {

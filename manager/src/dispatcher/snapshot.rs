@@ -1,11 +1,8 @@
 //! Sends an agent its full state, to a limited number of agents at a time.
 
 use crate::dispatcher::assignment::managers;
-use crate::dispatcher::server::OUTBOX;
-use crate::dispatcher::server::Shared;
-use crate::dispatcher::session::Outbound;
-use crate::dispatcher::session::assignments;
-use crate::dispatcher::session::welcome;
+use crate::dispatcher::server::{OUTBOX, Shared};
+use crate::dispatcher::session::{Outbound, assignments, welcome};
 use crate::dispatcher::sync_state::AgentSyncState;
 use crate::store::View;
 use tokio::sync::watch;

@@ -1,30 +1,19 @@
 //! Tracks which assignments an agent has received, and computes the next delta. Pure.
 
-use crate::dispatcher::assignment::CommonAssignments;
-use crate::dispatcher::assignment::Version;
-use crate::dispatcher::assignment::assignments_for;
-use crate::dispatcher::assignment::diff;
-use crate::dispatcher::assignment::managers;
-use crate::dispatcher::assignment::networks_of;
-use crate::dispatcher::assignment::of_network;
-use crate::dispatcher::assignment::secret_or_config;
-use crate::dispatcher::assignment::secrets_and_configs_of;
-use crate::dispatcher::assignment::tasks;
+use crate::dispatcher::assignment::{
+    CommonAssignments, Version, assignments_for, diff, managers, networks_of, of_network,
+    secret_or_config, secrets_and_configs_of, tasks,
+};
 use crate::dispatcher::delta::AssignmentChange;
 use crate::dispatcher::delta_log::DeltaEntry;
 use crate::dispatcher::route_sync::RouteSync;
 use crate::keys::Tunnels;
-use crate::store::State;
-use crate::store::View;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::store::{State, View};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Assignments;
+use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
+use weft_proto::{NetworkId, NodeId};
 
 /// Sync state of one session. Keeps no copy of the assignments: they follow from the state last
 /// seen.
@@ -55,9 +44,7 @@ impl AgentSyncState {
         let managers = managers(&view);
         let (routes, served) = RouteSync::snapshot(&view, node, &common.routes);
         let secrets_and_configs = used_secrets_and_configs(&view, node, &routes);
-        let used = secrets_and_configs
-            .iter()
-            .filter_map(|of| secret_or_config(&view, *of));
+        let used = secrets_and_configs.iter().filter_map(|of| secret_or_config(&view, *of));
         let own = networks.iter().flat_map(|id| of_network(&view, *id));
         let tunnels = Tunnels::of(&view, node);
         let snapshot = Assignments {

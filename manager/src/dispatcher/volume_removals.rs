@@ -1,11 +1,9 @@
 //! Tells a node which volumes it has to delete, when that changes.
 
 use std::collections::BTreeMap;
-use weft_proto::VolumeId;
-use weft_proto::object::Feature;
-use weft_proto::object::Node;
-use weft_proto::wire;
+use weft_proto::object::{Feature, Node};
 use weft_proto::wire::manager_message::Kind;
+use weft_proto::{VolumeId, wire};
 
 /// Last list sent. Begins empty, which needs no message.
 #[derive(Debug, Default)]
@@ -24,12 +22,8 @@ impl SentRemovals {
             volume_id: id.to_string(),
             name: name.clone(),
         });
-        let removals = wire::VolumeRemovals {
-            volumes: volumes.collect(),
-        };
-        Some(wire::ManagerMessage {
-            kind: Some(Kind::VolumeRemovals(removals)),
-        })
+        let removals = wire::VolumeRemovals { volumes: volumes.collect() };
+        Some(wire::ManagerMessage { kind: Some(Kind::VolumeRemovals(removals)) })
     }
 }
 

@@ -26,10 +26,9 @@ pub fn plan(state: &State, applied: &BTreeMap<NodeId, u64>) -> Plan {
             Some((at, node)) if at < task.meta.version => {
                 *plan.waiting.entry(node).or_default() += 1;
             }
-            Some(_) | None => plan.changes.push(Change::update(Task {
-                released: true,
-                ..Task::clone(task)
-            })),
+            Some(_) | None => {
+                plan.changes.push(Change::update(Task { released: true, ..Task::clone(task) }))
+            }
         }
     }
     plan

@@ -10,6 +10,5 @@ mod traffic_sources;
 #[cfg(test)]
 mod tests;
 
-pub use connection_draining::Plan;
-pub use connection_draining::plan;
+pub use connection_draining::{Plan, plan};
 pub use traffic_sources::TrafficSources;

@@ -1,21 +1,16 @@
 //! Tests which nodes a draining task waits for.
 
-use crate::drain::TrafficSources;
-use crate::drain::plan;
+use crate::drain::{TrafficSources, plan};
 use crate::fixture::*;
 use crate::http_routing::NODE_LABEL;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
 use weft_proto::command::Change;
 use weft_proto::object::*;
-use weft_proto::spec::Port;
-use weft_proto::spec::Protocol;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::spec::{Port, Protocol};
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::{NetworkId, NodeId, TaskId};
 
 /// Nodes 1 and 2 have tasks on network 1, node 3 has none there. The task of node 1 is to end.
 struct World {
@@ -39,19 +34,12 @@ impl World {
         let service = service(1, 2);
         let running = |n: u8| {
             let task = task(u128::from(n), &service).slot(u32::from(n));
-            let task = task
-                .on(&nodes[usize::from(n) - 1])
-                .state(TaskState::Running);
+            let task = task.on(&nodes[usize::from(n) - 1]).state(TaskState::Running);
             on_network(task, n)
         };
         let leaving = running(1).desired(DesiredState::Shutdown);
         let other = running(2);
-        World {
-            nodes,
-            service,
-            leaving,
-            other,
-        }
+        World { nodes, service, leaving, other }
     }
 
     fn published(mut self) -> Self {
@@ -82,10 +70,11 @@ impl World {
         let applied = applied.map(|(node, by)| (node.id, at(by))).collect();
         let plan = plan(&state, &applied);
         let released = plan.changes.iter().map(|change| match change {
-            Change::Put {
-                object: Object::Task(task),
-                ..
-            } if task.released && task.desired == DesiredState::Shutdown => task.id,
+            Change::Put { object: Object::Task(task), .. }
+                if task.released && task.desired == DesiredState::Shutdown =>
+            {
+                task.id
+            }
             other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => {
                 panic!("{other:?}")
             }
@@ -102,11 +91,7 @@ fn a_task_is_released_when_all_nodes_on_its_networks_know_that_it_ends() {
     assert_eq!(world.plan([0, 0, 0]), released);
     assert_eq!(world.plan([5, 1, 0]), released);
     assert_eq!(world.plan([0, -1, 0]), waits_for(1));
-    assert_eq!(
-        world.plan([-1, 0, 0]),
-        waits_for(0),
-        "its own node sends too"
-    );
+    assert_eq!(world.plan([-1, 0, 0]), waits_for(0), "its own node sends too");
     assert_eq!(world.plan([0, 0, -1]), released, "it has no task there");
 }
 
@@ -121,10 +106,7 @@ fn a_published_port_is_answered_by_every_node_so_all_are_waited_for() {
 #[test]
 fn a_service_with_routes_is_reached_from_every_node_that_serves_them() {
     let mut world = World::new();
-    let labels = [
-        ("weft.http.host", "web.example.com"),
-        ("weft.http.port", "80"),
-    ];
+    let labels = [("weft.http.host", "web.example.com"), ("weft.http.port", "80")];
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
     world.service.spec.labels = labels.into();
     let last = BTreeMap::from([(world.nodes[2].id, 1)]);
@@ -169,15 +151,9 @@ fn tasks_that_go_on_or_have_ended_or_were_released_are_left_alone() {
         change(&mut world.leaving);
         world.plan([1, 1, 1]).0
     };
-    assert_eq!(
-        all(World::new(), |task| task.desired = DesiredState::Running),
-        []
-    );
+    assert_eq!(all(World::new(), |task| task.desired = DesiredState::Running), []);
     assert_eq!(all(World::new(), |task| task.released = true), []);
-    assert_eq!(
-        all(World::new(), |task| task.status.state = TaskState::Shutdown),
-        []
-    );
+    assert_eq!(all(World::new(), |task| task.status.state = TaskState::Shutdown), []);
 }
 
 #[test]
@@ -200,13 +176,7 @@ fn the_index_of_leaving_tasks_follows_every_change_and_a_snapshot() {
     assert_eq!(leaving(&state), [world.leaving.id]);
     let again = State::from_snapshot(state.to_snapshot());
     assert_eq!(leaving(&again), [world.leaving.id]);
-    let gone = World {
-        leaving: Task {
-            released: true,
-            ..world.leaving.clone()
-        },
-        ..world
-    };
+    let gone = World { leaving: Task { released: true, ..world.leaving.clone() }, ..world };
     assert_eq!(leaving(&gone.state()), []);
 }
 

@@ -3,13 +3,9 @@
 use crate::http_routing;
 use crate::http_routing::ServiceCluster;
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::object::NodeState;
-use weft_proto::object::Task;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::object::{NodeState, Task};
+use weft_proto::{NetworkId, NodeId, ServiceId};
 
 /// Nodes that send to tasks, by network, by published port or by HTTP route. Cached, since a thousand tasks on one
 /// network have the same sources.
@@ -48,11 +44,7 @@ impl<'a> TrafficSources<'a> {
         let clusters = http_routing::clusters_of(self.state, task.service).into_iter();
         let routes: Vec<Slowest> = clusters.map(|cluster| self.on_edges(cluster)).collect();
         let routes = routes.into_iter().flatten();
-        slowest
-            .into_iter()
-            .chain(ports.flatten())
-            .chain(routes)
-            .min()
+        slowest.into_iter().chain(ports.flatten()).chain(routes).min()
     }
 
     /// Returns the nodes that send to a task and have not reached `revision`.

@@ -2,9 +2,8 @@
 
 use crate::store::State;
 use std::collections::BTreeSet;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
 use weft_proto::object::Feature;
+use weft_proto::{NodeId, ServiceId};
 
 /// Label of nodes that serve the routes of one service cluster, and no others.
 pub const NODE_LABEL: &str = "http.cluster";

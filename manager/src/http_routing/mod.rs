@@ -10,19 +10,9 @@ mod secrets;
 #[cfg(test)]
 mod tests;
 
-pub use edges::NODE_LABEL;
-pub use edges::ServiceCluster;
-pub use edges::cluster_of_edge;
-pub use edges::clusters_of;
-pub use edges::edges;
-pub use ordered::OWN_SECRETS;
-pub use ordered::account_secret;
-pub use ordered::certificate_secret;
-pub use ordered::challenges;
-pub use ordered::find_account;
-pub use ordered::find_certificate;
-pub use ordered::ordered_by;
-pub use ordered::users_of_certificate;
-pub use secrets::find_secret;
-pub use secrets::named_secrets;
-pub use secrets::users_of_secret;
+pub use edges::{NODE_LABEL, ServiceCluster, cluster_of_edge, clusters_of, edges};
+pub use ordered::{
+    OWN_SECRETS, account_secret, certificate_secret, challenges, find_account, find_certificate,
+    ordered_by, users_of_certificate,
+};
+pub use secrets::{find_secret, named_secrets, users_of_secret};

@@ -1,23 +1,16 @@
 //! Finds the certificates that the cluster orders by itself, and its account at the authority.
 
-use crate::store::Claim;
-use crate::store::ServiceRoutes;
-use crate::store::State;
-use aws_lc_rs::digest::SHA256;
-use aws_lc_rs::digest::digest;
+use crate::store::{Claim, ServiceRoutes, State};
+use aws_lc_rs::digest::{SHA256, digest};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::sync::Arc;
 use weft_proto::ServiceId;
-use weft_proto::object::AcmeAccount;
-use weft_proto::object::AcmeCertificate;
-use weft_proto::object::AcmeChallenge;
-use weft_proto::object::AcmeRecord;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::SecretOrConfig;
+use weft_proto::object::{
+    AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord, ObjectKey, SecretOrConfig,
+};
 use weft_proto::spec::SecretOrConfigKind;
-use weft_routes::ordered_hosts;
-use weft_routes::ordered_name;
+use weft_routes::{ordered_hosts, ordered_name};
 
 /// What names of secrets begin with that the cluster makes for itself. People get none of them.
 pub const OWN_SECRETS: &str = "weft.acme.";

@@ -1,18 +1,11 @@
 //! Finds the secrets that HTTP routes need: certificates, private keys, and users with their passwords.
 
-use crate::store::Claim;
-use crate::store::ServiceRoutes;
-use crate::store::State;
+use crate::store::{Claim, ServiceRoutes, State};
 use std::sync::Arc;
 use weft_proto::ServiceId;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::spec::Labels;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::stack_of;
-use weft_routes::Action;
-use weft_routes::Certificate;
-use weft_routes::Route;
+use weft_proto::object::{ObjectKey, SecretOrConfig};
+use weft_proto::spec::{Labels, SecretOrConfigKind, stack_of};
+use weft_routes::{Action, Certificate, Route};
 
 /// Returns the secrets that a route names, as its labels write them.
 pub fn named_secrets(route: &Route) -> impl Iterator<Item = &str> {

@@ -3,11 +3,7 @@
 use super::*;
 use crate::fixture::*;
 use crate::store::State;
-use weft_proto::object::Feature;
-use weft_proto::object::Node;
-use weft_proto::object::Object;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::Service;
+use weft_proto::object::{Feature, Node, Object, SecretOrConfig, Service};
 use weft_proto::spec::DOCKER_STACK_LABEL;
 
 fn labelled(mut node: Node, label: (&str, &str)) -> Node {
@@ -20,12 +16,8 @@ fn labelled(mut node: Node, label: (&str, &str)) -> Node {
 fn nodes_route_for_one_service_cluster_if_the_settings_and_their_release_let_them() {
     let mut old = node(4);
     old.description.features.remove(&Feature::HttpRouting);
-    let nodes = [
-        node(1),
-        labelled(node(2), (NODE_LABEL, "eu")),
-        labelled(node(3), (NODE_LABEL, "")),
-        old,
-    ];
+    let nodes =
+        [node(1), labelled(node(2), (NODE_LABEL, "eu")), labelled(node(3), (NODE_LABEL, "")), old];
     let world = |constraints: &[&str]| {
         let mut cluster = cluster();
         let constraints = constraints.iter().map(|text| text.parse().unwrap());
@@ -62,18 +54,14 @@ fn with_certificate(n: u8, certificate: &str, stack: Option<&str>) -> Service {
     ];
     let stack = stack.map(|stack| (DOCKER_STACK_LABEL, stack));
     let labels = labels.into_iter().chain(stack);
-    service.spec.labels = labels
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .collect();
+    service.spec.labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     service
 }
 
 #[test]
 fn a_stack_finds_its_own_secrets_by_the_names_in_its_file() {
-    let (alone, shop) = (
-        with_certificate(1, "cert", None),
-        with_certificate(2, "cert", Some("shop")),
-    );
+    let (alone, shop) =
+        (with_certificate(1, "cert", None), with_certificate(2, "cert", Some("shop")));
     let objects = |secrets: &[SecretOrConfig]| {
         let services = [alone.clone(), shop.clone()].map(Object::from);
         let secrets = secrets.iter().cloned().map(Object::from);

@@ -13,13 +13,5 @@ mod tunnels;
 #[cfg(test)]
 mod tests;
 
-pub use plan::DISTRIBUTE_WITHIN;
-pub use plan::KeyHolders;
-pub use plan::Plan;
-pub use plan::RETIRED_FOR;
-pub use plan::RETIRED_MOST;
-pub use plan::plan;
-pub use tunnels::AssignmentChange;
-pub use tunnels::Tunnels;
-pub use tunnels::encrypts_mesh;
-pub use tunnels::nodes_on;
+pub use plan::{DISTRIBUTE_WITHIN, KeyHolders, Plan, RETIRED_FOR, RETIRED_MOST, plan};
+pub use tunnels::{AssignmentChange, Tunnels, encrypts_mesh, nodes_on};

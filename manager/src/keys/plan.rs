@@ -1,19 +1,13 @@
 //! Plans key rotation: creates, activates and retires epochs of the key ring.
 
-use crate::keys::tunnels::encrypts_mesh;
-use crate::keys::tunnels::nodes_on;
+use crate::keys::tunnels::{encrypts_mesh, nodes_on};
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
 use weft_proto::key::SecretKey;
-use weft_proto::object::KeyEpoch;
-use weft_proto::object::KeyPhase;
-use weft_proto::object::KeyRing;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
+use weft_proto::object::{KeyEpoch, KeyPhase, KeyRing, Node, NodeState};
 use weft_proto::time::Timestamp;
 
 /// Longest wait for nodes that are up and do not confirm a new key. They hold it within a second,
@@ -71,10 +65,7 @@ pub fn plan(
             ..KeyRing::default()
         };
         return Plan {
-            changes: needed
-                .then(|| Change::create(first()))
-                .into_iter()
-                .collect(),
+            changes: needed.then(|| Change::create(first())).into_iter().collect(),
             ..Plan::default()
         };
     };
@@ -101,21 +92,11 @@ pub fn plan(
     }
     let wake_at = wake_at(&ring, cluster.settings.key_rotation);
     let changed = ring != **old;
-    Plan {
-        changes: changed.then(|| Change::update(ring)).into_iter().collect(),
-        awaited,
-        wake_at,
-    }
+    Plan { changes: changed.then(|| Change::update(ring)).into_iter().collect(), awaited, wake_at }
 }
 
 fn epoch(number: u64, key: SecretKey, phase: KeyPhase, now: Timestamp) -> KeyEpoch {
-    KeyEpoch {
-        number,
-        key,
-        born: now,
-        phase,
-        since: now,
-    }
+    KeyEpoch { number, key, born: now, phase, since: now }
 }
 
 /// Returns the difference of two times in either direction, so that a clock set back does not keep
@@ -127,12 +108,7 @@ fn distance(one: Timestamp, other: Timestamp) -> Duration {
 /// Removes retired keys that are too old or too many.
 fn remove_retired(ring: &mut KeyRing, now: Timestamp) {
     let retired = |epoch: &&KeyEpoch| epoch.phase == KeyPhase::Retired;
-    let mut surplus = ring
-        .epochs
-        .iter()
-        .filter(retired)
-        .count()
-        .saturating_sub(RETIRED_MOST);
+    let mut surplus = ring.epochs.iter().filter(retired).count().saturating_sub(RETIRED_MOST);
     ring.epochs.retain(|epoch| {
         let many = surplus > 0;
         surplus = surplus.saturating_sub(1);
@@ -161,9 +137,7 @@ fn tunnel_nodes(state: &State) -> impl Iterator<Item = NodeId> {
         .chain(state.nodes().filter(|_| mesh).map(|node| node.id))
         .collect();
     let up = |node: &Node| node.status.state == NodeState::Ready && node.tunnel_key.is_some();
-    nodes
-        .into_iter()
-        .filter(move |id| state.node(*id).is_some_and(|node| up(node)))
+    nodes.into_iter().filter(move |id| state.node(*id).is_some_and(|node| up(node)))
 }
 
 fn wake_at(ring: &KeyRing, rotation: Duration) -> Option<Timestamp> {
@@ -171,10 +145,7 @@ fn wake_at(ring: &KeyRing, rotation: Duration) -> Option<Timestamp> {
         Some(next) => Some(next.born.after(DISTRIBUTE_WITHIN)),
         None => ring.epochs.last().map(|newest| newest.born.after(rotation)),
     };
-    let retired = ring
-        .epochs
-        .iter()
-        .filter(|epoch| epoch.phase == KeyPhase::Retired);
+    let retired = ring.epochs.iter().filter(|epoch| epoch.phase == KeyPhase::Retired);
     let forgotten = retired.map(|epoch| epoch.since.after(RETIRED_FOR));
     forgotten.chain(next).min()
 }

@@ -1,23 +1,15 @@
 //! Derives the pairwise tunnel keys that a node receives.
 
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use weft_pki::tunnel::pair_key;
-use weft_proto::ClusterId;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::EpochsRecord;
-use weft_proto::assignment::TunnelRecord;
-use weft_proto::key::SecretKey;
-use weft_proto::key::TunnelKey;
-use weft_proto::object::KeyRing;
-use weft_proto::object::Task;
+use weft_proto::assignment::{Assignment, AssignmentKey, EpochsRecord, TunnelRecord};
+use weft_proto::key::{SecretKey, TunnelKey};
+use weft_proto::object::{KeyRing, Task};
 use weft_proto::task_state::TaskState;
+use weft_proto::{ClusterId, NetworkId, NodeId};
 
 /// An assignment to upsert, or to remove if `None`.
 pub type AssignmentChange = (AssignmentKey, Option<Assignment>);
@@ -49,11 +41,8 @@ impl Tunnels {
             return None;
         }
         let meshed = state.nodes().filter(|_| mesh).map(|node| node.id);
-        let nodes: BTreeSet<NodeId> = own
-            .iter()
-            .flat_map(|id| nodes_on(state, *id))
-            .chain(meshed)
-            .collect();
+        let nodes: BTreeSet<NodeId> =
+            own.iter().flat_map(|id| nodes_on(state, *id)).chain(meshed).collect();
         let peer = |id: NodeId| {
             let node = state.node(id)?;
             Some((id, (node.tunnel_key?, node.data_addr)))
@@ -62,20 +51,14 @@ impl Tunnels {
             cluster: state.cluster()?.id,
             ring,
             me: (node, state.node(node)?.tunnel_key?),
-            peers: nodes
-                .into_iter()
-                .filter(|id| *id != node)
-                .filter_map(peer)
-                .collect(),
+            peers: nodes.into_iter().filter(|id| *id != node).filter_map(peer).collect(),
         })
     }
 
     /// Returns all assignments for these tunnels.
     pub fn all(&self) -> impl Iterator<Item = Assignment> + '_ {
         let tunnels = self.peers.keys().filter_map(|peer| self.tunnel(*peer));
-        [Assignment::Epochs(self.epochs())]
-            .into_iter()
-            .chain(tunnels)
+        [Assignment::Epochs(self.epochs())].into_iter().chain(tunnels)
     }
 
     /// Returns the assignments that differ between `old` and `new`.
@@ -128,9 +111,7 @@ impl Tunnels {
             node: peer,
             public_key,
             data_addr,
-            keys: epochs
-                .filter_map(|epoch| key(epoch.number, &epoch.key))
-                .collect(),
+            keys: epochs.filter_map(|epoch| key(epoch.number, &epoch.key)).collect(),
         }))
     }
 }
@@ -158,6 +139,5 @@ fn is_encrypted(state: &State, network: NetworkId) -> bool {
 /// Returns the node that a task runs on.
 fn live_node(task: &Task) -> Option<NodeId> {
     let state = task.status.state;
-    task.node
-        .filter(|_| state >= TaskState::Assigned && !state.is_terminal())
+    task.node.filter(|_| state >= TaskState::Assigned && !state.is_terminal())
 }

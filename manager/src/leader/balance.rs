@@ -4,17 +4,15 @@
 //! leader knows from the managers' reports how many each holds, and asks some agents to move: few
 //! at a time, from a manager that holds clearly more than its share.
 
-use crate::store::State;
-use crate::store::Store;
+use crate::store::{State, Store};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use weft_proto::NodeId;
 use weft_proto::spec::Availability;
-use weft_proto::wire;
+use weft_proto::{NodeId, wire};
 
 /// A manager silent for this long is left out: eight of its reports.
 const FRESH: Duration = Duration::from_secs(2);
@@ -48,10 +46,7 @@ pub struct RebalancePlan {
 impl AgentBalancer {
     /// Reads the managers from this replica.
     pub fn new(store: Arc<Store>) -> Self {
-        AgentBalancer {
-            store,
-            held: Mutex::default(),
-        }
+        AgentBalancer { store, held: Mutex::default() }
     }
 
     /// Records the agents that a manager holds, and returns which of them should move.
@@ -63,10 +58,7 @@ impl AgentBalancer {
         let managers = managers(&self.store.view());
         let mut held = self.held.lock();
         let move_to = held.step(manager, agents, &managers, now);
-        RebalancePlan {
-            move_to,
-            agents: held.all(),
-        }
+        RebalancePlan { move_to, agents: held.all() }
     }
 }
 
@@ -111,15 +103,7 @@ struct Holding {
 
 impl Holding {
     fn new(now: Instant) -> Self {
-        Holding {
-            agents: 0,
-            since: now,
-            at: now,
-            asked: None,
-            over: false,
-            coming: 0,
-            sent: None,
-        }
+        Holding { agents: 0, since: now, at: now, asked: None, over: false, coming: 0, sent: None }
     }
 
     fn settled(&self, now: Instant) -> bool {
@@ -159,9 +143,7 @@ impl AgentCounts {
         let mine = self.0.entry(manager).or_insert_with(|| Holding::new(now));
         (mine.agents, mine.at) = (agents, now);
         let settled = |node: NodeId| self.0.get(&node).filter(|holding| holding.settled(now));
-        let here = managers
-            .iter()
-            .filter_map(|one| Some((one, settled(one.node)?)));
+        let here = managers.iter().filter_map(|one| Some((one, settled(one.node)?)));
         let (mut total, mut drains, mut open) = (0_usize, None, Vec::new());
         for (one, holding) in here {
             total += holding.agents;
@@ -178,11 +160,7 @@ impl AgentCounts {
         // Rounded up: one more than another manager holds is no excess.
         let share = total.div_ceil(open.len().max(1));
         open.retain(|(_, node, _)| *node != manager);
-        let (limit, goal) = if drains {
-            (0, 0)
-        } else {
-            (share + share / SLACK, share)
-        };
+        let (limit, goal) = if drains { (0, 0) } else { (share + share / SLACK, share) };
         let Some(mine) = self.0.get_mut(&manager) else {
             return Vec::new();
         };
@@ -322,11 +300,7 @@ mod tests {
         world.seconds(7);
         assert_eq!(world.agents[0], 3000 - AT_ONCE);
         world.seconds(300);
-        assert!(
-            world.agents.iter().all(|held| *held == 1000),
-            "{:?}",
-            world.agents
-        );
+        assert!(world.agents.iter().all(|held| *held == 1000), "{:?}", world.agents);
         assert!(world.moved.iter().all(|moved| *moved <= AT_ONCE));
     }
 

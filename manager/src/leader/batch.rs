@@ -3,17 +3,12 @@
 
 use crate::propose::chunk::BYTES;
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use weft_proto::CommandId;
-use weft_proto::ServiceId;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::command::{Change, Command};
 use weft_proto::convert::encode_changes;
-use weft_proto::object::Object;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Volume;
+use weft_proto::object::{Object, ObjectKey, Volume};
 use weft_proto::time::Timestamp;
+use weft_proto::{CommandId, ServiceId};
 
 /// Most changes in one batch: a conflict in one of them costs the others another round.
 const CHANGES: usize = 1_000;
@@ -31,21 +26,19 @@ pub(super) enum AtomicUnit {
 impl AtomicUnit {
     fn of(state: &State, change: &Change) -> AtomicUnit {
         let key = match change {
-            Change::Put {
-                object: Object::Task(task),
-                ..
-            } => return AtomicUnit::Slot(task.service, task.slot),
-            Change::Put {
-                object: Object::Volume(volume),
-                ..
-            } => return AtomicUnit::of_volume(state, volume),
+            Change::Put { object: Object::Task(task), .. } => {
+                return AtomicUnit::Slot(task.service, task.slot);
+            }
+            Change::Put { object: Object::Volume(volume), .. } => {
+                return AtomicUnit::of_volume(state, volume);
+            }
             Change::Put { object, .. } => object.key(),
             Change::Delete { key, .. } | Change::Guard { key, .. } => *key,
         };
         match key {
-            ObjectKey::Task(id) => state.task(id).map_or(AtomicUnit::Object(key), |task| {
-                AtomicUnit::Slot(task.service, task.slot)
-            }),
+            ObjectKey::Task(id) => state
+                .task(id)
+                .map_or(AtomicUnit::Object(key), |task| AtomicUnit::Slot(task.service, task.slot)),
             ObjectKey::Cluster
             | ObjectKey::Node(_)
             | ObjectKey::Network(_)
@@ -100,12 +93,7 @@ impl Batch {
 
     /// Encodes the batch as a command.
     pub(super) fn command(&self, id: CommandId, at: Timestamp) -> Vec<u8> {
-        let head = Command {
-            id,
-            at,
-            changes: Vec::new(),
-            actor: None,
-        };
+        let head = Command { id, at, changes: Vec::new(), actor: None };
         let mut bytes = head.encode();
         for part in &self.0 {
             bytes.extend_from_slice(&part.bytes);
@@ -249,9 +237,8 @@ mod tests {
     #[test]
     fn a_slots_changes_stay_together_and_batches_are_bounded() {
         let web = service(1, 1);
-        let old: Vec<Object> = (1..=1500_u32)
-            .map(|n| task(n.into(), &web).slot(n).into())
-            .collect();
+        let old: Vec<Object> =
+            (1..=1500_u32).map(|n| task(n.into(), &web).slot(n).into()).collect();
         let state = state(old);
         let ends = state.tasks().map(|task| Change::remove((**task).clone()));
         let changes: Vec<Change> = ends.chain(news(&web, 1500)).collect();

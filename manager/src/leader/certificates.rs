@@ -1,28 +1,19 @@
 //! Orders and renews the certificates of HTTP routes, one after another.
 
 use crate::acme;
-use crate::acme::Authority;
-use crate::acme::Issued;
-use crate::acme::OrderError;
-use crate::acme::Proof;
+use crate::acme::{Authority, Issued, OrderError, Proof};
 use crate::http_routing::find_account;
-use crate::leader::leadership::LeaderTerm;
-use crate::leader::leadership::Outcome;
+use crate::leader::leadership::{LeaderTerm, Outcome};
 use instant_acme::HttpClient;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
-use weft_proto::object::AcmeAccount;
-use weft_proto::object::AcmeCertificate;
-use weft_proto::object::AcmeChallenge;
-use weft_proto::object::AcmeRecord;
-use weft_proto::object::HttpSettings;
-use weft_proto::object::SecretOrConfig;
+use weft_proto::object::{
+    AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord, HttpSettings, SecretOrConfig,
+};
 
 const NAME: &str = "certificates";
 /// Resync period: the loop looks again even without an event.
@@ -45,9 +36,8 @@ impl LeaderTerm {
             let view = views.borrow_and_update().clone();
             let now = self.loops.clock.timestamp();
             let entropy = Arc::clone(&self.loops.entropy);
-            let plan = acme::plan(&view, now, &mut || {
-                SecretOrConfigId::from_entropy(entropy.bits())
-            });
+            let plan =
+                acme::plan(&view, now, &mut || SecretOrConfigId::from_entropy(entropy.bits()));
             let changed = self.propose(NAME, &view, plan.changes).await != Outcome::Unchanged;
             if let Some(id) = plan.order {
                 self.order(id).await;
@@ -84,8 +74,7 @@ impl LeaderTerm {
             Err(error) => tracing::warn!(?hosts, %error, "a certificate was not issued"),
         }
         let now = self.loops.clock.timestamp();
-        self.write(id, |secret| acme::end(secret, &issued, now))
-            .await;
+        self.write(id, |secret| acme::end(secret, &issued, now)).await;
         let unknown = issued == Err(OrderError::UnknownAccount);
         self.change_account(|account| {
             account.challenges.clear();
@@ -125,8 +114,7 @@ impl LeaderTerm {
             let authority = Authority::open(client, credentials).await?;
             if account.email != email {
                 authority.set_email(email).await?;
-                self.change_account(|account| email.clone_into(&mut account.email))
-                    .await;
+                self.change_account(|account| email.clone_into(&mut account.email)).await;
             }
             return Ok(authority);
         }
@@ -138,10 +126,7 @@ impl LeaderTerm {
         };
         let id = SecretOrConfigId::from_entropy(self.loops.entropy.bits());
         let change = acme::account_change(&view, account, &credentials, id);
-        match self
-            .propose(NAME, &view, change.into_iter().collect())
-            .await
-        {
+        match self.propose(NAME, &view, change.into_iter().collect()).await {
             Outcome::Committed => Ok(authority),
             // Without it, the next leader would make another one.
             Outcome::Retry | Outcome::Unchanged => Err(OrderError::Slow),
@@ -149,10 +134,7 @@ impl LeaderTerm {
     }
 
     async fn client(&self, settings: &HttpSettings) -> Result<Box<dyn HttpClient>, OrderError> {
-        let (clients, root) = (
-            Arc::clone(&self.loops.authorities),
-            settings.acme_root.clone(),
-        );
+        let (clients, root) = (Arc::clone(&self.loops.authorities), settings.acme_root.clone());
         let made = spawn_blocking(move || clients.client(root.as_deref())).await;
         made.map_err(|_| OrderError::Slow)?
     }

@@ -3,35 +3,24 @@
 
 use crate::acme::AuthorityClients;
 use crate::entropy::Entropy;
-use crate::leader::leadership::LeaderTerm;
-use crate::leader::leadership::Outcome;
+use crate::leader::leadership::{LeaderTerm, Outcome};
 use crate::leader::liveness::Liveness;
 use crate::leader::loop_counts::LoopCounts;
-use crate::leader::machine_probe::MachineProbe;
-use crate::leader::machine_probe::MachineProbes;
+use crate::leader::machine_probe::{MachineProbe, MachineProbes};
 use crate::leader::membership;
 use crate::leader::membership::MembershipStep;
-use crate::leader::planner::Planner;
-use crate::leader::planner::Round;
-use crate::store::ChangeSet;
-use crate::store::Store;
-use crate::store::View;
+use crate::leader::planner::{Planner, Round};
+use crate::store::{ChangeSet, Store, View};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinError;
-use tokio::task::JoinSet;
-use tokio::task::spawn_blocking;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use tokio::time::timeout_at;
+use tokio::task::{JoinError, JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use weft_proto::TaskId;
 use weft_proto::command::Change;
 use weft_proto::object::ObjectKey;
 use weft_proto::time::Clock;
-use weft_raft::RaftNode;
-use weft_raft::RaftStatus;
+use weft_raft::{RaftNode, RaftStatus};
 
 /// Resync period: loops look again even without an event, so a lost one costs only time.
 const RESYNC: Duration = Duration::from_secs(10);
@@ -84,9 +73,7 @@ pub struct ControlLoops {
 
 impl std::fmt::Debug for ControlLoops {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ControlLoops")
-            .field("raft", &self.raft)
-            .finish_non_exhaustive()
+        f.debug_struct("ControlLoops").field("raft", &self.raft).finish_non_exhaustive()
     }
 }
 
@@ -213,8 +200,7 @@ impl LeaderTerm {
             // theirs.
             sleep((begun.elapsed() * YIELD_FACTOR).min(MAX_PAUSE)).await;
             let wait = round.wake_at.map_or(RESYNC, |at| {
-                at.since(self.loops.clock.timestamp())
-                    .clamp(Duration::from_millis(1), RESYNC)
+                at.since(self.loops.clock.timestamp()).clamp(Duration::from_millis(1), RESYNC)
             });
             drop(timeout(wait, views.changed()).await);
         }
@@ -227,11 +213,8 @@ impl LeaderTerm {
         view: &View,
         changed: Option<Vec<Arc<ChangeSet>>>,
     ) -> Result<(Planner, Round), JoinError> {
-        let (view, now, entropy) = (
-            view.clone(),
-            self.loops.clock.timestamp(),
-            self.loops.entropy.clone(),
-        );
+        let (view, now, entropy) =
+            (view.clone(), self.loops.clock.timestamp(), self.loops.entropy.clone());
         let long = match &changed {
             Some(sets) => sets.iter().map(|set| set.changed.len()).sum::<usize>() > OFFLOAD_ABOVE,
             None => view.tasks().nth(OFFLOAD_ABOVE).is_some(),
@@ -241,11 +224,7 @@ impl LeaderTerm {
             let round = planner.round(&view, changed.as_deref(), now, &mut new_id);
             (planner, round)
         };
-        if long {
-            spawn_blocking(work).await
-        } else {
-            Ok(work())
-        }
+        if long { spawn_blocking(work).await } else { Ok(work()) }
     }
 
     async fn detect_down_nodes(mut self) {

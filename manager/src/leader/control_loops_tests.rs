@@ -1,28 +1,18 @@
 use super::*;
 use crate::acme::NoAuthorities;
-use crate::consensus::Alone;
-use crate::consensus::StoreMachine;
+use crate::consensus::{Alone, StoreMachine};
 use crate::fixture::*;
 use crate::leader::machine_probe::NoMachines;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use tokio::task::block_in_place;
-use weft_proto::ClusterId;
-use weft_proto::CommandId;
 use weft_proto::command::Command;
-use weft_proto::time::SystemClock;
-use weft_proto::time::Timestamp;
-use weft_raft::Capture;
-use weft_raft::Member;
-use weft_raft::RaftConfig;
-use weft_raft::RaftId;
-use weft_raft::RestoreError;
-use weft_raft::StateMachine;
+use weft_proto::time::{SystemClock, Timestamp};
+use weft_proto::{ClusterId, CommandId};
+use weft_raft::{Capture, Member, RaftConfig, RaftId, RestoreError, StateMachine};
 
 /// A replica that falls behind its log when told to.
 struct Lagging {
@@ -54,11 +44,7 @@ impl StateMachine for Lagging {
 }
 
 fn me() -> Member {
-    Member {
-        raft_id: RaftId(1),
-        node_id: node_id(1),
-        addr: "192.0.2.1:2377".parse().unwrap(),
-    }
+    Member { raft_id: RaftId(1), node_id: node_id(1), addr: "192.0.2.1:2377".parse().unwrap() }
 }
 
 /// A leader of three, whom a majority confirms now.
@@ -97,10 +83,7 @@ async fn loops_outlast_late_answers_and_no_lost_office() {
     assert!(!is_deposed(&status, 7, &mut confirmed), "late again");
     sleep(UNCONFIRMED / 2).await;
     assert!(is_deposed(&status, 7, &mut confirmed), "nobody answers");
-    let follower = RaftStatus {
-        is_leader: false,
-        ..leader()
-    };
+    let follower = RaftStatus { is_leader: false, ..leader() };
     assert!(is_deposed(&follower, 7, &mut confirmed));
 }
 
@@ -119,10 +102,8 @@ fn command(id: u128, changes: Vec<Change>) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_earlier_loops_decided_is_not_decided_again() {
     let (dir, store) = (tempfile::tempdir().unwrap(), Arc::new(Store::default()));
-    let replica = Arc::new(Lagging {
-        machine: StoreMachine(store.clone()),
-        gate: Mutex::default(),
-    });
+    let replica =
+        Arc::new(Lagging { machine: StoreMachine(store.clone()), gate: Mutex::default() });
     let config = RaftConfig::new(me(), ClusterId::from_entropy(1), dir.path());
     let raft = RaftNode::start(config, replica.clone(), Arc::new(Alone));
     let raft = raft.await.unwrap();

@@ -1,8 +1,7 @@
 //! Releases draining tasks once no node sends traffic to them any more.
 
 use crate::drain;
-use crate::leader::leadership::LeaderTerm;
-use crate::leader::leadership::Outcome;
+use crate::leader::leadership::{LeaderTerm, Outcome};
 use std::time::Duration;
 use tokio::time::sleep;
 

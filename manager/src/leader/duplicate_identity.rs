@@ -46,15 +46,8 @@ impl DuplicateIdentities {
         if instance == 0 {
             return;
         }
-        let life = AgentInstance {
-            instance,
-            begun: at,
-            heard: at,
-        };
-        let pair = self.nodes.entry(node).or_insert(Pair {
-            first: life,
-            second: None,
-        });
+        let life = AgentInstance { instance, begun: at, heard: at };
+        let pair = self.nodes.entry(node).or_insert(Pair { first: life, second: None });
         if pair.first.instance == instance {
             pair.first.heard = pair.first.heard.max(at);
         } else if at > pair.first.heard + ALIVE {
@@ -129,11 +122,7 @@ mod tests {
             }
             let expected = beat >= 7;
             let refused = duplicates.refused(at + BEAT / 2);
-            assert_eq!(
-                refused,
-                if expected { vec![(node, 8)] } else { vec![] },
-                "{beat}"
-            );
+            assert_eq!(refused, if expected { vec![(node, 8)] } else { vec![] }, "{beat}");
             assert_eq!(duplicates.is_marked(node, at + BEAT), expected);
         }
         let later = begin + BEAT * 1000;
@@ -153,10 +142,7 @@ mod tests {
                 if life > 0 {
                     duplicates.heard(node, u64::from(life), begin + BEAT * (life * 3 - 1));
                 }
-                assert!(
-                    duplicates.refused(at).is_empty(),
-                    "life {life}, beat {beat}"
-                );
+                assert!(duplicates.refused(at).is_empty(), "life {life}, beat {beat}");
             }
         }
     }

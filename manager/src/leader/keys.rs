@@ -2,12 +2,9 @@
 
 use crate::keys;
 use crate::keys::KeyHolders;
-use crate::leader::leadership::LeaderTerm;
-use crate::leader::leadership::Outcome;
+use crate::leader::leadership::{LeaderTerm, Outcome};
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use weft_proto::key::SecretKey;
 
 /// Poll period while a key is being distributed.
@@ -26,10 +23,7 @@ impl LeaderTerm {
             let view = views.borrow_and_update().clone();
             let now = self.loops.clock.timestamp();
             let held = self.loops.liveness.held();
-            let heard = KeyHolders {
-                held: &held,
-                listened: begun.elapsed(),
-            };
+            let heard = KeyHolders { held: &held, listened: begun.elapsed() };
             let new_key = || {
                 let (high, low) = (self.loops.entropy.bits(), self.loops.entropy.bits());
                 let mut key = zeroize::Zeroizing::new([0; weft_proto::key::KEY_LEN]);

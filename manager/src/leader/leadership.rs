@@ -1,25 +1,17 @@
 //! Proposes changes fenced by the leader's term, so that a deposed leader cannot cause split brain:
 //! they are committed in that term or not at all.
 
-use crate::leader::batch::Batch;
-use crate::leader::batch::Batches;
+use crate::leader::batch::{Batch, Batches};
 use crate::leader::control_loops::ControlLoops;
-use crate::leader::rejected::RejectedChanges;
-use crate::leader::rejected::Rejection;
-use crate::leader::submit::BatchResult;
-use crate::leader::submit::Log;
-use crate::leader::submit::submit_all;
+use crate::leader::rejected::{RejectedChanges, Rejection};
+use crate::leader::submit::{BatchResult, Log, submit_all};
 use crate::store::State;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use weft_proto::CommandId;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
-use weft_proto::command::ConflictKind;
+use weft_proto::command::{Change, Command, ConflictKind};
 use weft_proto::convert::decode_result;
-use weft_proto::object::Object;
-use weft_proto::object::ObjectKey;
+use weft_proto::object::{Object, ObjectKey};
 use weft_raft::ProposeError;
 
 /// Most batches of one plan that are in flight (pipelined): while one is fsynced the next ones are
@@ -50,11 +42,7 @@ pub(super) enum Outcome {
 impl LeaderTerm {
     /// Begins a term of leadership.
     pub(super) fn new(loops: ControlLoops, term: u64) -> LeaderTerm {
-        LeaderTerm {
-            loops,
-            term,
-            rejected: RejectedChanges::default(),
-        }
+        LeaderTerm { loops, term, rejected: RejectedChanges::default() }
     }
 
     /// Proposes changes in batches, fenced by this term: what an isolated leader decided must not
@@ -107,12 +95,7 @@ impl LeaderTerm {
                 changes: Vec::new(),
                 actor: None,
             };
-            match self
-                .loops
-                .raft
-                .propose_in_term(self.term, nothing.encode())
-                .await
-            {
+            match self.loops.raft.propose_in_term(self.term, nothing.encode()).await {
                 Ok(applied) => return drop(self.loops.store.wait_applied(applied.index).await),
                 // Leadership is lost, and this loop ends with it.
                 Err(err) => tracing::debug!(%err, "an unanswered decision is not settled yet"),
@@ -137,12 +120,7 @@ impl Log for TermFencedLog<'_> {
         let TermFencedLog { leader, name } = *self;
         let count = batch.changes();
         let command = batch.command(leader.next_id(), leader.loops.clock.timestamp());
-        let applied = match leader
-            .loops
-            .raft
-            .propose_in_term(leader.term, command)
-            .await
-        {
+        let applied = match leader.loops.raft.propose_in_term(leader.term, command).await {
             Ok(applied) => applied,
             Err(err @ ProposeError::TooLarge { .. }) => {
                 return BatchResult::Rejected(err.to_string());

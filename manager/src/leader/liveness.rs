@@ -10,13 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::object::AGENT_AWAY;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
+use weft_proto::object::{AGENT_AWAY, Node, NodeState};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{NodeId, wire};
 
 /// How long a node may be silent before it is down: five heartbeats, so that a busy machine or a
 /// change of manager (about three seconds when the manager dies without a word) moves no tasks.
@@ -129,9 +126,7 @@ impl Liveness {
     /// Returns the revision that each node has programmed.
     pub fn applied(&self) -> BTreeMap<NodeId, u64> {
         let seen = self.seen.lock();
-        seen.iter()
-            .map(|(node, seen)| (*node, seen.applied))
-            .collect()
+        seen.iter().map(|(node, seen)| (*node, seen.applied)).collect()
     }
 
     /// Returns the progress of all nodes in `state`. On the leader.
@@ -164,9 +159,7 @@ impl Liveness {
     /// Returns the newest epoch of data-plane keys that each node holds.
     pub(super) fn held(&self) -> BTreeMap<NodeId, u64> {
         let seen = self.seen.lock();
-        seen.iter()
-            .map(|(node, seen)| (*node, seen.key_epoch))
-            .collect()
+        seen.iter().map(|(node, seen)| (*node, seen.key_epoch)).collect()
     }
 
     /// Records the nodes that a key distribution waits for.
@@ -249,8 +242,7 @@ impl Liveness {
 
 impl Seen {
     fn is_fresh(self, now: Instant) -> bool {
-        self.heard
-            .is_some_and(|at| now.saturating_duration_since(at) < DOWN_AFTER)
+        self.heard.is_some_and(|at| now.saturating_duration_since(at) < DOWN_AFTER)
     }
 
     fn silent_for(self, since: Instant, now: Instant) -> Duration {
@@ -282,8 +274,7 @@ enum AgentPresence {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node;
-    use crate::fixture::state;
+    use crate::fixture::{node, state};
     use weft_proto::object::Object;
 
     fn heard(n: u16) -> Vec<wire::Heard> {
@@ -301,10 +292,7 @@ mod tests {
         changes
             .iter()
             .map(|change| match change {
-                Change::Put {
-                    object: Object::Node(node),
-                    ..
-                } => node.status.state,
+                Change::Put { object: Object::Node(node), .. } => node.status.state,
                 other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => {
                     panic!("{other:?}")
                 }
@@ -362,10 +350,8 @@ mod tests {
         let now = Instant::now();
         liveness.heard(&heard(1), now);
         let changes = liveness.plan(&state, now, now, Timestamp::default());
-        assert!(
-            matches!(&changes[..], [Change::Put { object: Object::Node(node), .. }]
-            if node.status.message.is_empty() && node.status.state == NodeState::Ready)
-        );
+        assert!(matches!(&changes[..], [Change::Put { object: Object::Node(node), .. }]
+            if node.status.message.is_empty() && node.status.state == NodeState::Ready));
     }
 
     #[test]
@@ -428,10 +414,7 @@ mod tests {
         let state = state(vec![down.into()]);
         let liveness = Liveness::default();
         let now = Instant::now();
-        assert_eq!(
-            states(&liveness.plan(&state, now, now, Timestamp::default())),
-            []
-        );
+        assert_eq!(states(&liveness.plan(&state, now, now, Timestamp::default())), []);
         liveness.heard(&heard(1), now);
         let plan = liveness.plan(&state, now, now, Timestamp::default());
         assert_eq!(states(&plan), [NodeState::Ready]);

@@ -2,8 +2,7 @@
 
 use crate::leader::leadership::Outcome;
 use std::time::Duration;
-use weft_proto::metrics::Counts;
-use weft_proto::metrics::Histogram;
+use weft_proto::metrics::{Counts, Histogram};
 
 /// Bounds for counting planning rounds: from one change in a small cluster to all objects of a large
 /// one.
@@ -28,10 +27,7 @@ pub struct LoopCounts {
 
 impl Default for LoopCounts {
     fn default() -> Self {
-        Self {
-            rounds: Histogram::new(ROUND_TIMES),
-            plans: Counts::default(),
-        }
+        Self { rounds: Histogram::new(ROUND_TIMES), plans: Counts::default() }
     }
 }
 

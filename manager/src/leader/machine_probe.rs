@@ -10,10 +10,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio::task::Id;
-use tokio::task::JoinSet;
-use tokio::time::Instant;
-use tokio::time::timeout;
+use tokio::task::{Id, JoinSet};
+use tokio::time::{Instant, timeout};
 use weft_proto::NodeId;
 
 /// How long a machine may take to answer. Its kernel does, so a busy one is as fast as any.
@@ -66,11 +64,7 @@ pub(super) struct MachineProbes {
 
 impl MachineProbes {
     pub(super) fn new(probe: Arc<dyn MachineProbe>) -> MachineProbes {
-        MachineProbes {
-            probe,
-            asking: JoinSet::new(),
-            asked: BTreeMap::new(),
-        }
+        MachineProbes { probe, asking: JoinSet::new(), asked: BTreeMap::new() }
     }
 
     /// Asks the machines of these nodes.
@@ -133,9 +127,7 @@ mod tests {
         }
         let state = crate::fixture::state(vec![crate::fixture::node(1).into()]);
         let changes = liveness.plan(&state, since, later, weft_proto::time::Timestamp::default());
-        assert!(
-            matches!(&changes[..], [Change::Put { object: Object::Node(node), .. }]
-            if node.is_away())
-        );
+        assert!(matches!(&changes[..], [Change::Put { object: Object::Node(node), .. }]
+            if node.is_away()));
     }
 }

@@ -2,16 +2,12 @@
 //! voter; one that was removed or demoted leaves.
 
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 use weft_proto::Role;
-use weft_proto::object::ManagerStatus;
-use weft_proto::object::Node;
-use weft_raft::Member;
-use weft_raft::RaftId;
-use weft_raft::RaftStatus;
+use weft_proto::object::{ManagerStatus, Node};
+use weft_raft::{Member, RaftId, RaftStatus};
 
 /// A member that answered the leader within this time counts as reachable. Longer than pauses of a
 /// busy machine.
@@ -36,10 +32,8 @@ pub enum MembershipStep {
 
 /// Returns the next membership change. One at a time, since each changes the quorum.
 pub fn plan(state: &State, raft: &RaftStatus, now: Instant) -> Option<MembershipStep> {
-    let managers: Vec<(&Node, ManagerStatus)> = state
-        .nodes()
-        .filter_map(|node| Some((&**node, node.manager?)))
-        .collect();
+    let managers: Vec<(&Node, ManagerStatus)> =
+        state.nodes().filter_map(|node| Some((&**node, node.manager?))).collect();
     let wanted: BTreeMap<RaftId, Member> = managers
         .iter()
         .filter(|(node, _)| node.spec.role == Role::Manager)
@@ -56,11 +50,7 @@ pub fn plan(state: &State, raft: &RaftStatus, now: Instant) -> Option<Membership
 }
 
 fn member(node: &Node, manager: ManagerStatus) -> Member {
-    Member {
-        raft_id: RaftId(manager.raft_id),
-        node_id: node.id,
-        addr: manager.addr,
-    }
+    Member { raft_id: RaftId(manager.raft_id), node_id: node.id, addr: manager.addr }
 }
 
 /// Finds a demoted node that is no member any more.
@@ -139,8 +129,7 @@ pub fn current_leader(raft: &RaftStatus, heard: Option<&BTreeSet<u64>>) -> Optio
     let voters = raft.voters.iter();
     let up = voters.filter(|id| heard.contains(&id.0)).count();
     let leads = |leader: &Member| heard.contains(&leader.raft_id.0);
-    raft.leader
-        .filter(|leader| leads(leader) && up > raft.voters.len() / 2)
+    raft.leader.filter(|leader| leads(leader) && up > raft.voters.len() / 2)
 }
 
 /// Finds a manager that is not a member yet, or no voter, or has another address.
@@ -157,11 +146,7 @@ fn add(raft: &RaftStatus, wanted: &BTreeMap<RaftId, Member>) -> Option<Membershi
     // A learner that never started would be waited for in vain, and the others behind it.
     raft.learners
         .iter()
-        .find(|id| {
-            raft.followers
-                .get(id)
-                .is_some_and(|follower| follower.matched.is_some())
-        })
+        .find(|id| raft.followers.get(id).is_some_and(|follower| follower.matched.is_some()))
         .map(|id| MembershipStep::Promote(*id))
 }
 

@@ -1,7 +1,5 @@
 use super::*;
-use crate::fixture::cluster;
-use crate::fixture::node;
-use crate::fixture::state;
+use crate::fixture::{cluster, node, state};
 use weft_proto::object::Object;
 use weft_raft::Follower;
 
@@ -64,11 +62,7 @@ fn a_leader_that_is_gone_or_alone_leads_no_longer() {
     assert!(leads(&[1, 2]) && leads(&[1, 2, 3]));
     assert!(!leads(&[2, 3]), "it does not answer");
     assert!(!leads(&[1]), "it has no majority");
-    assert_eq!(
-        current_leader(&raft, None),
-        raft.leader,
-        "nobody knows better"
-    );
+    assert_eq!(current_leader(&raft, None), raft.leader, "nobody knows better");
 }
 
 #[test]
@@ -83,32 +77,18 @@ fn a_manager_that_joined_becomes_a_learner_and_a_learner_that_follows_a_voter() 
     raft.members.insert(RaftId(2), two);
     raft.learners.insert(RaftId(2));
     assert_eq!(next(nodes(), &raft, now), None, "it has not answered yet");
-    let follower = Follower {
-        matched: Some(1),
-        last_ack: Some(now),
-    };
+    let follower = Follower { matched: Some(1), last_ack: Some(now) };
     raft.followers.insert(RaftId(2), follower);
-    assert_eq!(
-        next(nodes(), &raft, now),
-        Some(MembershipStep::Promote(RaftId(2)))
-    );
+    assert_eq!(next(nodes(), &raft, now), Some(MembershipStep::Promote(RaftId(2))));
 }
 
 #[test]
 fn a_demoted_manager_goes_and_is_told_once_its_voice_counts_no_longer() {
     let now = Instant::now();
-    let nodes = || {
-        vec![
-            manager(1, Role::Manager),
-            manager(2, Role::Worker),
-            manager(3, Role::Manager),
-        ]
-    };
+    let nodes =
+        || vec![manager(1, Role::Manager), manager(2, Role::Worker), manager(3, Role::Manager)];
     let three = raft(&[1, 2, 3], &[2, 3], now);
-    assert_eq!(
-        next(nodes(), &three, now),
-        Some(MembershipStep::Remove(RaftId(2)))
-    );
+    assert_eq!(next(nodes(), &three, now), Some(MembershipStep::Remove(RaftId(2))));
     let mut two = raft(&[1, 3], &[3], now);
     let Some(MembershipStep::Retire(retired)) = next(nodes(), &two, now) else {
         panic!("it is not told");
@@ -121,11 +101,8 @@ fn a_demoted_manager_goes_and_is_told_once_its_voice_counts_no_longer() {
 #[test]
 fn a_demoted_manager_stays_as_long_as_the_rest_could_not_decide() {
     let now = Instant::now();
-    let nodes = vec![
-        manager(1, Role::Manager),
-        manager(2, Role::Worker),
-        manager(3, Role::Manager),
-    ];
+    let nodes =
+        vec![manager(1, Role::Manager), manager(2, Role::Worker), manager(3, Role::Manager)];
     let three = raft(&[1, 2, 3], &[2], now);
     assert_eq!(next(nodes, &three, now), None);
 }
@@ -135,27 +112,16 @@ fn one_that_was_removed_goes_even_so() {
     let now = Instant::now();
     let nodes = vec![manager(1, Role::Manager), manager(3, Role::Manager)];
     let three = raft(&[1, 2, 3], &[2], now);
-    assert_eq!(
-        next(nodes, &three, now),
-        Some(MembershipStep::Remove(RaftId(2)))
-    );
+    assert_eq!(next(nodes, &three, now), Some(MembershipStep::Remove(RaftId(2))));
 }
 
 #[test]
 fn a_demoted_leader_hands_over_to_the_best_that_stays_and_answers() {
     let now = Instant::now();
-    let nodes = || {
-        vec![
-            manager(1, Role::Worker),
-            manager(2, Role::Manager),
-            manager(3, Role::Manager),
-        ]
-    };
+    let nodes =
+        || vec![manager(1, Role::Worker), manager(2, Role::Manager), manager(3, Role::Manager)];
     let all = raft(&[1, 2, 3], &[2, 3], now);
-    assert_eq!(
-        next(nodes(), &all, now),
-        Some(MembershipStep::HandOver(RaftId(3)))
-    );
+    assert_eq!(next(nodes(), &all, now), Some(MembershipStep::HandOver(RaftId(3))));
     let late = now + ANSWERS_WITHIN;
     assert_eq!(next(nodes(), &all, late), None, "nobody is in touch");
 }
@@ -166,13 +132,6 @@ fn a_manager_that_moved_is_followed() {
     let mut moved = manager(2, Role::Manager);
     let addr = "192.0.2.99:2377".parse().unwrap();
     moved.manager = Some(ManagerStatus { raft_id: 2, addr });
-    let step = next(
-        vec![manager(1, Role::Manager), moved],
-        &raft(&[1, 2], &[2], now),
-        now,
-    );
-    assert!(
-        matches!(step, Some(MembershipStep::Move(member)) if member.addr == addr),
-        "{step:?}"
-    );
+    let step = next(vec![manager(1, Role::Manager), moved], &raft(&[1, 2], &[2], now), now);
+    assert!(matches!(step, Some(MembershipStep::Move(member)) if member.addr == addr), "{step:?}");
 }

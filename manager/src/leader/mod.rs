@@ -22,19 +22,12 @@ mod rejected;
 mod root_rotation;
 mod submit;
 
-pub use balance::AgentBalancer;
-pub use balance::RebalancePlan;
+pub use balance::{AgentBalancer, RebalancePlan};
 pub use control_loops::ControlLoops;
-pub use liveness::Liveness;
-pub use liveness::Progress;
+pub use liveness::{Liveness, Progress};
 pub use loop_counts::LoopCounts;
-pub use machine_probe::MachineProbe;
-pub use machine_probe::NoMachines;
-pub use machine_probe::TcpProbe;
-pub use membership::ANSWERS_WITHIN;
-pub use membership::MembershipStep;
-pub use membership::answering;
-pub use membership::current_leader;
-pub use membership::plan as plan_membership;
-pub use planner::Planner;
-pub use planner::Round;
+pub use machine_probe::{MachineProbe, NoMachines, TcpProbe};
+pub use membership::{
+    ANSWERS_WITHIN, MembershipStep, answering, current_leader, plan as plan_membership,
+};
+pub use planner::{Planner, Round};

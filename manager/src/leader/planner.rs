@@ -5,22 +5,16 @@
 //! A task gets its addresses and node in the round that creates it. That costs the log one change
 //! instead of three, and nobody waits for two commits in between.
 
-use crate::allocator::Allocator;
-use crate::allocator::forgotten_networks;
+use crate::allocator::{Allocator, forgotten_networks};
 use crate::orchestrator::Orchestrator;
 use crate::scheduler::Scheduler;
-use crate::secret_or_config;
-use crate::store::ChangeSet;
-use crate::store::State;
-use crate::volumes;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::store::{ChangeSet, State};
+use crate::{secret_or_config, volumes};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::TaskId;
 use weft_proto::command::Change;
-use weft_proto::object::Object;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Task;
+use weft_proto::object::{Object, ObjectKey, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
@@ -65,32 +59,21 @@ impl Planner {
         let (mut drafts, mut others, mut services) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
         for change in &plan.changes {
             match change {
-                Change::Put {
-                    object: Object::Task(task),
-                    ..
-                } => {
+                Change::Put { object: Object::Task(task), .. } => {
                     others.insert(task.id);
                     drafts.push(task.clone());
                 }
-                Change::Delete {
-                    key: ObjectKey::Task(id),
-                    ..
-                } => _ = others.insert(*id),
-                Change::Put {
-                    object: Object::Service(service),
-                    ..
-                } => _ = services.insert(service.id),
+                Change::Delete { key: ObjectKey::Task(id), .. } => _ = others.insert(*id),
+                Change::Put { object: Object::Service(service), .. } => {
+                    _ = services.insert(service.id)
+                }
                 Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => {}
             }
         }
         let complete = self.allocator.plan_services(&services);
         let mut decided: BTreeMap<TaskId, Task> = BTreeMap::new();
         let pending = |task: &Task| task.status.state == TaskState::Pending;
-        let known: Vec<Task> = drafts
-            .iter()
-            .filter(|task| pending(task))
-            .cloned()
-            .collect();
+        let known: Vec<Task> = drafts.iter().filter(|task| pending(task)).cloned().collect();
         let addressed = self.allocator.plan(drafts, &others, now);
         let with_address = addressed.iter().filter(|task| pending(task)).cloned();
         let to_place = known.into_iter().chain(with_address).collect();
@@ -114,10 +97,7 @@ impl Planner {
         if whole {
             changes.extend(secret_or_config::forgotten(state));
         }
-        Round {
-            changes,
-            wake_at: [plan.wake_at, placed.wake_at].into_iter().flatten().min(),
-        }
+        Round { changes, wake_at: [plan.wake_at, placed.wake_at].into_iter().flatten().min() }
     }
 
     /// Plans for everything next time: the last round was not committed, or not as a whole.
@@ -132,10 +112,7 @@ impl Planner {
 /// the later stages changed.
 fn merge(mut changes: Vec<Change>, mut decided: BTreeMap<TaskId, Task>) -> Vec<Change> {
     for change in &mut changes {
-        if let Change::Put {
-            object: Object::Task(task),
-            ..
-        } = change
+        if let Change::Put { object: Object::Task(task), .. } = change
             && let Some(next) = decided.remove(&task.id)
         {
             *task = next;

@@ -16,12 +16,7 @@ pub(super) struct Rig {
 
 impl Rig {
     pub(super) fn new(objects: Vec<Object>) -> Rig {
-        let rig = Rig {
-            store: Store::default(),
-            planner: Planner::default(),
-            seen: None,
-            next: 0,
-        };
+        let rig = Rig { store: Store::default(), planner: Planner::default(), seen: None, next: 0 };
         rig.write(objects.into_iter().map(Change::create).collect());
         rig
     }
@@ -39,9 +34,7 @@ impl Rig {
 
     pub(super) fn round(&mut self) -> Vec<Change> {
         let view = self.store.view();
-        let changed = self
-            .seen
-            .map(|seen| self.store.changes_since(seen).unwrap());
+        let changed = self.seen.map(|seen| self.store.changes_since(seen).unwrap());
         self.seen = Some(view.revision());
         let next = &mut self.next;
         let mut new_id = || {
@@ -49,9 +42,7 @@ impl Rig {
             task_id(*next)
         };
         let now = Timestamp::from_millis(1_000);
-        let round = self
-            .planner
-            .round(&view, changed.as_deref(), now, &mut new_id);
+        let round = self.planner.round(&view, changed.as_deref(), now, &mut new_id);
         round.changes
     }
 
@@ -61,21 +52,14 @@ impl Rig {
     }
 
     pub(super) fn tasks(&self) -> Vec<Task> {
-        self.store
-            .view()
-            .tasks()
-            .map(|task| Task::clone(task))
-            .collect()
+        self.store.view().tasks().map(|task| Task::clone(task)).collect()
     }
 }
 
 fn attached(replicas: u32) -> Service {
     let mut service = service(1, replicas);
-    service.spec.task.networks = vec![NetworkRef {
-        id: network_id(1),
-        aliases: vec![],
-        address: None,
-    }];
+    service.spec.task.networks =
+        vec![NetworkRef { id: network_id(1), aliases: vec![], address: None }];
     // No virtual address: it would be given in the same round.
     service.spec.endpoint_mode = EndpointMode::Dnsrr;
     service
@@ -105,12 +89,7 @@ fn a_new_task_has_its_addresses_and_its_node_in_one_change() {
 fn a_round_that_was_lost_is_decided_again_with_the_same_room() {
     let mut web = attached(2);
     web.spec.task.reservations.nano_cpus = 2_000_000_000;
-    let mut rig = Rig::new(vec![
-        cluster().into(),
-        network(1).into(),
-        node(1).into(),
-        web.into(),
-    ]);
+    let mut rig = Rig::new(vec![cluster().into(), network(1).into(), node(1).into(), web.into()]);
     let lost = rig.round();
     assert_eq!(lost.len(), 2);
     rig.planner.resync();
@@ -118,21 +97,13 @@ fn a_round_that_was_lost_is_decided_again_with_the_same_room() {
     assert_eq!(changes.len(), 2);
     rig.write(changes);
     let tasks = rig.tasks();
-    assert!(
-        tasks
-            .iter()
-            .all(|task| task.status.state == TaskState::Assigned)
-    );
+    assert!(tasks.iter().all(|task| task.status.state == TaskState::Assigned));
 }
 
 #[test]
 fn a_pending_task_that_is_ended_in_the_same_round_is_not_placed() {
     let mut web = attached(2);
-    let mut rig = Rig::new(vec![
-        cluster().into(),
-        network(1).into(),
-        web.clone().into(),
-    ]);
+    let mut rig = Rig::new(vec![cluster().into(), network(1).into(), web.clone().into()]);
     let changes = rig.round();
     rig.write(changes);
     assert_eq!(rig.tasks()[0].status.state, TaskState::Pending);
@@ -154,19 +125,13 @@ fn a_pending_task_that_is_ended_in_the_same_round_is_not_placed() {
 fn without_addresses_a_task_stays_new_and_says_why_until_there_are_some() {
     let mut small = network(1);
     small.subnet = "10.0.1.0/29".parse().unwrap();
-    let mut rig = Rig::new(vec![
-        cluster().into(),
-        small.into(),
-        node(1).into(),
-        attached(6).into(),
-    ]);
+    let mut rig =
+        Rig::new(vec![cluster().into(), small.into(), node(1).into(), attached(6).into()]);
     let changes = rig.round();
     rig.write(changes);
     let new = |rig: &Rig| -> Vec<Task> {
         let tasks = rig.tasks().into_iter();
-        tasks
-            .filter(|task| task.status.state == TaskState::New)
-            .collect()
+        tasks.filter(|task| task.status.state == TaskState::New).collect()
     };
     assert_eq!(new(&rig).len(), 1);
     assert!(new(&rig)[0].status.message.contains("no free address left"));
@@ -180,11 +145,5 @@ fn without_addresses_a_task_stays_new_and_says_why_until_there_are_some() {
     rig.write(changes);
     let waiting = new(&rig).len();
     assert!(waiting <= 1, "the freed address was given");
-    assert!(
-        rig.tasks()
-            .iter()
-            .filter(|task| task.node.is_some())
-            .count()
-            >= 6
-    );
+    assert!(rig.tasks().iter().filter(|task| task.node.is_some()).count() >= 6);
 }

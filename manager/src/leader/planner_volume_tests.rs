@@ -3,15 +3,12 @@
 use crate::fixture::*;
 use crate::leader::planner::tests::Rig;
 use proptest::prelude::*;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::command::Change;
 use weft_proto::object::*;
 use weft_proto::spec::*;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::{NodeId, ServiceId};
 
 fn with_volume(n: u8, replicas: u32, name: Option<&str>) -> Service {
     let mut service = service(n, replicas);
@@ -124,10 +121,7 @@ fn a_drained_node_keeps_the_task_waiting_and_gets_it_back() {
     );
     rig.change_node(home, |node| node.spec.availability = Availability::Active);
     let back = rig.wanted(1);
-    assert_eq!(
-        (back.status.state, back.node),
-        (TaskState::Running, Some(home))
-    );
+    assert_eq!((back.status.state, back.node), (TaskState::Running, Some(home)));
 }
 
 #[test]
@@ -150,10 +144,7 @@ fn a_removed_node_is_waited_for_no_more() {
     rig.change_node(home, |node| node.status.state = NodeState::Down);
     let view = rig.store.view();
     let loss = crate::volumes::without_node(&view, home);
-    assert_eq!(
-        (loss.lost, loss.missed),
-        (vec!["db".to_owned()], vec!["db".to_owned()])
-    );
+    assert_eq!((loss.lost, loss.missed), (vec!["db".to_owned()], vec!["db".to_owned()]));
     let gone = Change::remove(Node::clone(view.node(home).unwrap()));
     rig.write([vec![gone], loss.changes].concat());
     rig.settle();
@@ -208,19 +199,14 @@ fn a_global_service_has_data_on_every_node() {
 fn the_volumes_of_a_service_are_in_use_although_their_nodes_are_down() {
     let mut agent = with_volume(1, 1, None);
     agent.spec.mode = Mode::Global;
-    let mut rig = cluster_of(
-        3,
-        &[agent, with_volume(2, 2, Some("on-{{.Node.Hostname}}"))],
-    );
+    let mut rig = cluster_of(3, &[agent, with_volume(2, 2, Some("on-{{.Node.Hostname}}"))]);
     for n in 1..=3 {
         rig.change_node(node_id(n), |node| node.status.state = NodeState::Down);
     }
     let view = rig.store.view();
     let users = crate::volumes::users(&view, |_| true);
     assert!(view.volumes().count() >= 5);
-    let idle = view
-        .volumes()
-        .find(|volume| !users.contains_key(&volume.spec.name));
+    let idle = view.volumes().find(|volume| !users.contains_key(&volume.spec.name));
     assert!(idle.is_none(), "{idle:?}");
 }
 
@@ -252,10 +238,7 @@ fn what_an_image_declared_draws_the_next_task_but_never_keeps_it_from_running() 
     assert_eq!(rig.wanted(1).node, Some(node_id(3)));
     assert_eq!(rig.volume(&name).slot.as_deref(), Some("svc1.1"));
     let users = crate::volumes::users(&rig.store.view(), |_| true);
-    assert!(
-        users.contains_key(&name),
-        "nobody may take it for a leftover"
-    );
+    assert!(users.contains_key(&name), "nobody may take it for a leftover");
     rig.change_node(node_id(3), |node| node.status.state = NodeState::Down);
     assert_eq!(rig.wanted(1).status.state, TaskState::Running);
 }
@@ -297,10 +280,7 @@ fn what_a_node_still_deletes_is_told_by_its_name_there() {
 fn while_an_older_manager_is_there_nothing_is_recorded() {
     let mut older = node(1);
     older.description.features.remove(&Feature::Volumes);
-    older.manager = Some(ManagerStatus {
-        raft_id: 1,
-        addr: "192.0.2.1:2377".parse().unwrap(),
-    });
+    older.manager = Some(ManagerStatus { raft_id: 1, addr: "192.0.2.1:2377".parse().unwrap() });
     let db = with_volume(1, 1, Some("db"));
     let mut rig = Rig::new(vec![cluster().into(), older.into(), db.into()]);
     rig.settle();

@@ -2,8 +2,7 @@
 
 use crate::leader::batch::AtomicUnit;
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 use weft_proto::object::ObjectKey;
@@ -77,16 +76,10 @@ impl RejectedChanges {
                 continue;
             }
             let owner = unit.owner();
-            let suppressed = Suppressed {
-                until: now + SUPPRESSED_FOR,
-                version: state.version(owner),
-            };
+            let suppressed =
+                Suppressed { until: now + SUPPRESSED_FOR, version: state.version(owner) };
             self.suppressed.insert(unit, suppressed);
-            let first = || Rejection {
-                owner,
-                count: 0,
-                why,
-            };
+            let first = || Rejection { owner, count: 0, why };
             refusals.entry(owner).or_insert_with(first).count += 1;
         }
         let fresh = |at: Instant| now.saturating_duration_since(at) < LOG_AGAIN_AFTER;
@@ -97,8 +90,7 @@ impl RejectedChanges {
             known.is_none_or(|(why, _)| *why != refusal.why)
         });
         for refusal in &news {
-            self.logged
-                .insert(refusal.owner, (refusal.why.clone(), now));
+            self.logged.insert(refusal.owner, (refusal.why.clone(), now));
         }
         (!self.suspects.is_empty(), news)
     }
@@ -142,9 +134,7 @@ mod tests {
         let mut rejected = RejectedChanges::default();
         let mut lose = |n: u32| {
             let why = format!("address 10.0.1.{n} is taken");
-            rejected
-                .record(&state, vec![(AtomicUnit::Slot(web.id, 1), why)], now)
-                .0
+            rejected.record(&state, vec![(AtomicUnit::Slot(web.id, 1), why)], now).0
         };
         assert!((1..MAX_CONFLICTS).all(&mut lose));
         assert!(!lose(MAX_CONFLICTS));

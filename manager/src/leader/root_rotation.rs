@@ -1,11 +1,9 @@
 //! Advances a rotation of the root CA as soon as every node is ready for the next stage.
 
-use crate::leader::leadership::LeaderTerm;
-use crate::leader::leadership::Outcome;
+use crate::leader::leadership::{LeaderTerm, Outcome};
 use crate::store::State;
 use std::time::Duration;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use weft_pki::rotation;
 use weft_proto::command::Change;
 
@@ -33,10 +31,7 @@ impl LeaderTerm {
                 && self.propose("root", &view, vec![change]).await == Outcome::Committed
             {
                 let stage = self.loops.store.view().cluster().and_then(|cluster| {
-                    cluster
-                        .rotation
-                        .as_ref()
-                        .map(|rotation| rotation.stage.to_string())
+                    cluster.rotation.as_ref().map(|rotation| rotation.stage.to_string())
                 });
                 tracing::info!(
                     stage = stage.as_deref().unwrap_or("done"),

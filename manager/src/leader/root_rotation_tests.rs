@@ -2,18 +2,11 @@ use super::*;
 use crate::fixture::node;
 use crate::propose::fake::FakeProposer;
 use std::time::SystemTime;
-use weft_pki::Authority;
-use weft_pki::Credentials;
-use weft_pki::NodeIdentity;
-use weft_pki::PrivateKey;
-use weft_pki::Root;
-use weft_pki::certificate_request;
+use weft_pki::{Authority, Credentials, NodeIdentity, PrivateKey, Root, certificate_request};
 use weft_proto::Role;
 use weft_proto::command::Precondition;
-use weft_proto::object::Cluster;
-use weft_proto::object::Node;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
+use weft_proto::object::{Cluster, Node};
+use weft_proto::time::{Clock, SystemClock};
 
 fn now() -> SystemTime {
     SystemClock.now()
@@ -33,11 +26,7 @@ fn founded() -> (Cluster, Vec<Node>) {
 
 fn issued(cluster: &Cluster, node: &Node) -> Credentials {
     let authority = Authority::of(cluster).unwrap();
-    let identity = NodeIdentity {
-        cluster: cluster.id,
-        role: Role::Worker,
-        node: node.id,
-    };
+    let identity = NodeIdentity { cluster: cluster.id, role: Role::Worker, node: node.id };
     let key = PrivateKey::generate().unwrap();
     let request = certificate_request(&key).unwrap();
     let ttl = cluster.settings.certificate_ttl;
@@ -59,10 +48,7 @@ fn comply(fake: &FakeProposer, n: u16) {
 }
 
 fn put(fake: &FakeProposer, cluster: Cluster) {
-    fake.write(vec![Change::Put {
-        object: cluster.into(),
-        expect: Precondition::Any,
-    }]);
+    fake.write(vec![Change::Put { object: cluster.into(), expect: Precondition::Any }]);
 }
 
 fn stage(state: &State) -> Option<String> {
@@ -90,28 +76,20 @@ fn whoever_leads_goes_on_where_the_one_before_died_at_every_step() {
         assert!(dying.is_some() && dying == next);
         if stages.len().is_multiple_of(2) {
             fake.write(dying.into_iter().collect());
-            assert_eq!(
-                fake_refuses(&fake, next),
-                Some("version"),
-                "it is not taken twice"
-            );
+            assert_eq!(fake_refuses(&fake, next), Some("version"), "it is not taken twice");
         } else {
             fake.write(next.into_iter().collect());
         }
     }
     assert_eq!(stages, ["spreading", "issuing"]);
     let view = fake.view();
-    assert_eq!(
-        view.cluster().unwrap().root_certificate,
-        new.cert().der().to_vec()
-    );
+    assert_eq!(view.cluster().unwrap().root_certificate, new.cert().der().to_vec());
     assert_eq!(plan(&successor(&fake)), None);
 }
 
 /// How a change that was decided before is refused; none if it is not.
 fn fake_refuses(fake: &FakeProposer, change: Option<Change>) -> Option<&'static str> {
-    use weft_proto::command::Command;
-    use weft_proto::command::ConflictKind;
+    use weft_proto::command::{Command, ConflictKind};
     let view = fake.view();
     let command = Command {
         id: weft_proto::CommandId::from_entropy(7_777),

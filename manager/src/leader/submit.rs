@@ -1,9 +1,7 @@
 //! Submits a plan to the Raft log in batches, and bisects a rejected batch to isolate the bad
 //! change.
 
-use crate::leader::batch::AtomicUnit;
-use crate::leader::batch::Batch;
-use crate::leader::batch::Batches;
+use crate::leader::batch::{AtomicUnit, Batch, Batches};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::future::Future;
@@ -75,11 +73,9 @@ mod tests {
     use parking_lot::Mutex;
     use std::collections::BTreeSet;
     use weft_proto::CommandId;
-    use weft_proto::command::Change;
-    use weft_proto::command::Command;
+    use weft_proto::command::{Change, Command};
     use weft_proto::object::Service;
-    use weft_proto::spec::Port;
-    use weft_proto::spec::Protocol;
+    use weft_proto::spec::{Port, Protocol};
     use weft_proto::time::Timestamp;
 
     /// An in-memory log with a limit on the size of entries.
@@ -114,10 +110,7 @@ mod tests {
 
     fn memory(services: &[&Service]) -> Memory {
         let services = services.iter().map(|one| Service::clone(one).into());
-        Memory {
-            state: Mutex::new(state(services.collect())),
-            limit: 1 << 20,
-        }
+        Memory { state: Mutex::new(state(services.collect())), limit: 1 << 20 }
     }
 
     #[tokio::test]
@@ -125,9 +118,8 @@ mod tests {
         let (web, mut huge) = (service(1, 1), service(2, 1));
         huge.spec.task.env = vec!["x".repeat(1 << 20)];
         let memory = memory(&[&web]);
-        let mut changes: Vec<Change> = (1..=2500)
-            .map(|n| Change::create(task(n.into(), &web).slot(n)))
-            .collect();
+        let mut changes: Vec<Change> =
+            (1..=2500).map(|n| Change::create(task(n.into(), &web).slot(n))).collect();
         changes.insert(1200, Change::create(task(9999, &huge)));
         let outcome = write(&memory, changes, 4).await;
         assert!(outcome.written && !outcome.interrupted);

@@ -1,28 +1,19 @@
 //! Sends log queries to the agents connected to this manager, and routes the lines to readers
 //! (swarmkit's log broker).
 
-use crate::logs::LogLines;
-use crate::logs::LogQuery;
-use crate::logs::note;
-use crate::logs::subscription::Reader;
-use crate::logs::subscription::Source;
-use crate::logs::subscription::WINDOW;
-use crate::sessions::SendError;
-use crate::sessions::SessionRegistry;
-use crate::store::State;
-use crate::store::Store;
-use futures::StreamExt;
-use futures::stream;
+use crate::logs::subscription::{Reader, Source, WINDOW};
+use crate::logs::{LogLines, LogQuery, note};
+use crate::sessions::{SendError, SessionRegistry};
+use crate::store::{State, Store};
+use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
 use weft_proto::log_order::in_order;
 use weft_proto::object::Task;
-use weft_proto::wire;
 use weft_proto::wire::manager_message::Kind as ToAgent;
+use weft_proto::{NodeId, TaskId, wire};
 
 /// Routes log queries to sessions, and lines to readers.
 pub struct LogBroker {
@@ -55,10 +46,7 @@ impl LogBroker {
     /// Creates a broker for the agents in `sessions`.
     pub fn new(store: Arc<Store>, sessions: Arc<SessionRegistry>) -> Self {
         let open = Mutex::default();
-        LogBroker {
-            store,
-            queries: Arc::new(Queries { sessions, open }),
-        }
+        LogBroker { store, queries: Arc::new(Queries { sessions, open }) }
     }
 
     /// Reads tasks of one node; `None` if its agent is not connected here.
@@ -165,10 +153,7 @@ impl Queries {
 
     /// Lets an agent send this many more chunks. Returns false if it has to be tried again.
     pub(super) fn grant(&self, node: NodeId, subscription: u64, chunks: u32) -> bool {
-        let credit = wire::LogCredit {
-            subscription,
-            chunks,
-        };
+        let credit = wire::LogCredit { subscription, chunks };
         let sent = self.sessions.send(node, ToAgent::LogCredit(credit));
         !matches!(sent, Err(SendError::Busy))
     }
@@ -193,10 +178,7 @@ pub(super) fn by_node(view: &State, tasks: &[TaskId]) -> BTreeMap<NodeId, Vec<Ar
 }
 
 fn claim(task: TaskId) -> wire::LogLine {
-    wire::LogLine {
-        task_id: task.to_string(),
-        ..wire::LogLine::default()
-    }
+    wire::LogLine { task_id: task.to_string(), ..wire::LogLine::default() }
 }
 
 fn parse(tasks: &[String]) -> Vec<TaskId> {

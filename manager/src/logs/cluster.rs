@@ -1,32 +1,22 @@
 //! Queries the logs of tasks through all managers (fan-out).
 
-use crate::logs::LogBroker;
-use crate::logs::LogLines;
-use crate::logs::LogQuery;
-use crate::logs::LogSource;
 use crate::logs::broker::by_node;
-use crate::logs::note;
+use crate::logs::{LogBroker, LogLines, LogQuery, LogSource, note};
 use crate::store::View;
-use futures::FutureExt;
-use futures::StreamExt;
 use futures::future::ready;
-use futures::stream;
+use futures::{FutureExt, StreamExt, stream};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
-use weft_proto::NodeId;
 use weft_proto::log_order::in_order;
-use weft_proto::object::NodeState;
-use weft_proto::object::Task;
-use weft_proto::wire;
+use weft_proto::object::{NodeState, Task};
 use weft_proto::wire::peer_client::PeerClient;
+use weft_proto::{NodeId, wire};
 
 /// Timeout for other managers to claim the tasks of their agents: several round trips between
 /// sites.
@@ -85,11 +75,8 @@ impl LogSource for ClusterLogs {
         });
         if !unclaimed.is_empty() {
             let peers = self.peers.channels();
-            let wanted: Vec<String> = unclaimed
-                .values()
-                .flatten()
-                .map(|task| task.id.to_string())
-                .collect();
+            let wanted: Vec<String> =
+                unclaimed.values().flatten().map(|task| task.id.to_string()).collect();
             let search = Arc::new(Search {
                 view,
                 unclaimed: Mutex::new(unclaimed),

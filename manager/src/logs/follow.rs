@@ -1,29 +1,20 @@
 //! Follows logs (`--follow`): includes tasks that start later, and resumes when an agent moves to
 //! another manager.
 
-use crate::logs::LogLines;
-use crate::logs::LogQuery;
-use crate::logs::LogSource;
 use crate::logs::subscription::SESSION_ENDED;
-use crate::store::State;
-use crate::store::Store;
-use crate::store::View;
-use futures::StreamExt;
-use futures::stream;
+use crate::logs::{LogLines, LogQuery, LogSource};
+use crate::store::{State, Store, View};
 use futures::stream::SelectAll;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use futures::{StreamExt, stream};
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
+use tokio::time::{Instant, sleep_until};
 use weft_proto::object::Task;
 use weft_proto::task_state::TaskState;
-use weft_proto::wire;
+use weft_proto::{ServiceId, TaskId, wire};
 
 /// Delay before a task's stream is resumed: an agent that lost its manager has another one by then.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -142,12 +133,7 @@ impl Following {
         let begun: Vec<TaskId> = begun.map(|task| task.id).collect();
         if !begun.is_empty() {
             self.known.extend(&begun);
-            self.open(LogQuery {
-                tasks: begun,
-                follow: true,
-                all: true,
-                ..LogQuery::default()
-            });
+            self.open(LogQuery { tasks: begun, follow: true, all: true, ..LogQuery::default() });
         }
     }
 
@@ -197,12 +183,8 @@ impl Following {
 
     fn ask_again(&mut self) {
         let now = Instant::now();
-        let due: Vec<TaskId> = self
-            .again
-            .iter()
-            .filter(|(_, at)| **at <= now)
-            .map(|(task, _)| *task)
-            .collect();
+        let due: Vec<TaskId> =
+            self.again.iter().filter(|(_, at)| **at <= now).map(|(task, _)| *task).collect();
         for task in due {
             self.again.remove(&task);
             let read = self.read.entry(task).or_default();
@@ -225,8 +207,7 @@ fn has_begun(task: &Task) -> bool {
 }
 
 fn goes_on(view: &State, task: TaskId) -> bool {
-    view.task(task)
-        .is_some_and(|task| !task.status.state.is_terminal())
+    view.task(task).is_some_and(|task| !task.status.state.is_terminal())
 }
 
 #[cfg(test)]
@@ -274,11 +255,7 @@ mod tests {
     }
 
     fn note(text: &str) -> wire::LogLine {
-        wire::LogLine {
-            node_id: "n".to_owned(),
-            note: text.to_owned(),
-            ..wire::LogLine::default()
-        }
+        wire::LogLine { node_id: "n".to_owned(), note: text.to_owned(), ..wire::LogLine::default() }
     }
 
     async fn text(lines: &mut LogLines) -> String {

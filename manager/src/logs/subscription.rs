@@ -5,19 +5,14 @@ use futures::Stream;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::Weak;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
-use std::task::Context;
-use std::task::Poll;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::Sleep;
-use tokio::time::sleep;
+use tokio::time::{Sleep, sleep};
 use tokio_util::sync::WaitForCancellationFutureOwned;
-use weft_proto::NodeId;
-use weft_proto::wire;
+use weft_proto::{NodeId, wire};
 
 use crate::logs::broker::Queries;
 
@@ -54,17 +49,8 @@ impl Source {
     pub(super) fn new(node: NodeId, tasks: BTreeMap<String, String>) -> (Source, Queue) {
         let (lines, reader) = mpsc::channel(WAITING);
         let waiting_bytes = Arc::default();
-        let queue = Queue {
-            lines: reader,
-            waiting_bytes: Arc::clone(&waiting_bytes),
-        };
-        let source = Source {
-            node,
-            tasks,
-            lines,
-            waiting_bytes,
-            dropped: 0,
-        };
+        let queue = Queue { lines: reader, waiting_bytes: Arc::clone(&waiting_bytes) };
+        let source = Source { node, tasks, lines, waiting_bytes, dropped: 0 };
         (source, queue)
     }
 
@@ -72,14 +58,8 @@ impl Source {
     /// dropped and counted.
     pub(super) fn deliver(&mut self, lines: Lines) {
         let count = lines.len();
-        let bytes: usize = lines
-            .iter()
-            .map(|line| line.line.len() + line.note.len())
-            .sum();
-        let mut lines: Lines = lines
-            .into_iter()
-            .filter_map(|line| self.checked(line))
-            .collect();
+        let bytes: usize = lines.iter().map(|line| line.line.len() + line.note.len()).sum();
+        let mut lines: Lines = lines.into_iter().filter_map(|line| self.checked(line)).collect();
         if self.dropped > 0 {
             let lost = format!("{} lines were left out: they came too fast", self.dropped);
             lines.insert(0, note(self.node, lost));
@@ -99,11 +79,7 @@ impl Source {
 
     fn checked(&self, line: wire::LogLine) -> Option<wire::LogLine> {
         let name = self.tasks.get(&line.task_id)?;
-        Some(wire::LogLine {
-            node_id: self.node.to_string(),
-            task_name: name.clone(),
-            ..line
-        })
+        Some(wire::LogLine { node_id: self.node.to_string(), task_name: name.clone(), ..line })
     }
 }
 

@@ -1,32 +1,21 @@
 //! Tests logs from an agent to a reader, over real sessions, through one manager and through two.
 
-use crate::dispatcher::tests::support::Agent;
-use crate::dispatcher::tests::support::Bed;
+use crate::dispatcher::tests::support::{Agent, Bed};
 use crate::fixture::*;
-use crate::logs::ClusterLogs;
-use crate::logs::LogBroker;
-use crate::logs::LogLines;
-use crate::logs::LogQuery;
-use crate::logs::LogSource;
-use crate::logs::Peers;
-use crate::logs::subscription::WAITING;
-use crate::logs::subscription::WINDOW;
+use crate::logs::subscription::{WAITING, WINDOW};
+use crate::logs::{ClusterLogs, LogBroker, LogLines, LogQuery, LogSource, Peers};
 use futures::StreamExt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_stream::wrappers::TcpListenerStream;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
 use tonic::transport::Channel;
-use weft_proto::NodeId;
-use weft_proto::object::NodeState;
-use weft_proto::object::Object;
+use tonic::{Request, Response, Status};
+use weft_proto::object::{NodeState, Object};
 use weft_proto::task_state::TaskState;
-use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as FromAgent;
 use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::wire::peer_server;
+use weft_proto::{NodeId, wire};
 
 const CEILING: Duration = Duration::from_secs(10);
 
@@ -65,11 +54,7 @@ fn line(task: u128, text: &str) -> wire::LogLine {
 }
 
 fn chunk(subscription: u64, lines: Vec<wire::LogLine>, end: bool) -> FromAgent {
-    FromAgent::Log(wire::LogChunk {
-        subscription,
-        lines,
-        end,
-    })
+    FromAgent::Log(wire::LogChunk { subscription, lines, end })
 }
 
 async fn request(agent: &mut Agent) -> wire::LogRequest {
@@ -100,18 +85,12 @@ async fn cancelled(agent: &mut Agent) -> u64 {
 }
 
 async fn next(lines: &mut LogLines) -> Option<wire::LogLine> {
-    tokio::time::timeout(CEILING, lines.next())
-        .await
-        .expect("no line comes")
+    tokio::time::timeout(CEILING, lines.next()).await.expect("no line comes")
 }
 
 async fn texts(lines: LogLines) -> Vec<String> {
     let all = lines.map(|line| match line.note.as_str() {
-        "" => format!(
-            "{}: {}",
-            line.task_name,
-            String::from_utf8_lossy(&line.line)
-        ),
+        "" => format!("{}: {}", line.task_name, String::from_utf8_lossy(&line.line)),
         note => note.to_owned(),
     });
     let mut all: Vec<String> = tokio::time::timeout(CEILING, all.collect()).await.unwrap();
@@ -140,9 +119,7 @@ async fn lines_come_from_the_agent_to_the_reader() {
     assert_eq!(asked.task_ids, [task_id(1).to_string()]);
     assert_eq!((asked.tail, asked.follow, asked.all), (10, false, false));
     let id = asked.subscription;
-    agent
-        .say(chunk(id, vec![line(1, "one"), line(1, "two")], false))
-        .await;
+    agent.say(chunk(id, vec![line(1, "one"), line(1, "two")], false)).await;
     agent.say(chunk(id, vec![line(1, "three")], true)).await;
     let expected = ["svc1.1: one", "svc1.1: three", "svc1.1: two"];
     assert_eq!(texts(lines).await, expected, "and then the stream ends");
@@ -175,9 +152,7 @@ async fn an_agent_speaks_for_its_own_tasks_and_queries_only() {
     let mut own = line(1, "own");
     own.node_id = node_id(2).to_string();
     own.task_name = "root.1".to_owned();
-    first
-        .say(chunk(id, vec![line(2, "forged"), own], false))
-        .await;
+    first.say(chunk(id, vec![line(2, "forged"), own], false)).await;
     let got = next(&mut lines).await.unwrap();
     assert_eq!(got.line, b"own");
     assert_eq!(got.node_id, node_id(1).to_string());
@@ -249,10 +224,7 @@ async fn the_logs_of_several_nodes_are_in_the_order_of_time() {
     let lines = alone(&bed).logs(query(&[1, 2], false));
     for (agent, task, times) in [(&mut first, 1, [3, 4, 9]), (&mut second, 2, [1, 5, 6])] {
         let id = request(agent).await.subscription;
-        let at = |at_ms| wire::LogLine {
-            at_ms,
-            ..line(task, "x")
-        };
+        let at = |at_ms| wire::LogLine { at_ms, ..line(task, "x") };
         agent.say(chunk(id, times.map(at).into(), true)).await;
     }
     let times = lines.map(|line| line.at_ms).collect::<Vec<_>>();
@@ -374,9 +346,7 @@ async fn lines_of_agents_at_another_manager_are_relayed() {
     let relay = peer_server::PeerServer::new(Relay(Arc::clone(&there.logs)));
     let server = tonic::transport::Server::builder().add_service(relay);
     let serving = tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-    let channel = Channel::from_shared(format!("http://{addr}"))
-        .unwrap()
-        .connect_lazy();
+    let channel = Channel::from_shared(format!("http://{addr}")).unwrap().connect_lazy();
     let (mut near, ..) = here.session(&node(1)).await;
     let (mut far, ..) = there.session(&node(2)).await;
 
@@ -386,11 +356,8 @@ async fn lines_of_agents_at_another_manager_are_relayed() {
     near.say(chunk(id, vec![line(1, "near")], true)).await;
     let id = request(&mut far).await.subscription;
     far.say(chunk(id, vec![line(2, "far")], true)).await;
-    let expected = [
-        "node n3 is down: logs of svc1.3 cannot be read",
-        "svc1.1: near",
-        "svc1.2: far",
-    ];
+    let expected =
+        ["node n3 is down: logs of svc1.3 cannot be read", "svc1.1: near", "svc1.2: far"];
     assert_eq!(lines.await.unwrap(), expected);
     serving.abort();
 }

@@ -1,6 +1,5 @@
 use super::*;
-use crate::fixture::cluster;
-use crate::fixture::node;
+use crate::fixture::{cluster, node};
 use crate::propose::fake::FakeProposer;
 use parking_lot::Mutex;
 use tonic::Code;
@@ -55,11 +54,7 @@ fn world(nodes: Vec<Node>, members: Vec<wire::ManagerMember>) -> World {
     let fake = Arc::new(FakeProposer::new(objects));
     let fake_members = Arc::new(FakeMembers(Mutex::new(members)));
     let service = MembershipService::new(fake.clone(), fake_members.clone());
-    World {
-        fake,
-        members: fake_members,
-        service,
-    }
+    World { fake, members: fake_members, service }
 }
 
 fn addr(text: &str) -> SocketAddr {
@@ -69,17 +64,11 @@ fn addr(text: &str) -> SocketAddr {
 /// The removal is delayed as an election would delay it: the response must wait for it.
 #[tokio::test]
 async fn a_leaving_manager_is_told_so_only_when_its_voice_counts_no_longer() {
-    let world = world(
-        vec![manager(1), manager(2)],
-        vec![member(1, true), member(2, true)],
-    );
+    let world = world(vec![manager(1), manager(2)], vec![member(1, true), member(2, true)]);
     let service = world.service.clone();
     let leaving = tokio::spawn(async move { service.remove_node(node(2).id, false).await });
     sleep(POLL_INTERVAL * 20).await;
-    assert!(
-        world.fake.view().node(node(2).id).is_none(),
-        "it is written down at once"
-    );
+    assert!(world.fake.view().node(node(2).id).is_none(), "it is written down at once");
     assert!(!leaving.is_finished(), "its vote is still needed");
     world.members.0.lock().pop();
     leaving.await.unwrap().unwrap();
@@ -89,16 +78,9 @@ async fn a_leaving_manager_is_told_so_only_when_its_voice_counts_no_longer() {
 async fn a_manager_whose_voice_is_needed_cannot_leave() {
     let members = vec![member(1, true), member(2, true), member(3, false)];
     let world = world(vec![manager(1), manager(2), manager(3)], members);
-    let refused = world
-        .service
-        .remove_node(node(2).id, false)
-        .await
-        .unwrap_err();
+    let refused = world.service.remove_node(node(2).id, false).await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert!(
-        refused.message().contains("without n2 there is no quorum"),
-        "{refused}"
-    );
+    assert!(refused.message().contains("without n2 there is no quorum"), "{refused}");
     assert_eq!(world.fake.proposals(), 0);
 }
 
@@ -139,11 +121,7 @@ async fn nobody_becomes_a_manager_by_saying_so_or_takes_anothers_address() {
     let refused = world.service.announce(node(2).id, taken).await.unwrap_err();
     assert_eq!(refused.code(), Code::AlreadyExists);
     let nowhere = addr("0.0.0.0:2377");
-    let refused = world
-        .service
-        .announce(node(2).id, nowhere)
-        .await
-        .unwrap_err();
+    let refused = world.service.announce(node(2).id, nowhere).await.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
     assert_eq!(world.fake.proposals(), 0);
 }

@@ -6,19 +6,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::Code;
-use tonic::Status;
 use tonic::server::NamedService;
-use tower::Layer;
-use tower::Service;
-use weft_proto::metrics::Counter;
-use weft_proto::metrics::Histogram;
-use weft_proto::metrics::Kind;
-use weft_proto::metrics::Page;
+use tonic::{Code, Status};
+use tower::{Layer, Service};
+use weft_proto::metrics::{Counter, Histogram, Kind, Page};
 
 /// Bounds for counting calls: from a read in memory to a wait for a lost majority.
 const CALL_TIMES: &[Duration] = &[
@@ -102,10 +96,7 @@ impl<S> Layer<S> for CallCounts {
     type Service = Counted<S>;
 
     fn layer(&self, inner: S) -> Counted<S> {
-        Counted {
-            inner,
-            counts: self.clone(),
-        }
+        Counted { inner, counts: self.clone() }
     }
 }
 

@@ -4,12 +4,9 @@ use crate::quorum::Margin;
 use crate::store::State;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use weft_proto::metrics::Counter;
-use weft_proto::metrics::Kind;
-use weft_proto::metrics::Page;
+use weft_proto::metrics::{Counter, Kind, Page};
 use weft_proto::wire::ManagerMember;
-use weft_raft::RaftId;
-use weft_raft::RaftStatus;
+use weft_raft::{RaftId, RaftStatus};
 
 /// Counts new leaders for as long as it is polled.
 pub async fn count_leaders(mut status: watch::Receiver<RaftStatus>, leaders: Counter) {
@@ -50,16 +47,8 @@ pub(super) fn write(
             "Whether this manager knows a leader that works.",
             u64::from(members.iter().any(|member| member.leader)),
         ),
-        (
-            "weft_raft_term",
-            "Term, which each election increases.",
-            status.term,
-        ),
-        (
-            "weft_raft_log_index",
-            "Index of the last entry in this manager's log.",
-            status.last_log,
-        ),
+        ("weft_raft_term", "Term, which each election increases.", status.term),
+        ("weft_raft_log_index", "Index of the last entry in this manager's log.", status.last_log),
         (
             "weft_raft_commit_index",
             "Index of the last committed entry that this manager knows.",
@@ -70,11 +59,7 @@ pub(super) fn write(
             "Index of the last entry that this manager has applied.",
             status.last_applied,
         ),
-        (
-            "weft_raft_voters",
-            "Managers with a vote.",
-            count(margin.voters),
-        ),
+        ("weft_raft_voters", "Managers with a vote.", count(margin.voters)),
         (
             "weft_raft_voters_reachable",
             "Managers with a vote that answer, as far as this one knows.",
@@ -95,10 +80,7 @@ pub(super) fn write(
     );
     for member in members {
         let id = member.node_id.as_str();
-        reachable.sample(
-            &[("manager", hostname(id)), ("manager_id", id)],
-            member.reachable,
-        );
+        reachable.sample(&[("manager", hostname(id)), ("manager_id", id)], member.reachable);
     }
     let mut lag = page.family(
         Kind::Gauge,
@@ -106,9 +88,7 @@ pub(super) fn write(
         "Entries of the log that another manager has not written yet; only the leader knows.",
     );
     for (id, follower) in status.followers.iter().filter(|_| status.is_leader) {
-        let behind = status
-            .last_log
-            .saturating_sub(follower.matched.unwrap_or_default());
+        let behind = status.last_log.saturating_sub(follower.matched.unwrap_or_default());
         if let Some(member) = status.members.get(id) {
             let id = member.node_id.as_str();
             lag.sample(&[("manager", hostname(id)), ("manager_id", id)], behind);
@@ -124,11 +104,9 @@ fn count(number: usize) -> u64 {
 mod tests {
     use super::*;
     use crate::fixture;
-    use std::collections::BTreeMap;
-    use std::collections::BTreeSet;
+    use std::collections::{BTreeMap, BTreeSet};
     use std::time::Duration;
-    use weft_raft::Follower;
-    use weft_raft::Member;
+    use weft_raft::{Follower, Member};
 
     fn member(n: u16) -> Member {
         Member {
@@ -140,10 +118,7 @@ mod tests {
 
     /// The first of two members, with this term and leader.
     fn status(term: u64, leader: Option<Member>, now: Instant) -> RaftStatus {
-        let follower = Follower {
-            matched: Some(7),
-            last_ack: Some(now),
-        };
+        let follower = Follower { matched: Some(7), last_ack: Some(now) };
         RaftStatus {
             me: member(1),
             leader,

@@ -15,10 +15,7 @@ use futures::future::BoxFuture;
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
-use weft_proto::metrics::Counter;
-use weft_proto::metrics::Kind;
-use weft_proto::metrics::Page;
-use weft_proto::metrics::Source;
+use weft_proto::metrics::{Counter, Kind, Page, Source};
 use weft_raft::RaftNode;
 
 /// Metrics of a manager.

@@ -6,16 +6,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use weft_pki::RootCert;
-use weft_proto::metrics::Kind;
-use weft_proto::metrics::Labels;
-use weft_proto::metrics::Page;
-use weft_proto::object::NodeState;
-use weft_proto::object::Service;
-use weft_proto::object::UpdateState;
-use weft_proto::spec::Availability;
-use weft_proto::spec::Mode;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::stack_of;
+use weft_proto::metrics::{Kind, Labels, Page};
+use weft_proto::object::{NodeState, Service, UpdateState};
+use weft_proto::spec::{Availability, Mode, SecretOrConfigKind, stack_of};
 use weft_proto::task_state::TASK_STATES;
 
 /// Writes a page of the state.
@@ -91,11 +84,8 @@ fn write_nodes(page: &mut Page, state: &State) {
             (node, [("node", hostname), ("node_id", node.id.as_str())])
         })
         .collect();
-    let mut up = page.family(
-        Kind::Gauge,
-        "weft_node_up",
-        "Whether a node is ready, as managers see it.",
-    );
+    let mut up =
+        page.family(Kind::Gauge, "weft_node_up", "Whether a node is ready, as managers see it.");
     for (node, labels) in &nodes {
         up.sample(labels, node.status.state == NodeState::Ready);
     }
@@ -177,8 +167,7 @@ mod tests {
     use super::*;
     use crate::fixture;
     use crate::fixture::TaskFixture;
-    use weft_proto::object::Object;
-    use weft_proto::object::UpdateStatus;
+    use weft_proto::object::{Object, UpdateStatus};
     use weft_proto::task_state::TaskState;
     use weft_proto::time::Timestamp;
 
@@ -196,13 +185,8 @@ mod tests {
         let mut drained = fixture::node(2);
         drained.spec.availability = Availability::Drain;
         let id = drained.id;
-        let objects: Vec<Object> = vec![
-            fixture::cluster().into(),
-            node.into(),
-            drained.into(),
-            web.into(),
-            runs.into(),
-        ];
+        let objects: Vec<Object> =
+            vec![fixture::cluster().into(), node.into(), drained.into(), web.into(), runs.into()];
         let text = page(&fixture::state(objects)).into_text();
         let labels = "{service=\"svc1\",stack=\"shop\",mode=\"replicated\"}";
         for line in [

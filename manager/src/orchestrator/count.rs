@@ -1,13 +1,10 @@
 //! Counts the running and desired tasks of a service (the replicas column).
 
-use crate::orchestrator::eligible::NodeEligibility;
-use crate::orchestrator::eligible::is_up;
-use crate::orchestrator::eligible::node_eligibility;
+use crate::orchestrator::eligible::{NodeEligibility, is_up, node_eligibility};
 use crate::orchestrator::job;
 use crate::store::State;
 use std::collections::BTreeSet;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
+use weft_proto::object::{Service, Task};
 use weft_proto::spec::Mode;
 use weft_proto::task_state::TaskState;
 
@@ -48,11 +45,7 @@ pub fn count(state: &State, service: &Service) -> Count {
         true => done.len().min(wanted),
         false => 0,
     };
-    Count {
-        running: number(running),
-        wanted: number(wanted),
-        completed: number(completed),
-    }
+    Count { running: number(running), wanted: number(wanted), completed: number(completed) }
 }
 
 fn is_running(state: &State, task: &Task) -> bool {

@@ -2,12 +2,8 @@
 
 use crate::store::State;
 use std::sync::Arc;
-use weft_proto::object::Feature;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::Task;
-use weft_proto::spec::Availability;
-use weft_proto::spec::TaskSpec;
+use weft_proto::object::{Feature, Node, NodeState, Task};
+use weft_proto::spec::{Availability, TaskSpec};
 
 /// Reason to replace a task on its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,9 +38,7 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
             Availability::Drain => Some(Eviction::MustMove("its node is drained".to_owned())),
             Availability::Active | Availability::Pause => {
                 let asked = task.moving.then_some(Eviction::Rebalanced);
-                spec_mismatch(node, &task.spec)
-                    .map(Eviction::MustMove)
-                    .or(asked)
+                spec_mismatch(node, &task.spec).map(Eviction::MustMove).or(asked)
             }
         },
     }
@@ -100,8 +94,7 @@ pub(super) fn node_eligibility(node: &Node, spec: &TaskSpec) -> NodeEligibility 
 mod tests {
     use super::*;
     use crate::fixture::node;
-    use weft_proto::spec::Image;
-    use weft_proto::spec::Runtime;
+    use weft_proto::spec::{Image, Runtime};
 
     #[test]
     fn a_global_service_leaves_out_nodes_that_its_image_is_not_made_for() {

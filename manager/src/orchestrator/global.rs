@@ -1,20 +1,16 @@
 //! Plans global services: one task on every eligible node (a DaemonSet). The slot is the node's
 //! number.
 
-use crate::orchestrator::eligible::NodeEligibility;
-use crate::orchestrator::eligible::node_eligibility;
-use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::plan_builder::SlotKey;
+use crate::orchestrator::eligible::{NodeEligibility, node_eligibility};
+use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
 use crate::orchestrator::reconcile;
 use crate::orchestrator::slot_history::SlotHistory;
 use crate::orchestrator::slot_tasks::Slot;
 use crate::store::State;
 use std::collections::BTreeMap;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::object::Node;
-use weft_proto::object::Service;
+use weft_proto::object::{Node, Service};
 use weft_proto::task_state::DesiredState;
+use weft_proto::{NodeId, ServiceId};
 
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
     let state = builder.state;
@@ -23,10 +19,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
     for node in state.nodes() {
         let history = histories.remove(&node.id).unwrap_or_default();
         match node_eligibility(node, &service.spec.task) {
-            NodeEligibility::Run => slots.push(Slot {
-                key: slot_key(node, 0),
-                history,
-            }),
+            NodeEligibility::Run => slots.push(Slot { key: slot_key(node, 0), history }),
             NodeEligibility::KeepRunning => {}
             NodeEligibility::Exclude(why) => stop_excluded(builder, &history, &why),
         }
@@ -52,11 +45,7 @@ pub(super) fn histories_by_node(
 }
 
 pub(super) fn slot_key(node: &Node, iteration: u64) -> SlotKey {
-    SlotKey {
-        slot: node.number.get().into(),
-        node: Some(node.id),
-        iteration,
-    }
+    SlotKey { slot: node.number.get().into(), node: Some(node.id), iteration }
 }
 
 /// Stops tasks on a node that is not eligible any more. Their records stay.

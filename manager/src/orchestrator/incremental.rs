@@ -1,17 +1,12 @@
 //! Plans incrementally: only for services that changed since the last round, or whose timer
 //! expired.
 
-use crate::orchestrator::Dirty;
-use crate::orchestrator::Plan;
-use crate::orchestrator::RequeueTimers;
-use crate::orchestrator::affected;
-use crate::orchestrator::plan_some;
+use crate::orchestrator::{Dirty, Plan, RequeueTimers, affected, plan_some};
 use crate::store::State;
 use std::collections::BTreeSet;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
 use weft_proto::object::ObjectKey;
 use weft_proto::time::Timestamp;
+use weft_proto::{ServiceId, TaskId};
 
 /// Approximate limit of changes per plan. The store remembers as many of the last changes; after
 /// more, everybody who follows the state needs a full resync, the leader's own loops too.
@@ -76,8 +71,7 @@ impl Orchestrator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::service;
-    use crate::fixture::state;
+    use crate::fixture::{service, state};
 
     #[test]
     fn what_a_plan_has_no_room_for_is_in_the_next() {

@@ -1,32 +1,18 @@
 //! Plans jobs: runs each slot until a task exits with code 0, once or on a cron schedule.
 
-use crate::orchestrator::eligible::Eviction;
-use crate::orchestrator::eligible::NodeEligibility;
-use crate::orchestrator::eligible::eviction;
-use crate::orchestrator::eligible::is_up;
-use crate::orchestrator::eligible::node_eligibility;
-use crate::orchestrator::global::histories_by_node;
-use crate::orchestrator::global::remove_tasks_of_removed_nodes;
-use crate::orchestrator::global::slot_key;
-use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::plan_builder::SlotKey;
-use crate::orchestrator::restart::Restart;
-use crate::orchestrator::restart::decide;
-use crate::orchestrator::schedule::Tick;
-use crate::orchestrator::schedule::tick;
-use crate::orchestrator::slot_history::SlotHistory;
-use crate::orchestrator::slot_history::task_histories;
+use crate::orchestrator::eligible::{Eviction, NodeEligibility, eviction, is_up, node_eligibility};
+use crate::orchestrator::global::{histories_by_node, remove_tasks_of_removed_nodes, slot_key};
+use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
+use crate::orchestrator::restart::{Restart, decide};
+use crate::orchestrator::schedule::{Tick, tick};
+use crate::orchestrator::slot_history::{SlotHistory, task_histories};
 use crate::orchestrator::slot_tasks::Slot;
 use crate::orchestrator::take_over::take_over;
 use crate::store::State;
 use std::collections::BTreeMap;
-use weft_proto::object::JobRun;
-use weft_proto::object::Node;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
+use weft_proto::object::{JobRun, Node, Service, Task};
 use weft_proto::spec::Mode;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
@@ -66,10 +52,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
         None => false,
     };
     if begins {
-        run = JobRun {
-            started: now,
-            ..JobRun::new(run.iteration.saturating_add(1))
-        };
+        run = JobRun { started: now, ..JobRun::new(run.iteration.saturating_add(1)) };
     }
     if service.run != Some(run) {
         let mut service = service.clone();
@@ -80,9 +63,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
     if !begins {
         advance_run(builder, service, &slots, run);
     }
-    taken_over
-        .into_iter()
-        .for_each(|task| builder.take_over(task));
+    taken_over.into_iter().for_each(|task| builder.take_over(task));
 }
 
 /// Returns true if nothing more happens in this run: each slot completed, failed for good, or is on
@@ -141,11 +122,7 @@ fn numbered_slots(
     run: JobRun,
 ) -> impl Iterator<Item = Slot> {
     (1..=completions).map(move |number| Slot {
-        key: SlotKey {
-            slot: number,
-            node: None,
-            iteration: run.iteration,
-        },
+        key: SlotKey { slot: number, node: None, iteration: run.iteration },
         history: histories.remove(&number).unwrap_or_default(),
     })
 }
@@ -154,11 +131,7 @@ fn numbered_slots(
 /// catches up when it returns; one that joined later takes no part.
 fn takes_part(node: &Node, service: &Service, run: JobRun) -> bool {
     let was_there = node.meta.created_at <= run.started;
-    was_there
-        && !matches!(
-            node_eligibility(node, &service.spec.task),
-            NodeEligibility::Exclude(_)
-        )
+    was_there && !matches!(node_eligibility(node, &service.spec.task), NodeEligibility::Exclude(_))
 }
 
 fn global_slots(builder: &mut PlanBuilder<'_>, service: &Service, run: JobRun) -> Vec<Slot> {
@@ -172,11 +145,7 @@ fn global_slots(builder: &mut PlanBuilder<'_>, service: &Service, run: JobRun) -
             slots.push(Slot { key, history });
         } else {
             for task in history.wanted() {
-                builder.end(
-                    task,
-                    DesiredState::Shutdown,
-                    "its node takes no part any more",
-                );
+                builder.end(task, DesiredState::Shutdown, "its node takes no part any more");
             }
         }
     }
@@ -191,18 +160,12 @@ fn advance_run(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot],
     for slot in slots {
         for task in slot.history.tasks.iter().filter(|t| !is_of(t, run)) {
             waits |= task.is_wanted();
-            builder.end(
-                task,
-                DesiredState::Shutdown,
-                "the next run of the job begins",
-            );
+            builder.end(task, DesiredState::Shutdown, "the next run of the job begins");
         }
     }
     if waits
         || run.closed
-        || slots
-            .iter()
-            .any(|slot| slot.history.is_stopping(builder) && !slot.has(run))
+        || slots.iter().any(|slot| slot.history.is_stopping(builder) && !slot.has(run))
     {
         return;
     }
@@ -216,10 +179,9 @@ fn advance_run(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot],
         }
     }
     let room = match service.spec.mode {
-        Mode::ReplicatedJob {
-            max_concurrent: most @ 1..,
-            ..
-        } => usize::try_from(most).unwrap_or(usize::MAX),
+        Mode::ReplicatedJob { max_concurrent: most @ 1.., .. } => {
+            usize::try_from(most).unwrap_or(usize::MAX)
+        }
         Mode::ReplicatedJob { .. } | Mode::GlobalJob | Mode::Replicated { .. } | Mode::Global => {
             usize::MAX
         }
@@ -298,10 +260,7 @@ fn is_of(task: &Task, run: JobRun) -> bool {
 
 /// Returns true if a task of the run exited with code 0.
 pub(super) fn is_done(history: &SlotHistory, run: JobRun) -> bool {
-    history
-        .tasks
-        .iter()
-        .any(|task| is_of(task, run) && task.status.state == TaskState::Complete)
+    history.tasks.iter().any(|task| is_of(task, run) && task.status.state == TaskState::Complete)
 }
 
 /// Returns true if the slot's node is down, or has no task and accepts none. Nobody knows when it

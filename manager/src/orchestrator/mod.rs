@@ -45,33 +45,22 @@ mod work_queue;
 #[cfg(test)]
 mod tests;
 
-pub use count::Count;
-pub use count::count;
+pub use count::{Count, count};
 pub use eligible::lost_with;
 pub use incremental::Orchestrator;
-pub use pending_reason::PendingReason;
-pub use pending_reason::pending_reasons;
-pub use rollback::is_there;
-pub use rollback::restored;
-pub use spec_change::NoPrevious;
-pub use spec_change::first_run;
-pub use spec_change::refreshed;
-pub use spec_change::rolled_back;
-pub use spec_change::updated;
-pub use stopped::started;
-pub use stopped::stopped;
-pub use work_queue::Dirty;
-pub use work_queue::RequeueTimers;
-pub use work_queue::affected;
+pub use pending_reason::{PendingReason, pending_reasons};
+pub use rollback::{is_there, restored};
+pub use spec_change::{NoPrevious, first_run, refreshed, rolled_back, updated};
+pub use stopped::{started, stopped};
+pub use work_queue::{Dirty, RequeueTimers, affected};
 
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::store::State;
 use std::collections::BTreeMap;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
 use weft_proto::command::Change;
 use weft_proto::spec::Mode;
 use weft_proto::time::Timestamp;
+use weft_proto::{ServiceId, TaskId};
 
 /// Changes of tasks and services, and when to plan again even if nothing changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,10 +4,8 @@
 use crate::orchestrator::plan_builder::PlanBuilder;
 use std::time::Duration;
 use weft_proto::ServiceId;
-use weft_proto::object::NodeState;
-use weft_proto::object::Task;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{NodeState, Task};
+use weft_proto::task_state::{DesiredState, TaskState};
 
 /// How long a node may be down before its tasks are orphaned and their addresses are free again. A
 /// day, as in swarmkit: until then the node may come back and stop them itself.
@@ -15,10 +13,7 @@ const GIVE_UP: Duration = Duration::from_secs(24 * 3600);
 
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: ServiceId) {
     let state = builder.state;
-    for task in state
-        .tasks_of_service(service)
-        .filter(|task| !task.status.state.is_terminal())
-    {
+    for task in state.tasks_of_service(service).filter(|task| !task.status.state.is_terminal()) {
         if builder.is_planned(task) {
             continue;
         }

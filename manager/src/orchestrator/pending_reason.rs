@@ -3,22 +3,17 @@
 
 use crate::orchestrator::plan_builder::SlotKey;
 use crate::orchestrator::reconcile::MOVE_DEADLINE;
-use crate::orchestrator::restart;
 use crate::orchestrator::slot_history::task_histories;
-use crate::orchestrator::slot_tasks::OutdatedTask;
-use crate::orchestrator::slot_tasks::ReplaceCause;
-use crate::orchestrator::slot_tasks::Slot;
-use crate::orchestrator::slot_tasks::SlotTasks;
+use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
 use crate::orchestrator::take_over::take_over;
-use crate::orchestrator::update;
+use crate::orchestrator::{restart, update};
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
 use weft_proto::object::Service;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
+use weft_proto::{ServiceId, TaskId};
 
 /// Reason why a task waits.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,11 +46,7 @@ pub fn pending_reasons(state: &State, service: ServiceId) -> BTreeMap<TaskId, Pe
     let tasks: Vec<SlotTasks> = histories
         .into_iter()
         .map(|(number, history)| {
-            let key = SlotKey {
-                slot: number,
-                node: None,
-                iteration: 0,
-            };
+            let key = SlotKey { slot: number, node: None, iteration: 0 };
             Slot { key, history }.classify(state, service, paused)
         })
         .collect();
@@ -96,13 +87,7 @@ fn replaced(
             until: node.map(|node| node.meta.updated_at.after(MOVE_DEADLINE)),
         };
     }
-    let rollback = service
-        .update
-        .as_ref()
-        .is_some_and(|s| s.state.is_rollback());
+    let rollback = service.update.as_ref().is_some_and(|s| s.state.is_rollback());
     let what = if rollback { "rollback" } else { "update" };
-    PendingReason {
-        why: format!("waits for its turn in the {what}"),
-        until: turn,
-    }
+    PendingReason { why: format!("waits for its turn in the {what}"), until: turn }
 }

@@ -4,18 +4,12 @@ use crate::orchestrator::Plan;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
 use weft_proto::command::Change;
-use weft_proto::object::Meta;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
+use weft_proto::object::{Meta, Service, Task, TaskStatus};
 use weft_proto::spec::ServiceSpec;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, ServiceId, TaskId};
 
 #[derive(Debug)]
 enum Edit {
@@ -163,13 +157,11 @@ impl<'a> PlanBuilder<'a> {
     /// before starts.
     pub(super) fn finish(self, id: ServiceId, plan: &mut Plan) {
         plan.changes.extend(self.service.map(Change::update));
-        plan.changes
-            .extend(self.edits.into_values().map(|edit| match edit {
-                Edit::Put(task) => Change::update(*task),
-                Edit::Remove(task) => Change::remove(Task::clone(&task)),
-            }));
-        plan.changes
-            .extend(self.created.into_iter().map(Change::create));
+        plan.changes.extend(self.edits.into_values().map(|edit| match edit {
+            Edit::Put(task) => Change::update(*task),
+            Edit::Remove(task) => Change::remove(Task::clone(&task)),
+        }));
+        plan.changes.extend(self.created.into_iter().map(Change::create));
         if let Some(at) = self.wake {
             plan.wakes.insert(id, at);
             plan.wake_at = Some(plan.wake_at.map_or(at, |earlier| earlier.min(at)));

@@ -3,24 +3,18 @@
 
 use crate::orchestrator::eligible::is_up;
 use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::restart::Restart;
-use crate::orchestrator::restart::decide;
+use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::slot_history::is_current;
-use crate::orchestrator::slot_tasks::OutdatedTask;
-use crate::orchestrator::slot_tasks::ReplaceCause;
-use crate::orchestrator::slot_tasks::Slot;
-use crate::orchestrator::slot_tasks::SlotTasks;
+use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
 use crate::orchestrator::take_over::take_over;
 use crate::orchestrator::update;
 use crate::orchestrator::update::UpdateProgress;
 use crate::volumes;
 use std::sync::Arc;
 use std::time::Duration;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
+use weft_proto::object::{Service, Task};
 use weft_proto::spec::UpdateOrder;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
 /// How long a task that must move keeps serving while its replacement does not run, counted from
@@ -38,27 +32,18 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, mut slots: 
     let histories = slots.iter_mut().map(|slot| &mut slot.history);
     let taken_over = take_over(builder.state, service, histories);
     plan_slots(builder, service, &slots, paused);
-    taken_over
-        .into_iter()
-        .for_each(|task| builder.take_over(task));
+    taken_over.into_iter().for_each(|task| builder.take_over(task));
 }
 
 fn plan_slots(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot], paused: bool) {
-    let tasks: Vec<SlotTasks> = slots
-        .iter()
-        .map(|slot| slot.classify(builder.state, service, paused))
-        .collect();
+    let tasks: Vec<SlotTasks> =
+        slots.iter().map(|slot| slot.classify(builder.state, service, paused)).collect();
     let Some(progress) = update::advance(builder, service, slots, &tasks) else {
         // The spec was rolled back or the update paused: the next round continues from there.
         return;
     };
-    let mut reconciler = SlotReconciler {
-        builder,
-        service,
-        progress,
-        replacing: 0,
-        rebalancing: 0,
-    };
+    let mut reconciler =
+        SlotReconciler { builder, service, progress, replacing: 0, rebalancing: 0 };
     let mut waiting = Vec::new();
     for (slot, tasks) in slots.iter().zip(&tasks) {
         if reconciler.reconcile(slot, tasks) == Reconciled::AwaitsReplacement {
@@ -104,15 +89,10 @@ impl SlotReconciler<'_, '_> {
     /// Stops outdated tasks, since the current one runs.
     fn stop_outdated(&mut self, slot: &Slot, tasks: &SlotTasks, current: &Task) {
         for outdated in &tasks.outdated {
-            self.builder
-                .end(&outdated.task, DesiredState::Shutdown, &outdated.why);
+            self.builder.end(&outdated.task, DesiredState::Shutdown, &outdated.why);
         }
         let replaced = slot.history.was_replaced() || !tasks.outdated.is_empty();
-        if replaced
-            && !self
-                .builder
-                .is_due(current.status.at.after(self.progress.min_ready))
-        {
+        if replaced && !self.builder.is_due(current.status.at.after(self.progress.min_ready)) {
             self.replacing += 1;
         }
     }
@@ -213,27 +193,19 @@ impl SlotReconciler<'_, '_> {
             let due = self.move_deadline(slot, outdated);
             if self.builder.is_due(due) {
                 let minutes = MOVE_DEADLINE.as_secs() / 60;
-                let why = format!(
-                    "{}, and no other one ran within {minutes} min: {why}",
-                    outdated.why
-                );
-                self.builder
-                    .end(&outdated.task, DesiredState::Shutdown, &why);
+                let why =
+                    format!("{}, and no other one ran within {minutes} min: {why}", outdated.why);
+                self.builder.end(&outdated.task, DesiredState::Shutdown, &why);
             }
         }
     }
 
     fn move_deadline(&self, slot: &Slot, outdated: &OutdatedTask) -> Timestamp {
-        let node = outdated
-            .task
-            .node
-            .and_then(|id| self.builder.state.node(id));
+        let node = outdated.task.node.and_then(|id| self.builder.state.node(id));
         let told = node.map_or(self.builder.now, |node| node.meta.updated_at);
         let tasks = slot.history.tasks.iter();
-        let newer: Vec<&Arc<Task>> = tasks
-            .skip_while(|task| task.id != outdated.task.id)
-            .skip(1)
-            .collect();
+        let newer: Vec<&Arc<Task>> =
+            tasks.skip_while(|task| task.id != outdated.task.id).skip(1).collect();
         let failed = newer.iter().filter(|t| t.status.state.is_terminal());
         let grace = match newer.first() {
             Some(first) if failed.count() < MOVE_ATTEMPTS => {
@@ -260,10 +232,7 @@ impl SlotReconciler<'_, '_> {
         for (slot, tasks) in begin.chain(rebalancing.into_iter().take(left)) {
             let order = self.progress.config.order;
             // Another node can take it, so start it there first and avoid downtime.
-            let moves = tasks
-                .outdated
-                .iter()
-                .any(|s| s.cause != ReplaceCause::SpecChanged);
+            let moves = tasks.outdated.iter().any(|s| s.cause != ReplaceCause::SpecChanged);
             // Its data stays, so another node cannot.
             let state = self.builder.state;
             let stays = { tasks.outdated.iter() }.any(|outdated| {
@@ -275,8 +244,7 @@ impl SlotReconciler<'_, '_> {
                 self.create(slot);
             } else {
                 for outdated in &tasks.outdated {
-                    self.builder
-                        .end(&outdated.task, DesiredState::Shutdown, &outdated.why);
+                    self.builder.end(&outdated.task, DesiredState::Shutdown, &outdated.why);
                 }
             }
         }

@@ -1,7 +1,6 @@
 //! Plans replicated services: one task in each of the slots 1 to N.
 
-use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::plan_builder::SlotKey;
+use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
 use crate::orchestrator::reconcile;
 use crate::orchestrator::slot_history::task_histories;
 use crate::orchestrator::slot_tasks::Slot;
@@ -20,11 +19,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, replicas: u
     }
     let slots: Vec<Slot> = (1..=replicas)
         .map(|number| Slot {
-            key: SlotKey {
-                slot: number,
-                node: None,
-                iteration: 0,
-            },
+            key: SlotKey { slot: number, node: None, iteration: 0 },
             history: histories.remove(&number).unwrap_or_default(),
         })
         .collect();

@@ -4,8 +4,7 @@
 use crate::orchestrator::slot_history::SlotHistory;
 use std::time::Duration;
 use weft_proto::object::Task;
-use weft_proto::spec::RestartCondition;
-use weft_proto::spec::RestartPolicy;
+use weft_proto::spec::{RestartCondition, RestartPolicy};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
@@ -28,11 +27,7 @@ pub(super) fn decide(history: &SlotHistory, ended: &Task, now: Timestamp) -> Res
         return Restart::Now;
     }
     let due = ended.status.at.after(policy.delay);
-    if due <= now {
-        Restart::Now
-    } else {
-        Restart::At(due)
-    }
+    if due <= now { Restart::Now } else { Restart::At(due) }
 }
 
 fn wanted(ended: &Task) -> bool {

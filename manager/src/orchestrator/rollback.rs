@@ -2,13 +2,8 @@
 
 use crate::store::State;
 use weft_proto::NetworkId;
-use weft_proto::object::Service;
-use weft_proto::object::UpdateState;
-use weft_proto::object::UpdateStatus;
-use weft_proto::spec::EndpointMode;
-use weft_proto::spec::NetworkRef;
-use weft_proto::spec::Port;
-use weft_proto::spec::ServiceSpec;
+use weft_proto::object::{Service, UpdateState, UpdateStatus};
+use weft_proto::spec::{EndpointMode, NetworkRef, Port, ServiceSpec};
 use weft_proto::time::Timestamp;
 
 /// Returns the previous spec with the current number of replicas and update settings. Those are not
@@ -42,11 +37,7 @@ pub(super) fn automatic(
     let previous = service.previous.as_deref();
     let previous = previous.ok_or("there is no previous spec")?;
     let spec = restored(&service.spec, previous);
-    if let Some(gone) = spec
-        .task
-        .networks
-        .iter()
-        .find(|attachment| !is_there(state, attachment.id))
+    if let Some(gone) = spec.task.networks.iter().find(|attachment| !is_there(state, attachment.id))
     {
         return Err(format!("network {} of the previous spec is gone", gone.id));
     }
@@ -56,10 +47,7 @@ pub(super) fn automatic(
             .is_none_or(|secret_or_config| !secret_or_config.versions.contains_key(&file.version))
     });
     if let Some(gone) = gone {
-        return Err(format!(
-            "{} {} of the previous spec is gone",
-            gone.kind, gone.name
-        ));
+        return Err(format!("{} {} of the previous spec is gone", gone.kind, gone.name));
     }
     let mut vips = service.vips.clone();
     let by_vip = spec.endpoint_mode == EndpointMode::Vip;
@@ -74,10 +62,7 @@ pub(super) fn automatic(
                 && (wanted.published.is_none() || wanted.published == has.published)
         };
         let has = service.ports.iter().find(fits)?;
-        Some(Port {
-            address: wanted.address,
-            ..*has
-        })
+        Some(Port { address: wanted.address, ..*has })
     };
     Ok(Service {
         ports: spec.ports.iter().filter_map(kept).collect(),

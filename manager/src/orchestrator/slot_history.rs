@@ -7,10 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::ServiceId;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{Service, Task};
+use weft_proto::task_state::{DesiredState, TaskState};
 
 /// How long after its stop grace period a task may stay silent before its slot continues without
 /// it. Its node answers, so this is a process that cannot be killed, or a stuck agent.
@@ -73,11 +71,7 @@ impl SlotHistory {
 pub(super) fn task_histories(state: &State, service: ServiceId) -> BTreeMap<u32, SlotHistory> {
     let mut histories: BTreeMap<u32, SlotHistory> = BTreeMap::new();
     for task in state.tasks_of_service(service) {
-        histories
-            .entry(task.slot)
-            .or_default()
-            .tasks
-            .push(task.clone());
+        histories.entry(task.slot).or_default().tasks.push(task.clone());
     }
     for history in histories.values_mut() {
         history.sort();
@@ -87,8 +81,7 @@ pub(super) fn task_histories(state: &State, service: ServiceId) -> BTreeMap<u32,
 
 impl SlotHistory {
     pub(super) fn sort(&mut self) {
-        self.tasks
-            .sort_by_key(|task| (task.meta.created_at, task.meta.version, task.id));
+        self.tasks.sort_by_key(|task| (task.meta.created_at, task.meta.version, task.id));
     }
 }
 

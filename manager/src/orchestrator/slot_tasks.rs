@@ -1,14 +1,11 @@
 //! Classifies the tasks of one slot as current, outdated or surplus.
 
-use crate::orchestrator::eligible::Eviction;
-use crate::orchestrator::eligible::eviction;
+use crate::orchestrator::eligible::{Eviction, eviction};
 use crate::orchestrator::plan_builder::SlotKey;
-use crate::orchestrator::slot_history::SlotHistory;
-use crate::orchestrator::slot_history::is_current;
+use crate::orchestrator::slot_history::{SlotHistory, is_current};
 use crate::store::State;
 use std::sync::Arc;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
+use weft_proto::object::{Service, Task};
 use weft_proto::task_state::TaskState;
 
 /// Reason given to a task that could stay.
@@ -82,11 +79,7 @@ impl Slot {
                     (ReplaceCause::SpecChanged, changed(service).to_owned())
                 }
             };
-            let outdated = OutdatedTask {
-                task: task.clone(),
-                cause,
-                why,
-            };
+            let outdated = OutdatedTask { task: task.clone(), cause, why };
             if serves {
                 tasks.outdated.push(outdated);
             } else {

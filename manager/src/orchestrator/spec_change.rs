@@ -1,13 +1,9 @@
 //! Applies a new spec to a service, and starts the rolling update, rollback or job run that follows
 //! from it. The leader fills in the times.
 
-use crate::orchestrator::job;
-use crate::orchestrator::restored;
+use crate::orchestrator::{job, restored};
 use crate::store::State;
-use weft_proto::object::JobRun;
-use weft_proto::object::Service;
-use weft_proto::object::UpdateState;
-use weft_proto::object::UpdateStatus;
+use weft_proto::object::{JobRun, Service, UpdateState, UpdateStatus};
 use weft_proto::spec::ServiceSpec;
 use weft_proto::time::Timestamp;
 
@@ -105,10 +101,7 @@ pub fn updated(state: &State, old: &Service, spec: ServiceSpec) -> Service {
 /// update. A job continues its run, and new tasks get the new versions.
 pub fn refreshed(state: &State, old: &Service, spec: ServiceSpec) -> Service {
     match spec.mode.is_job() {
-        true => Service {
-            spec,
-            ..old.clone()
-        },
+        true => Service { spec, ..old.clone() },
         false => updated(state, old, spec),
     }
 }

@@ -2,8 +2,7 @@
 //! still show what ran.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
-use weft_proto::object::JobRun;
-use weft_proto::object::Service;
+use weft_proto::object::{JobRun, Service};
 use weft_proto::task_state::DesiredState;
 use weft_proto::time::Timestamp;
 
@@ -19,10 +18,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
 
 /// Returns the service stopped.
 pub fn stopped(old: &Service) -> Service {
-    Service {
-        stopped: true,
-        ..old.clone()
-    }
+    Service { stopped: true, ..old.clone() }
 }
 
 /// Returns the service started. A job with a schedule waits for its next time: what it missed is not made
@@ -32,11 +28,7 @@ pub fn started(old: &Service) -> Service {
     Service {
         stopped: false,
         run: old.run.map(|run| match waits {
-            true => JobRun {
-                closed: true,
-                scheduled: Some(Timestamp::default()),
-                ..run
-            },
+            true => JobRun { closed: true, scheduled: Some(Timestamp::default()), ..run },
             false => run,
         }),
         ..old.clone()

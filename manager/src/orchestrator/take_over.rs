@@ -8,12 +8,8 @@ use crate::store::State;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::object::Node;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::spec::GenericResources;
-use weft_proto::spec::Resources;
-use weft_proto::spec::TaskSpec;
+use weft_proto::object::{Node, Service, Task};
+use weft_proto::spec::{GenericResources, Resources, TaskSpec};
 use weft_proto::task_state::TaskState;
 
 /// Gives the service's spec to the tasks that can take it over, lower slots first, and returns those
@@ -42,9 +38,7 @@ pub(super) fn take_over<'a>(
             let Some(node) = node.filter(|node| spec_mismatch(node, spec).is_none()) else {
                 continue;
             };
-            let room = nodes
-                .entry(node.id)
-                .or_insert_with(|| NodeRoom::new(state, node, service));
+            let room = nodes.entry(node.id).or_insert_with(|| NodeRoom::new(state, node, service));
             if !room.fit(&task.spec, spec) {
                 continue;
             }
@@ -82,25 +76,17 @@ impl NodeRoom {
 
     /// Swaps the reservations of a task, if there is room for them.
     fn fit(&mut self, old: &TaskSpec, new: &TaskSpec) -> bool {
-        let most = new.max_per_node.map_or(usize::MAX, |most| {
-            usize::try_from(most.get()).unwrap_or(usize::MAX)
-        });
+        let most = new
+            .max_per_node
+            .map_or(usize::MAX, |most| usize::try_from(most.get()).unwrap_or(usize::MAX));
         let has = |free: u64, old: u64, new: u64| new <= old || new - old <= free;
         let (before, after) = (old.reservations, new.reservations);
         let of = |amounts: &GenericResources, name| amounts.get(name).copied().unwrap_or_default();
         let fits = self.tasks < most
             && has(self.free.nano_cpus, before.nano_cpus, after.nano_cpus)
-            && has(
-                self.free.memory_bytes,
-                before.memory_bytes,
-                after.memory_bytes,
-            )
+            && has(self.free.memory_bytes, before.memory_bytes, after.memory_bytes)
             && new.reserved_generic.iter().all(|(name, wanted)| {
-                has(
-                    of(&self.generic, name),
-                    of(&old.reserved_generic, name),
-                    *wanted,
-                )
+                has(of(&self.generic, name), of(&old.reserved_generic, name), *wanted)
             });
         if fits {
             self.give_back(old);
@@ -111,10 +97,7 @@ impl NodeRoom {
     }
 
     fn take(&mut self, spec: &TaskSpec) {
-        let Resources {
-            nano_cpus,
-            memory_bytes,
-        } = spec.reservations;
+        let Resources { nano_cpus, memory_bytes } = spec.reservations;
         self.free.nano_cpus = self.free.nano_cpus.saturating_sub(nano_cpus);
         self.free.memory_bytes = self.free.memory_bytes.saturating_sub(memory_bytes);
         for (name, amount) in &spec.reserved_generic {
@@ -125,10 +108,7 @@ impl NodeRoom {
     }
 
     fn give_back(&mut self, spec: &TaskSpec) {
-        let Resources {
-            nano_cpus,
-            memory_bytes,
-        } = spec.reservations;
+        let Resources { nano_cpus, memory_bytes } = spec.reservations;
         self.free.nano_cpus = self.free.nano_cpus.saturating_add(nano_cpus);
         self.free.memory_bytes = self.free.memory_bytes.saturating_add(memory_bytes);
         for (name, amount) in &spec.reserved_generic {

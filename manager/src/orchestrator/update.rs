@@ -2,22 +2,14 @@
 //! rolls back.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::restart::Restart;
-use crate::orchestrator::restart::decide;
+use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::rollback;
 use crate::orchestrator::slot_history::is_current;
-use crate::orchestrator::slot_tasks::ReplaceCause;
-use crate::orchestrator::slot_tasks::Slot;
-use crate::orchestrator::slot_tasks::SlotTasks;
+use crate::orchestrator::slot_tasks::{ReplaceCause, Slot, SlotTasks};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::object::UpdateState;
-use weft_proto::object::UpdateStatus;
-use weft_proto::spec::FailureAction;
-use weft_proto::spec::RestartCondition;
-use weft_proto::spec::UpdateConfig;
+use weft_proto::object::{Service, Task, UpdateState, UpdateStatus};
+use weft_proto::spec::{FailureAction, RestartCondition, UpdateConfig};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
@@ -49,10 +41,7 @@ pub(super) struct UpdateProgress {
 /// Returns true if the update or rollback is paused until a user resumes it.
 pub(super) fn is_paused(service: &Service) -> bool {
     let state = service.update.as_ref().map(|status| status.state);
-    matches!(
-        state,
-        Some(UpdateState::Paused | UpdateState::RollbackPaused)
-    )
+    matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused))
 }
 
 /// Updates the service's update status. Returns `None` if it paused or began a rollback, which
@@ -69,9 +58,7 @@ pub(super) fn advance(
         return Some(UpdateProgress {
             paused: is_paused(service),
             // A node that was away during an update catches up.
-            active: old
-                .into_iter()
-                .any(|outdated| outdated.cause == ReplaceCause::SpecChanged),
+            active: old.into_iter().any(|outdated| outdated.cause == ReplaceCause::SpecChanged),
             since: Timestamp::default(),
             config: service.spec.update,
             min_ready: service.spec.update.delay,
@@ -86,11 +73,7 @@ pub(super) fn advance(
         true => service.spec.rollback,
         false => service.spec.update,
     };
-    let monitor = UpdateMonitor {
-        service,
-        since: status.started,
-        config,
-    };
+    let monitor = UpdateMonitor { service, since: status.started, config };
     let failures: Vec<Option<String>> = slots
         .iter()
         .zip(tasks)
@@ -101,18 +84,9 @@ pub(super) fn advance(
     if config.max_failure_ratio.is_exceeded_by(failed, slots.len())
         && config.failure_action != FailureAction::Continue
     {
-        let why = format!(
-            "{failed} of {} tasks failed: {}",
-            slots.len(),
-            first.unwrap_or_default()
-        );
-        builder.service(handle_failure(
-            builder,
-            service,
-            &status,
-            config.failure_action,
-            &why,
-        ));
+        let why =
+            format!("{failed} of {} tasks failed: {}", slots.len(), first.unwrap_or_default());
+        builder.service(handle_failure(builder, service, &status, config.failure_action, &why));
         return None;
     }
     let mut open = 0_usize;
@@ -187,9 +161,7 @@ fn longest_wait(builder: &mut PlanBuilder<'_>, tasks: &[SlotTasks]) -> Option<St
     let waiting = current.filter(|task| task.status.state <= TaskState::Pending);
     let oldest = waiting.min_by_key(|task| (task.meta.created_at, task.slot))?;
     let due = oldest.meta.created_at.after(NOTABLE);
-    builder
-        .is_due(due)
-        .then(|| format!("waits for {}: {}", oldest.name(), oldest.status.message))
+    builder.is_due(due).then(|| format!("waits for {}: {}", oldest.name(), oldest.status.message))
 }
 
 struct UpdateMonitor<'a> {
@@ -211,12 +183,7 @@ impl UpdateMonitor<'_> {
         slot: &Slot,
         tasks: &SlotTasks,
     ) -> Option<String> {
-        let news: Vec<_> = slot
-            .history
-            .tasks
-            .iter()
-            .filter(|t| self.is_new(t))
-            .collect();
+        let news: Vec<_> = slot.history.tasks.iter().filter(|t| self.is_new(t)).collect();
         for task in news {
             let state = task.status.state;
             if task.is_wanted() && state < TaskState::Running {
@@ -255,10 +222,7 @@ impl UpdateMonitor<'_> {
         let life = task.status.at.since(task.meta.created_at);
         let early = life <= self.config.monitor.saturating_add(START);
         let for_good = || {
-            let last = slot
-                .history
-                .ended()
-                .is_some_and(|ended| ended.id == task.id);
+            let last = slot.history.ended().is_some_and(|ended| ended.id == task.id);
             last && decide(&slot.history, task, builder.now) == Restart::Never
         };
         ended && (never_ran || early || for_good())
@@ -306,10 +270,7 @@ impl UpdateMonitor<'_> {
         let stood = |task: &Task| {
             task.status.state == TaskState::Running && task.status.at.after(monitor) <= builder.now
         };
-        let proven = tasks
-            .iter()
-            .flat_map(|s| &s.current)
-            .any(|task| stood(task));
+        let proven = tasks.iter().flat_map(|s| &s.current).any(|task| stood(task));
         if proven || self.config.failure_action == FailureAction::Continue {
             delay
         } else {

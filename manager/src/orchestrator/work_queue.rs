@@ -2,13 +2,10 @@
 
 use crate::orchestrator::Plan;
 use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::object::Node;
-use weft_proto::object::ObjectKey;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::object::{Node, ObjectKey};
 use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, ServiceId};
 
 /// Services to plan for, also removed ones with tasks left.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,10 +17,7 @@ pub struct Dirty {
 impl Dirty {
     /// Marks all services: at the start of a term, and when the changes are unknown.
     pub fn everything() -> Dirty {
-        Dirty {
-            all: true,
-            services: BTreeSet::new(),
-        }
+        Dirty { all: true, services: BTreeSet::new() }
     }
 
     /// Returns true if no service is marked.
@@ -49,10 +43,7 @@ impl Dirty {
 
 impl FromIterator<ServiceId> for Dirty {
     fn from_iter<I: IntoIterator<Item = ServiceId>>(services: I) -> Self {
-        Dirty {
-            all: false,
-            services: services.into_iter().collect(),
-        }
+        Dirty { all: false, services: services.into_iter().collect() }
     }
 }
 
@@ -148,8 +139,7 @@ impl RequeueTimers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node;
-    use crate::fixture::state;
+    use crate::fixture::{node, state};
 
     #[test]
     fn a_node_is_looked_at_when_it_was_upgraded_or_has_another_address() {

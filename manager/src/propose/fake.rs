@@ -1,20 +1,14 @@
 //! Implements a proposer over an in-memory store, for tests.
 
-use crate::propose::BoxFuture;
-use crate::propose::ProposeError;
-use crate::propose::Proposer;
+use crate::propose::{BoxFuture, ProposeError, Proposer};
 use crate::request_context;
-use crate::store::Store;
-use crate::store::View;
+use crate::store::{Store, View};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use weft_proto::CommandId;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
+use weft_proto::command::{Change, Command};
 use weft_proto::convert::encode_changes;
 use weft_proto::object::Object;
 use weft_proto::time::Timestamp;

@@ -1,15 +1,11 @@
 //! Commits read-decide-propose transactions, with retries and backoff on conflicts (optimistic
 //! concurrency).
 
-use crate::propose::ProposeError;
-use crate::propose::Proposer;
-use crate::store::State;
-use crate::store::View;
+use crate::propose::{ProposeError, Proposer};
+use crate::store::{State, View};
 use std::time::Duration;
 use weft_proto::CommandId;
-use weft_proto::command::Change;
-use weft_proto::command::Conflict;
-use weft_proto::command::ConflictKind;
+use weft_proto::command::{Change, Conflict, ConflictKind};
 
 /// Most attempts of one transaction. A rival wins each of them only by making progress itself;
 /// eight in a row mean that something writes the object all the time.
@@ -170,8 +166,7 @@ mod tests {
     use super::*;
     use crate::fixture::cluster;
     use crate::propose::fake::FakeProposer;
-    use weft_proto::object::Cluster;
-    use weft_proto::object::Object;
+    use weft_proto::object::{Cluster, Object};
 
     fn fake() -> FakeProposer {
         FakeProposer::new(vec![Object::Cluster(cluster())])
@@ -229,10 +224,7 @@ mod tests {
     async fn nothing_to_change_is_not_proposed() {
         let fake = fake();
         let nothing = |_: &State| -> Result<Decision<()>, ProposeError> {
-            Ok(Decision {
-                changes: Vec::new(),
-                outcome: (),
-            })
+            Ok(Decision { changes: Vec::new(), outcome: () })
         };
         assert!(transact(&fake, nothing).await.unwrap().view.is_some());
         assert_eq!(fake.proposals(), 0);
@@ -274,13 +266,9 @@ mod tests {
     async fn one_request_is_made_once() {
         let fake = fake();
         for consistency in [Consistency::Local, Consistency::Linearizable] {
-            let first = transact_idempotent(&fake, once(50), consistency, give_raft_id)
-                .await
-                .unwrap();
-            assert_eq!(
-                matches!(first, Idempotent::Applied(_)),
-                consistency == Consistency::Local
-            );
+            let first =
+                transact_idempotent(&fake, once(50), consistency, give_raft_id).await.unwrap();
+            assert_eq!(matches!(first, Idempotent::Applied(_)), consistency == Consistency::Local);
         }
         assert_eq!(fake.view().cluster().unwrap().next_raft_id, 3);
         assert_eq!(fake.proposals(), 1);
@@ -295,14 +283,9 @@ mod tests {
                     object: cluster.into(),
                     expect: weft_proto::command::Precondition::Any,
                 };
-                Ok::<_, ProposeError>(Decision {
-                    changes: vec![change],
-                    outcome: (),
-                })
+                Ok::<_, ProposeError>(Decision { changes: vec![change], outcome: () })
             };
-            transact_idempotent(&fake, once(51), Consistency::Local, any)
-                .await
-                .unwrap();
+            transact_idempotent(&fake, once(51), Consistency::Local, any).await.unwrap();
         }
         assert_eq!(fake.proposals(), 2);
         assert_eq!(fake.view().cluster().unwrap().next_raft_id, 3);

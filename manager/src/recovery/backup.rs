@@ -9,16 +9,13 @@
 //! ```
 
 use crate::store::State;
-use aws_lc_rs::digest::SHA256;
-use aws_lc_rs::digest::SHA256_OUTPUT_LEN;
-use aws_lc_rs::digest::digest;
+use aws_lc_rs::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use prost::Message;
-use weft_proto::ClusterId;
 use weft_proto::command::StoreSnapshot;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::Object;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{ClusterId, wire};
 
 /// Common magic number of all versions; the byte after it is the version.
 const MAGIC: &[u8] = b"weftbak";
@@ -124,20 +121,14 @@ impl Backup {
                 BackupError::Foreign
             }
         })?;
-        let (version, rest) = rest
-            .split_first()
-            .ok_or_else(|| short(bytes, MAGIC.len() + 1))?;
+        let (version, rest) = rest.split_first().ok_or_else(|| short(bytes, MAGIC.len() + 1))?;
         if *version != VERSION {
             return Err(BackupError::Version { found: *version });
         }
         let begin = MAGIC.len() + 1 + 4;
-        let (len, rest) = rest
-            .split_first_chunk::<4>()
-            .ok_or_else(|| short(bytes, begin))?;
+        let (len, rest) = rest.split_first_chunk::<4>().ok_or_else(|| short(bytes, begin))?;
         let len = usize::try_from(u32::from_le_bytes(*len)).unwrap_or(usize::MAX);
-        let head = rest
-            .get(..len)
-            .ok_or_else(|| short(bytes, begin.saturating_add(len)))?;
+        let head = rest.get(..len).ok_or_else(|| short(bytes, begin.saturating_add(len)))?;
         // Only the checksum tells a corrupt header from a truncated file.
         let size = wire::BackupHead::decode(head).ok();
         let body = begin + len;
@@ -184,18 +175,13 @@ impl Backup {
 }
 
 fn short(bytes: &[u8], expected: usize) -> BackupError {
-    BackupError::Short {
-        found: bytes.len(),
-        expected,
-    }
+    BackupError::Short { found: bytes.len(), expected }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::cluster;
-    use crate::fixture::node;
-    use crate::fixture::state;
+    use crate::fixture::{cluster, node, state};
 
     fn backup() -> Backup {
         let state = state(vec![cluster().into(), node(1).into()]);
@@ -215,19 +201,13 @@ mod tests {
         let whole = backup().encode();
         for at in 0..whole.len() {
             let cut = Backup::decode(&whole[..at]).unwrap_err();
-            assert!(
-                matches!(cut, BackupError::Short { .. }),
-                "cut at {at}: {cut}"
-            );
+            assert!(matches!(cut, BackupError::Short { .. }), "cut at {at}: {cut}");
             let mut flipped = whole.clone();
             flipped[at] ^= 1;
             assert!(Backup::decode(&flipped).is_err(), "flipped at {at}");
         }
         let longer = [whole.as_slice(), b"x"].concat();
-        assert!(matches!(
-            Backup::decode(&longer),
-            Err(BackupError::Checksum)
-        ));
+        assert!(matches!(Backup::decode(&longer), Err(BackupError::Checksum)));
     }
 
     #[test]

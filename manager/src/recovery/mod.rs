@@ -11,14 +11,7 @@ mod new_log;
 mod offline_state;
 mod takeover;
 
-pub use backup::Backup;
-pub use backup::BackupError;
-pub use new_log::CreateLogError;
-pub use new_log::create_log;
-pub use offline_state::OfflineStateError;
-pub use offline_state::StoppedManager;
-pub use offline_state::read_offline_state;
-pub use takeover::RecoveredCluster;
-pub use takeover::RecoveringNode;
-pub use takeover::TakeOverError;
-pub use takeover::take_over;
+pub use backup::{Backup, BackupError};
+pub use new_log::{CreateLogError, create_log};
+pub use offline_state::{OfflineStateError, StoppedManager, read_offline_state};
+pub use takeover::{RecoveredCluster, RecoveringNode, TakeOverError, take_over};

@@ -5,13 +5,10 @@ use crate::recovery::RecoveredCluster;
 use crate::vault::Vault;
 use async_recursion::async_recursion as boxed;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_raft::Member;
-use weft_raft::RaftId;
-use weft_raft::new_cluster_with_state;
+use weft_raft::{Member, RaftId, new_cluster_with_state};
 
 /// Explains why the log was not created.
 #[derive(Debug, thiserror::Error)]
@@ -52,20 +49,11 @@ pub async fn create_log(
     dir: &Path,
     vault: &Arc<Vault>,
 ) -> Result<(), CreateLogError> {
-    let me = Member {
-        raft_id: RaftId(taken.raft_id),
-        node_id: node,
-        addr,
-    };
-    let config =
-        raft_config(me, taken.cluster.id, dir, vault).map_err(|source| CreateLogError::Key {
-            dir: dir.to_owned(),
-            source,
-        })?;
+    let me = Member { raft_id: RaftId(taken.raft_id), node_id: node, addr };
+    let config = raft_config(me, taken.cluster.id, dir, vault)
+        .map_err(|source| CreateLogError::Key { dir: dir.to_owned(), source })?;
     let (index, state) = (taken.snapshot.revision, taken.snapshot.encode());
     let made = tokio::task::spawn_blocking(move || new_cluster_with_state(&config, index, &state));
-    made.await?.map_err(|source| CreateLogError::Log {
-        dir: dir.to_owned(),
-        source: Box::new(source),
-    })
+    made.await?
+        .map_err(|source| CreateLogError::Log { dir: dir.to_owned(), source: Box::new(source) })
 }

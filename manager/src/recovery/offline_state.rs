@@ -1,26 +1,17 @@
 //! Reads the state from the log of a stopped manager.
 
-use crate::consensus::StoreMachine;
-use crate::consensus::raft_config;
-use crate::store::Store;
-use crate::store::View;
+use crate::consensus::{StoreMachine, raft_config};
+use crate::store::{Store, View};
 use crate::vault::Vault;
 use async_recursion::async_recursion as boxed;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
-use weft_raft::Dialer;
-use weft_raft::Member;
-use weft_raft::RaftId;
-use weft_raft::RaftNode;
-use weft_raft::force_new_cluster;
+use tonic::transport::{Channel, Endpoint};
+use weft_proto::{ClusterId, NodeId};
+use weft_raft::{Dialer, Member, RaftId, RaftNode, force_new_cluster};
 
 /// Timeout for a lone member to elect itself and apply its log: an election, and ten thousand
 /// entries.
@@ -79,29 +70,15 @@ pub async fn read_offline_state(
     dir: &Path,
     vault: &Arc<Vault>,
 ) -> Result<View, OfflineStateError> {
-    let log = |source| OfflineStateError::Log {
-        dir: dir.to_owned(),
-        source: Box::new(source),
-    };
-    let me = Member {
-        raft_id: RaftId(manager.raft_id),
-        node_id: manager.node,
-        addr: manager.addr,
-    };
-    let config =
-        raft_config(me, manager.cluster, dir, vault).map_err(|source| OfflineStateError::Key {
-            dir: dir.to_owned(),
-            source,
-        })?;
+    let log = |source| OfflineStateError::Log { dir: dir.to_owned(), source: Box::new(source) };
+    let me = Member { raft_id: RaftId(manager.raft_id), node_id: manager.node, addr: manager.addr };
+    let config = raft_config(me, manager.cluster, dir, vault)
+        .map_err(|source| OfflineStateError::Key { dir: dir.to_owned(), source })?;
     let forced = config.clone();
-    tokio::task::spawn_blocking(move || force_new_cluster(&forced))
-        .await?
-        .map_err(log)?;
+    tokio::task::spawn_blocking(move || force_new_cluster(&forced)).await?.map_err(log)?;
     let store = Arc::new(Store::default());
     let machine = Arc::new(StoreMachine(store.clone()));
-    let node = RaftNode::start(config, machine, Arc::new(NoPeers))
-        .await
-        .map_err(log)?;
+    let node = RaftNode::start(config, machine, Arc::new(NoPeers)).await.map_err(log)?;
     let complete = async {
         let mut status = node.status();
         loop {

@@ -1,26 +1,15 @@
 //! Rewrites the state for a cluster that continues with a single manager. Pure.
 
-use crate::allocator::AllocateError;
-use crate::allocator::choose_node_number;
+use crate::allocator::{AllocateError, choose_node_number};
 use crate::ca::new_node;
 use crate::request_context;
-use crate::store::State;
-use crate::store::apply;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use crate::store::{State, apply};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use weft_proto::CommandId;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
-use weft_proto::command::Conflict;
-use weft_proto::command::StoreSnapshot;
-use weft_proto::object::Cluster;
-use weft_proto::object::ManagerStatus;
-use weft_proto::object::Node;
-use weft_proto::object::NodeDescription;
+use weft_proto::command::{Change, Command, Conflict, StoreSnapshot};
+use weft_proto::object::{Cluster, ManagerStatus, Node, NodeDescription};
 use weft_proto::time::Timestamp;
+use weft_proto::{CommandId, NodeId, Role};
 
 /// Distance that the log index jumps ahead: more than any cluster can have written since. At
 /// 100,000 changes a second, reaching it without a backup would take four months; and it leaves
@@ -121,10 +110,7 @@ pub fn take_over(
 
 /// Builds the node object of the new manager.
 fn node(state: &State, recovering: &RecoveringNode, raft_id: u64) -> Result<Node, TakeOverError> {
-    let manager = Some(ManagerStatus {
-        raft_id,
-        addr: recovering.advertise_addr,
-    });
+    let manager = Some(ManagerStatus { raft_id, addr: recovering.advertise_addr });
     let Some(known) = state.node(recovering.node) else {
         let mut node = new_node(
             recovering.node,
@@ -157,19 +143,13 @@ fn replaced<'a>(state: &'a State, recovering: &RecoveringNode) -> Option<&'a Nod
     }
     let hostname = &recovering.description.hostname;
     let mut named = { state.nodes() }.filter(|node| node.description.hostname == *hostname);
-    named
-        .next()
-        .filter(|_| named.next().is_none())
-        .map(|node| &**node)
+    named.next().filter(|_| named.next().is_none()).map(|node| &**node)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::cluster;
-    use crate::fixture::network;
-    use crate::fixture::node as machine;
-    use crate::fixture::state;
+    use crate::fixture::{cluster, network, node as machine, state};
     use crate::store::Claim;
 
     fn manager(n: u16) -> Node {
@@ -260,11 +240,7 @@ mod tests {
         let mut old = manager(2);
         old.spec.labels.insert("zone".to_owned(), "a".to_owned());
         old.spec.availability = weft_proto::spec::Availability::Pause;
-        let state = state(vec![
-            cluster().into(),
-            manager(1).into(),
-            old.clone().into(),
-        ]);
+        let state = state(vec![cluster().into(), manager(1).into(), old.clone().into()]);
         let spec = |recovering: &RecoveringNode| {
             let taken = take_over(&state, recovering).unwrap();
             let new = State::from_snapshot(taken.snapshot);

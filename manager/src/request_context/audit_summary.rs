@@ -1,15 +1,10 @@
 //! Summarizes changes in plain English, for the audit log. Pure.
 
-use crate::store::Item;
-use crate::store::State;
+use crate::store::{Item, State};
 use std::fmt::Write;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::object::Node;
-use weft_proto::object::Object;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Service;
-use weft_proto::object::User;
+use weft_proto::object::{Node, Object, ObjectKey, Service, User};
 
 /// Most objects to name; the others are counted.
 const NAMED: usize = 4;
@@ -45,14 +40,7 @@ fn step(state: &State, change: &Change) -> Option<String> {
             let key = object.key();
             if key == ObjectKey::Cluster {
                 let known = state.cluster().is_some();
-                return Some(
-                    if known {
-                        CLUSTER
-                    } else {
-                        "created the cluster"
-                    }
-                    .to_owned(),
-                );
+                return Some(if known { CLUSTER } else { "created the cluster" }.to_owned());
             }
             let name = name(&Item::from(object.clone()));
             let kind = kind(key);
@@ -156,10 +144,9 @@ pub(super) fn node(state: &State, id: NodeId, changes: &[Change]) -> String {
     let known = state.node(id).map(|node| node.description.hostname.clone());
     let new = || {
         changes.iter().find_map(|change| match change {
-            Change::Put {
-                object: Object::Node(node),
-                ..
-            } if node.id == id => Some(node.description.hostname.clone()),
+            Change::Put { object: Object::Node(node), .. } if node.id == id => {
+                Some(node.description.hostname.clone())
+            }
             Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
         })
     };
@@ -169,31 +156,20 @@ pub(super) fn node(state: &State, id: NodeId, changes: &[Change]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::cluster;
-    use crate::fixture::network;
-    use crate::fixture::node;
-    use crate::fixture::service;
-    use crate::fixture::state;
+    use crate::fixture::{cluster, network, node, service, state};
     use weft_proto::spec::Availability;
 
     #[test]
     fn changes_are_told_as_a_person_would() {
-        let state = state(vec![
-            cluster().into(),
-            node(1).into(),
-            network(1).into(),
-            service(1, 2).into(),
-        ]);
+        let state =
+            state(vec![cluster().into(), node(1).into(), network(1).into(), service(1, 2).into()]);
         let said = |changes: Vec<Change>| of(&state, &changes);
         let counted = Change::update(cluster());
         assert_eq!(said(vec![counted.clone()]), "changed the cluster");
         let joined = vec![counted, Change::create(node(2))];
         let host = node(2).description.hostname;
         assert_eq!(said(joined), format!("created node {host}"));
-        assert_eq!(
-            said(vec![Change::remove(network(1))]),
-            "removed network net1"
-        );
+        assert_eq!(said(vec![Change::remove(network(1))]), "removed network net1");
         let mut drained = node(1);
         drained.spec.availability = Availability::Drain;
         let host = node(1).description.hostname;

@@ -33,10 +33,7 @@ impl LogLimiter {
             Some(open) => open.lines.saturating_sub(LINES),
             None => 0,
         };
-        *window = Some(Window {
-            since: now,
-            lines: 1,
-        });
+        *window = Some(Window { since: now, lines: 1 });
         Some(skipped)
     }
 }

@@ -1,12 +1,9 @@
 //! Limits a request to the objects of one stack.
 
 use crate::request_context;
-use weft_proto::Name;
-use weft_proto::UserId;
-use weft_proto::object::User;
-use weft_proto::object::UserRole;
-use weft_proto::spec::Labels;
-use weft_proto::spec::is_only_of_stack;
+use weft_proto::object::{User, UserRole};
+use weft_proto::spec::{Labels, is_only_of_stack};
+use weft_proto::{Name, UserId};
 
 /// Holds a user's rights at the moment of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]

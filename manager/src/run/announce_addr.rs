@@ -5,14 +5,11 @@ use crate::store::Store;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use weft_proto::wire;
 use weft_proto::wire::membership_client::MembershipClient;
-use weft_raft::Dialer;
-use weft_raft::Member;
-use weft_raft::RaftNode;
+use weft_raft::{Dialer, Member, RaftNode};
 
 /// Interval between comparisons with the state.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -49,14 +46,9 @@ pub(super) async fn keep(
                 continue;
             }
             let others: Vec<Member> = raft.status().borrow().members.values().copied().collect();
-            for other in others
-                .into_iter()
-                .filter(|other| other.raft_id != me.raft_id)
-            {
+            for other in others.into_iter().filter(|other| other.raft_id != me.raft_id) {
                 let mut client = MembershipClient::new(dialer.channel(&other));
-                let request = wire::AnnounceRequest {
-                    advertise_addr: addr.to_string(),
-                };
+                let request = wire::AnnounceRequest { advertise_addr: addr.to_string() };
                 match timeout(ATTEMPT, client.announce(request)).await {
                     Ok(Ok(_)) => break,
                     Ok(Err(why)) => {

@@ -4,23 +4,18 @@
 use crate::api::ManagerLocks;
 use crate::consensus::ClusterProposer;
 use crate::propose::Proposer;
-use crate::store::State;
-use crate::store::Store;
+use crate::store::{State, Store};
 use crate::vault::Vault;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tonic::Code;
-use tonic::Status;
+use tonic::{Code, Status};
 use weft_pki::UnlockKey;
-use weft_proto::NodeId;
-use weft_proto::wire;
-use weft_raft::Member;
-use weft_raft::RaftNode;
+use weft_proto::{NodeId, wire};
+use weft_raft::{Member, RaftNode};
 
 /// Polling interval: after a rotation, the old unlock key stops working on running managers within
 /// this time.

@@ -9,9 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tonic::transport::Channel;
 use weft_proto::NodeId;
-use weft_raft::Dialer;
-use weft_raft::Member;
-use weft_raft::RaftNode;
+use weft_raft::{Dialer, Member, RaftNode};
 
 pub(super) struct BulkChannels {
     raft: RaftNode,
@@ -22,12 +20,7 @@ pub(super) struct BulkChannels {
 
 impl BulkChannels {
     pub(super) fn new(raft: RaftNode, peers: Arc<ManagerPeers>, dialer: Arc<dyn Dialer>) -> Self {
-        BulkChannels {
-            raft,
-            peers,
-            dialer,
-            open: Mutex::default(),
-        }
+        BulkChannels { raft, peers, dialer, open: Mutex::default() }
     }
 }
 
@@ -42,9 +35,7 @@ impl AccessPeers for BulkChannels {
         let mut open = self.open.lock();
         // Streams that are open keep the connection to a former manager.
         open.retain(|known, _| members.contains_key(&known.raft_id));
-        let channel = open
-            .entry(*member)
-            .or_insert_with(|| self.dialer.channel(member));
+        let channel = open.entry(*member).or_insert_with(|| self.dialer.channel(member));
         Some(channel.clone())
     }
 }

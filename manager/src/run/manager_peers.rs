@@ -2,25 +2,18 @@
 
 use crate::api::Members;
 use crate::consensus::ClusterProposer;
-use crate::leader::ANSWERS_WITHIN;
-use crate::leader::Liveness;
-use crate::leader::answering;
-use crate::leader::current_leader;
+use crate::leader::{ANSWERS_WITHIN, Liveness, answering, current_leader};
 use crate::logs::Peers;
 use crate::store::Store;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use weft_proto::NodeId;
 use weft_proto::object::NodeState;
-use weft_proto::wire::ManagerMember;
-use weft_proto::wire::PresenceResponse;
-use weft_raft::Member;
-use weft_raft::RaftNode;
-use weft_raft::RaftStatus;
+use weft_proto::wire::{ManagerMember, PresenceResponse};
+use weft_raft::{Member, RaftNode, RaftStatus};
 
 pub(super) struct ManagerPeers {
     raft: RaftNode,
@@ -37,13 +30,7 @@ impl ManagerPeers {
         store: Arc<Store>,
         liveness: Arc<Liveness>,
     ) -> Self {
-        ManagerPeers {
-            raft,
-            proposer,
-            store,
-            liveness,
-            last_report: Mutex::default(),
-        }
+        ManagerPeers { raft, proposer, store, liveness, last_report: Mutex::default() }
     }
 }
 
@@ -78,9 +65,7 @@ impl ManagerPeers {
         }
         let reported = self.last_report.lock().answering.clone();
         let fresh = |at| now.saturating_duration_since(at) < ANSWERS_WITHIN;
-        reported
-            .filter(|(at, _)| fresh(*at))
-            .map(|(_, heard)| heard)
+        reported.filter(|(at, _)| fresh(*at)).map(|(_, heard)| heard)
     }
 }
 
@@ -100,10 +85,7 @@ impl Members for ManagerPeers {
         let heard = self.heard(&status, Instant::now());
         let leader = current_leader(&status, heard.as_ref());
         let view = self.store.view();
-        let down = |node| {
-            view.node(node)
-                .is_some_and(|n| n.status.state == NodeState::Down)
-        };
+        let down = |node| view.node(node).is_some_and(|n| n.status.state == NodeState::Down);
         let reachable = |member: &Member| match &heard {
             Some(heard) => heard.contains(&member.raft_id.0),
             None => !down(member.node_id),
@@ -140,12 +122,7 @@ impl Members for ManagerPeers {
 impl Peers for ManagerPeers {
     fn channels(&self) -> Vec<(NodeId, Channel)> {
         let status = self.raft.status().borrow().clone();
-        let others = status
-            .members
-            .values()
-            .filter(|member| **member != status.me);
-        others
-            .map(|member| (member.node_id, self.proposer.channel(*member)))
-            .collect()
+        let others = status.members.values().filter(|member| **member != status.me);
+        others.map(|member| (member.node_id, self.proposer.channel(*member))).collect()
     }
 }

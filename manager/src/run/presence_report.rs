@@ -2,21 +2,15 @@
 //! (liveness) and balances sessions.
 
 use crate::consensus::ClusterProposer;
-use crate::leader::AgentBalancer;
-use crate::leader::Liveness;
-use crate::leader::Progress;
-use crate::leader::RebalancePlan;
+use crate::leader::{AgentBalancer, Liveness, Progress, RebalancePlan};
 use crate::sessions::SessionRegistry;
 use crate::store::Store;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use weft_proto::wire;
-use weft_raft::Member;
-use weft_raft::RaftNode;
+use weft_raft::{Member, RaftNode};
 
 /// Report interval: a quarter of the agents' heartbeat interval, so that the leader's view is
 /// hardly older than theirs.
@@ -120,10 +114,8 @@ impl PresenceReporter {
                 let behind = answer.behind.iter();
                 let behind =
                     behind.filter_map(|one| Some((one.node_id.parse().ok()?, one.revision)));
-                self.liveness.tell_progress(Progress {
-                    all: answer.programmed,
-                    behind: behind.collect(),
-                });
+                self.liveness
+                    .tell_progress(Progress { all: answer.programmed, behind: behind.collect() });
                 answer
             };
             self.presence.ask_to_move(own, &answer.move_to, SPREAD);

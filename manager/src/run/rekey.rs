@@ -3,14 +3,12 @@
 use crate::vault::Vault;
 use std::collections::BTreeSet;
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use weft_raft::RaftNode;
-use weft_raft::keys_in_use;
+use weft_raft::{RaftNode, keys_in_use};
 
 /// Interval between scans for data that still needs an old key. Whatever was being encrypted when
 /// the key was rotated is on disk by the scan after the next.

@@ -1,21 +1,14 @@
 //! Disconnects removed nodes and refuses their certificates, which would be valid for another day.
 
-use crate::store::State;
-use crate::store::Store;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::store::{State, Store};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use weft_pki::LiveCredentials;
-use weft_pki::NodeIdentity;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_raft::RaftNode;
-use weft_raft::RaftStatus;
+use weft_pki::{LiveCredentials, NodeIdentity};
+use weft_proto::{ClusterId, NodeId, Role};
+use weft_raft::{RaftNode, RaftStatus};
 
 /// Polling interval. Together with [`GRACE`] and the replication delay, every manager that follows
 /// the log refuses a removed node within a second.
@@ -84,11 +77,7 @@ impl Refused {
     /// Returns the identities of the refused nodes in both roles: a manager may have been a worker.
     fn identities(&self, cluster: ClusterId) -> impl Iterator<Item = NodeIdentity> {
         self.nodes.iter().flat_map(move |node| {
-            [Role::Worker, Role::Manager].map(|role| NodeIdentity {
-                cluster,
-                role,
-                node: *node,
-            })
+            [Role::Worker, Role::Manager].map(|role| NodeIdentity { cluster, role, node: *node })
         })
     }
 }
@@ -96,8 +85,7 @@ impl Refused {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node;
-    use crate::fixture::node_id;
+    use crate::fixture::{node, node_id};
     use crate::propose::fake::FakeProposer;
     use weft_proto::command::Change;
     use weft_proto::object::Node;

@@ -3,36 +3,25 @@
 mod audit;
 mod users;
 
-use crate::ca::BootstrapParams;
-use crate::ca::bootstrap;
+use crate::ca::{BootstrapParams, bootstrap};
 use crate::fixture;
-use crate::run::Manager;
-use crate::run::ManagerConfig;
+use crate::run::{Manager, ManagerConfig};
 use crate::vault::Vault;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::net::TcpListener;
-use weft_pki::CertificateChain;
-use weft_pki::Credentials;
-use weft_pki::Expect;
-use weft_pki::JoinToken;
-use weft_pki::LiveCredentials;
-use weft_pki::PrivateKey;
-use weft_pki::RootCert;
-use weft_pki::certificate_request;
-use weft_pki::channel;
-use weft_pki::enrol_channel;
-use weft_proto::defaults;
+use weft_pki::{
+    CertificateChain, Credentials, Expect, JoinToken, LiveCredentials, PrivateKey, RootCert,
+    certificate_request, channel, enrol_channel,
+};
 use weft_proto::metrics::Registry;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
-use weft_proto::wire;
+use weft_proto::time::{Clock, SystemClock};
 use weft_proto::wire::ca_client::CaClient;
 use weft_proto::wire::membership_client::MembershipClient;
+use weft_proto::{defaults, wire};
 
 fn ids() -> impl Fn() -> u128 + Send + Sync + 'static {
     static NEXT: AtomicU64 = AtomicU64::new(1);
@@ -81,12 +70,7 @@ async fn founded(dir: &Path) -> World {
     .await
     .unwrap();
     manager.bootstrap(founded.changes).await.unwrap();
-    World {
-        manager,
-        addr,
-        root,
-        token: founded.worker_token.expose().to_owned(),
-    }
+    World { manager, addr, root, token: founded.worker_token.expose().to_owned() }
 }
 
 impl World {
@@ -199,10 +183,7 @@ async fn a_manager_without_its_key_or_with_a_damaged_log_says_how_it_comes_back(
     let kept = std::fs::read(&key).unwrap();
     std::fs::remove_file(&key).unwrap();
     let error = refusal().await;
-    assert!(
-        matches!(error, crate::run::StartError::Keys { .. }),
-        "{error:?}"
-    );
+    assert!(matches!(error, crate::run::StartError::Keys { .. }), "{error:?}");
     assert!(!key.exists(), "no other key takes its place");
     std::fs::write(&key, kept).unwrap();
 
@@ -211,10 +192,7 @@ async fn a_manager_without_its_key_or_with_a_damaged_log_says_how_it_comes_back(
     bytes[600] ^= 1;
     std::fs::write(&segment, &bytes).unwrap();
     let error = refusal().await;
-    assert!(
-        matches!(error, crate::run::StartError::Damaged { .. }),
-        "{error:?}"
-    );
+    assert!(matches!(error, crate::run::StartError::Damaged { .. }), "{error:?}");
 
     bytes[600] ^= 1;
     std::fs::write(&segment, &bytes).unwrap();

@@ -3,8 +3,7 @@
 use crate::store::Store;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
-use weft_pki::LiveCredentials;
-use weft_pki::RootCert;
+use weft_pki::{LiveCredentials, RootCert};
 
 /// Keeps the control port in step with the state, until `stop`.
 pub(super) async fn follow(store: Arc<Store>, live: Arc<LiveCredentials>, stop: CancellationToken) {
@@ -13,9 +12,7 @@ pub(super) async fn follow(store: Arc<Store>, live: Arc<LiveCredentials>, stop: 
         let mut last = None;
         loop {
             let view = views.borrow_and_update().clone();
-            let root = view
-                .cluster()
-                .and_then(|cluster| cluster.previous_root.as_ref());
+            let root = view.cluster().and_then(|cluster| cluster.previous_root.as_ref());
             let root = root.map(|root| &root.certificate);
             if root != last.as_ref() {
                 last = root.cloned();
@@ -35,15 +32,10 @@ pub(super) async fn follow(store: Arc<Store>, live: Arc<LiveCredentials>, stop: 
 fn accept(live: &LiveCredentials, der: Option<Vec<u8>>) {
     let root = der.map(|der| RootCert::from_der(der.into())).transpose();
     let accepted = match root {
-        Ok(root) => live
-            .accept_users_of(root)
-            .map_err(|error| error.to_string()),
+        Ok(root) => live.accept_users_of(root).map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
     if let Err(why) = accepted {
-        tracing::warn!(
-            why,
-            "users with a certificate of the previous root are refused"
-        );
+        tracing::warn!(why, "users with a certificate of the previous root are refused");
     }
 }

@@ -2,25 +2,17 @@
 
 use crate::scheduler::attribute;
 use crate::scheduler::explain::Refusals;
-use crate::scheduler::filter::Refusal;
-use crate::scheduler::filter::filter_capacity;
-use crate::scheduler::filter::filter_node;
-use crate::scheduler::filter::filter_volumes;
+use crate::scheduler::filter::{Refusal, filter_capacity, filter_node, filter_volumes};
 use crate::scheduler::index::NodeIndex;
 use crate::scheduler::node_info::NodeInfo;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::Shared;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use weft_proto::addr::NodeNumber;
 use weft_proto::object::Task;
-use weft_proto::spec::SpreadPreference;
-use weft_proto::spec::TaskSpec;
+use weft_proto::spec::{SpreadPreference, TaskSpec};
 use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, ServiceId, Shared};
 
 /// Tasks of one service with the same spec.
 #[derive(Clone, Debug)]
@@ -107,11 +99,7 @@ impl RankedNodes {
             }
         }
         let tree = Tree::of(suitable, &wanted.spec.preferences, &wanted);
-        RankedNodes {
-            wanted,
-            tree,
-            refusals,
-        }
+        RankedNodes { wanted, tree, refusals }
     }
 
     /// Places one more task on the best node, and counts it. `give` assigns it. Returns `None` if
@@ -121,17 +109,14 @@ impl RankedNodes {
         index: &mut NodeIndex,
         give: &mut dyn FnMut(&NodeInfo) -> Task,
     ) -> Option<Task> {
-        self.tree
-            .place(index, &self.wanted, &mut self.refusals, give)
+        self.tree.place(index, &self.wanted, &mut self.refusals, give)
     }
 }
 
 impl Tree {
     fn of(nodes: Vec<&NodeInfo>, preferences: &[SpreadPreference], wanted: &TaskGroup) -> Tree {
         let Some((first, rest)) = preferences.split_first() else {
-            let ranked = nodes
-                .into_iter()
-                .map(|info| Reverse((rank(info, wanted), info.node.id)));
+            let ranked = nodes.into_iter().map(|info| Reverse((rank(info, wanted), info.node.id)));
             return Tree::Nodes(ranked.collect());
         };
         let mut groups: BTreeMap<String, Vec<&NodeInfo>> = BTreeMap::new();
@@ -140,10 +125,7 @@ impl Tree {
             groups.entry(value).or_default().push(info);
         }
         let group = |nodes: Vec<&NodeInfo>| Group {
-            tasks: nodes
-                .iter()
-                .map(|info| info.of_service(wanted.service))
-                .sum(),
+            tasks: nodes.iter().map(|info| info.of_service(wanted.service)).sum(),
             full: false,
             tree: Tree::of(nodes, rest, wanted),
         };

@@ -3,8 +3,7 @@
 use crate::scheduler::attribute;
 use crate::scheduler::filter::Refusal;
 use std::collections::BTreeMap;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::TaskSpec;
+use weft_proto::spec::{Protocol, TaskSpec};
 
 /// Counts of refusals by reason.
 #[derive(Clone, Debug, Default)]
@@ -59,11 +58,8 @@ impl Refusals {
         if self.counts.is_empty() {
             return "no suitable node: the cluster has none".to_owned();
         }
-        let parts: Vec<String> = self
-            .counts
-            .iter()
-            .map(|(kind, count)| many(kind, count, spec))
-            .collect();
+        let parts: Vec<String> =
+            self.counts.iter().map(|(kind, count)| many(kind, count, spec)).collect();
         format!("no suitable node: {}", parts.join(", "))
     }
 }
@@ -189,20 +185,18 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
         Kind::Processor => {
             let image = spec.image.as_ref();
             match image.filter(|image| !image.processors.is_empty()) {
-                Some(image) => format!(
-                    "not {}, which the image is made for",
-                    image.processors.join(" or ")
-                ),
+                Some(image) => {
+                    format!("not {}, which the image is made for", image.processors.join(" or "))
+                }
                 None => "with a processor that the image is not made for".to_owned(),
             }
         }
         Kind::Release => "of an older release, without mounts and container options".to_owned(),
         Kind::Encryption => "unable to encrypt".to_owned(),
         Kind::OldVolume(name) => format!("about to delete an older volume {name}"),
-        Kind::Constraint(at) => spec
-            .constraints
-            .get(*at)
-            .map_or_else(|| "not matching".to_owned(), attribute::describe),
+        Kind::Constraint(at) => {
+            spec.constraints.get(*at).map_or_else(|| "not matching".to_owned(), attribute::describe)
+        }
         Kind::MaxPerNode => match spec.max_per_node.map_or(0, |most| most.get()) {
             1 => "with 1 task of the service, the most per node".to_owned(),
             most => format!("with {most} tasks of the service, the most per node"),

@@ -3,12 +3,8 @@
 
 use crate::scheduler::node_info::NodeInfo;
 use weft_proto::ServiceId;
-use weft_proto::object::Feature;
-use weft_proto::object::NodeState;
-use weft_proto::object::Task;
-use weft_proto::spec::Availability;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::TaskSpec;
+use weft_proto::object::{Feature, NodeState, Task};
+use weft_proto::spec::{Availability, Protocol, TaskSpec};
 
 /// Reason why a node cannot run a task, in display order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,10 +76,7 @@ pub(super) fn filter_node(info: &NodeInfo, spec: &TaskSpec, encrypted: bool) -> 
     if encrypted && !node.description.encrypts {
         return Some(Refusal::Encryption);
     }
-    spec.constraints
-        .iter()
-        .position(|constraint| !node.meets(constraint))
-        .map(Refusal::Constraint)
+    spec.constraints.iter().position(|constraint| !node.meets(constraint)).map(Refusal::Constraint)
 }
 
 /// Filters nodes on which a task would find the data of a volume that was removed.
@@ -112,22 +105,15 @@ pub(super) fn filter_capacity(
         let free = free.memory_bytes;
         return Some(Refusal::Memory { free });
     }
-    let short = spec
-        .reserved_generic
-        .iter()
-        .find(|(name, wanted)| **wanted > info.free_generic(name));
+    let short =
+        spec.reserved_generic.iter().find(|(name, wanted)| **wanted > info.free_generic(name));
     if let Some((name, _)) = short {
-        return Some(Refusal::Generic {
-            name: name.clone(),
-            free: info.free_generic(name),
-        });
+        return Some(Refusal::Generic { name: name.clone(), free: info.free_generic(name) });
     }
     let ports = spec.host_ports.iter();
     let mut ports = ports.map(|port| (port.protocol, port.published));
     if let Some((protocol, port)) = ports.find(|port| info.has_port(*port)) {
         return Some(Refusal::HostPort(protocol, port));
     }
-    info.ingress_addr()
-        .is_none()
-        .then_some(Refusal::IngressAddresses)
+    info.ingress_addr().is_none().then_some(Refusal::IngressAddresses)
 }

@@ -3,14 +3,11 @@
 use crate::scheduler::node_info::NodeInfo;
 use crate::store::State;
 use ipnet::Ipv4Net;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::NodeId;
 use weft_proto::addr::IngressSlice;
-use weft_proto::object::Node;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Task;
+use weft_proto::object::{Node, ObjectKey, Task};
 
 /// Nodes by id.
 #[derive(Clone, Debug, Default)]
@@ -22,9 +19,7 @@ impl NodeIndex {
     /// Builds the index of a state.
     pub(super) fn of(state: &State) -> NodeIndex {
         let infos = state.nodes().map(|node| (node.id, info(state, node)));
-        NodeIndex {
-            nodes: infos.collect(),
-        }
+        NodeIndex { nodes: infos.collect() }
     }
 
     /// Updates the index from `old` to `new`, reading only what `changed`. Returns true if a node
@@ -45,9 +40,7 @@ impl NodeIndex {
                 self.add(task);
             }
             let weight = |task: Option<&Arc<Task>>| {
-                task.map_or((false, false), |task| {
-                    (NodeInfo::holds(task), task.is_wanted())
-                })
+                task.map_or((false, false), |task| (NodeInfo::holds(task), task.is_wanted()))
             };
             let (before, after) = (weight(before), weight(after));
             room |= before.0 && !after.0 || before.1 && !after.1;
@@ -84,9 +77,7 @@ impl NodeIndex {
     pub(super) fn wrong_processors(&self, task: &Task) -> BTreeSet<String> {
         let nodes = self.nodes.values().filter(|_| task.spec.image.is_some());
         let wrong = nodes.filter(|info| info.has_wrong_processor(task.service, &task.spec));
-        wrong
-            .map(|info| info.node.description.arch.clone())
-            .collect()
+        wrong.map(|info| info.node.description.arch.clone()).collect()
     }
 
     pub(super) fn get(&self, node: NodeId) -> Option<&NodeInfo> {

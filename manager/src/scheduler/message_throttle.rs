@@ -32,11 +32,7 @@ pub(super) fn due(task: &Task, reason: &str, waiting: usize) -> Due {
         return Due::Now;
     }
     let crowd = EACH.saturating_mul(u32::try_from(waiting).unwrap_or(u32::MAX));
-    let pause = if explain::shape(present) == explain::shape(reason) {
-        NUMBERS
-    } else {
-        ANOTHER
-    };
+    let pause = if explain::shape(present) == explain::shape(reason) { NUMBERS } else { ANOTHER };
     Due::At(task.meta.updated_at.after(pause.max(crowd)))
 }
 
@@ -49,8 +45,7 @@ fn is_reason(message: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::service;
-    use crate::fixture::task;
+    use crate::fixture::{service, task};
 
     #[test]
     fn a_new_reason_is_written_soon_and_new_numbers_late() {
@@ -64,9 +59,6 @@ mod tests {
         let at = |millis| Due::At(Timestamp::from_millis(millis));
         assert_eq!(due(&waits, "no suitable node: 2 drained", 1), at(65_000));
         assert_eq!(due(&waits, "no suitable node: 1 paused", 1), at(6_000));
-        assert_eq!(
-            due(&waits, "no suitable node: 1 paused", 10_000),
-            at(15_000)
-        );
+        assert_eq!(due(&waits, "no suitable node: 1 paused", 10_000), at(15_000));
     }
 }

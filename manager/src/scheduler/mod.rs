@@ -17,7 +17,5 @@ mod rebalance;
 #[cfg(test)]
 mod tests;
 
-pub use plan::Placement;
-pub use plan::Scheduler;
-pub use plan::plan;
+pub use plan::{Placement, Scheduler, plan};
 pub use rebalance::misplaced;

@@ -1,24 +1,16 @@
 //! Tracks a node's free resources, tasks, ports and recent failures, as the scheduler plans with
 //! them.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
-use weft_proto::ServiceId;
-use weft_proto::Shared;
-use weft_proto::TaskId;
 use weft_proto::addr::IngressSlice;
-use weft_proto::object::Node;
-use weft_proto::object::Task;
-use weft_proto::spec::GenericResources;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::Resources;
-use weft_proto::spec::TaskSpec;
-use weft_proto::spec::WRONG_PROCESSOR;
+use weft_proto::object::{Node, Task};
+use weft_proto::spec::{GenericResources, Protocol, Resources, TaskSpec, WRONG_PROCESSOR};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
+use weft_proto::{ServiceId, Shared, TaskId};
 
 /// How long a failed task counts against its node. As in swarmkit.
 const FAILURE_WINDOW: Duration = Duration::from_secs(5 * 60);
@@ -75,35 +67,26 @@ impl NodeInfo {
     /// Adds a task of this node.
     pub(super) fn add(&mut self, task: &Task) {
         if has_failed(task) {
-            self.failures
-                .entry(task.service)
-                .or_default()
-                .push(Failure {
-                    task: task.id,
-                    spec: task.spec.clone(),
-                    at: task.status.at,
-                    wrong_processor: task.status.error.contains(WRONG_PROCESSOR),
-                });
+            self.failures.entry(task.service).or_default().push(Failure {
+                task: task.id,
+                spec: task.spec.clone(),
+                at: task.status.at,
+                wrong_processor: task.status.error.contains(WRONG_PROCESSOR),
+            });
         }
         if !NodeInfo::holds(task) {
             return;
         }
         let wanted = task.spec.reservations;
         self.reserved.nano_cpus = self.reserved.nano_cpus.saturating_add(wanted.nano_cpus);
-        self.reserved.memory_bytes = self
-            .reserved
-            .memory_bytes
-            .saturating_add(wanted.memory_bytes);
+        self.reserved.memory_bytes = self.reserved.memory_bytes.saturating_add(wanted.memory_bytes);
         for (name, wanted) in &task.spec.reserved_generic {
             let reserved = self.reserved_generic.entry(name.clone()).or_default();
             *reserved = reserved.saturating_add(*wanted);
         }
         self.taken.extend(task.ingress_addr);
         for port in &task.spec.host_ports {
-            *self
-                .ports
-                .entry((port.protocol, port.published))
-                .or_default() += 1;
+            *self.ports.entry((port.protocol, port.published)).or_default() += 1;
         }
         // A task that is stopping still holds its resources, but does not count for the spread.
         if task.is_wanted() {
@@ -122,10 +105,7 @@ impl NodeInfo {
         }
         let wanted = task.spec.reservations;
         self.reserved.nano_cpus = self.reserved.nano_cpus.saturating_sub(wanted.nano_cpus);
-        self.reserved.memory_bytes = self
-            .reserved
-            .memory_bytes
-            .saturating_sub(wanted.memory_bytes);
+        self.reserved.memory_bytes = self.reserved.memory_bytes.saturating_sub(wanted.memory_bytes);
         for (name, wanted) in &task.spec.reserved_generic {
             if let Some(reserved) = self.reserved_generic.get_mut(name) {
                 *reserved = reserved.saturating_sub(*wanted);

@@ -1,32 +1,21 @@
 //! Assigns pending tasks to the best node, or records why none is suitable.
 
-use crate::scheduler::choose::RankedNodes;
-use crate::scheduler::choose::TaskGroup;
-use crate::scheduler::explain;
+use crate::scheduler::choose::{RankedNodes, TaskGroup};
 use crate::scheduler::filter::filter_capacity;
 use crate::scheduler::index::NodeIndex;
-use crate::scheduler::message_throttle;
 use crate::scheduler::node_info::NodeInfo;
+use crate::scheduler::{explain, message_throttle};
 use crate::store::State;
 use crate::volumes;
-use crate::volumes::Home;
-use crate::volumes::VolumeTable;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::volumes::{Home, VolumeTable};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::VolumeId;
 use weft_proto::command::Change;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Task;
-use weft_proto::object::Volume;
+use weft_proto::object::{ObjectKey, Task, Volume};
 use weft_proto::spec::MountSource;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{NetworkId, NodeId, ServiceId, TaskId, VolumeId};
 
 /// Schedules all pending tasks of a state. One-shot form of [`Scheduler`].
 pub fn plan(state: &State, now: Timestamp) -> Vec<Change> {
@@ -80,11 +69,7 @@ impl Scheduler {
         }
         let Some(changed) = changed else {
             self.index = NodeIndex::of(state);
-            self.waiting = state
-                .tasks()
-                .filter(|task| waits(task))
-                .map(|task| key(task))
-                .collect();
+            self.waiting = state.tasks().filter(|task| waits(task)).map(|task| key(task)).collect();
             (self.fresh, self.room) = (BTreeSet::new(), true);
             let mounting = state.tasks().filter(|task| mounts_on_node(task));
             self.mounting = mounting.map(|task| task.id).collect();
@@ -93,9 +78,7 @@ impl Scheduler {
         };
         self.room |= self.index.sync(&self.seen, state, changed);
         // A task may be waiting for a volume that is free now.
-        self.room |= changed
-            .iter()
-            .any(|key| matches!(key, ObjectKey::Volume(_)));
+        self.room |= changed.iter().any(|key| matches!(key, ObjectKey::Volume(_)));
         for changed in changed {
             let ObjectKey::Task(id) = changed else {
                 continue;
@@ -130,11 +113,7 @@ impl Scheduler {
         now: Timestamp,
     ) -> Placement {
         let due = self.recheck.is_some_and(|at| at <= now);
-        let look_at = if self.room || due {
-            &self.waiting
-        } else {
-            &self.fresh
-        };
+        let look_at = if self.room || due { &self.waiting } else { &self.fresh };
         let drafted: BTreeSet<TaskId> = drafts.iter().map(|task| task.id).collect();
         let known = look_at
             .iter()
@@ -171,9 +150,7 @@ impl Scheduler {
         };
         round.place_all(&tasks);
         let mut placement = round.placement;
-        placement.volumes = { round.volumes }
-            .map(VolumeTable::into_drafts)
-            .unwrap_or_default();
+        placement.volumes = { round.volumes }.map(VolumeTable::into_drafts).unwrap_or_default();
         let placed = placement.tasks.iter().filter(|task| NodeInfo::holds(task));
         self.tentative.extend(placed.cloned());
         placement.wake_at = [placement.wake_at, later].into_iter().flatten().min();
@@ -315,9 +292,8 @@ impl Round<'_> {
     fn apart(&self, volumes: &[(String, BTreeSet<NodeId>); 2]) -> String {
         let [first, second] = volumes.each_ref().map(|(name, nodes)| {
             let nodes = nodes.iter().filter_map(|node| self.index.get(*node));
-            let names: Vec<&str> = { nodes }
-                .map(|info| info.node.description.hostname.as_str())
-                .collect();
+            let names: Vec<&str> =
+                { nodes }.map(|info| info.node.description.hostname.as_str()).collect();
             format!("volume {name} is on {}", names.join(" and "))
         });
         format!("no suitable node: {first}, {second}")

@@ -2,20 +2,16 @@
 //! descheduler).
 
 use crate::scheduler::attribute;
-use crate::scheduler::choose::RankedNodes;
-use crate::scheduler::choose::TaskGroup;
+use crate::scheduler::choose::{RankedNodes, TaskGroup};
 use crate::scheduler::index::NodeIndex;
 use crate::store::State;
 use crate::volumes;
 use std::borrow::Cow;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::object::Node;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
+use weft_proto::object::{Node, Service, Task};
 use weft_proto::spec::Mode;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -63,11 +59,7 @@ pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Ta
             stay.entry(node).or_default().push(Arc::clone(task));
         }
     }
-    let mut spread = Spread {
-        index: NodeIndex::of(state),
-        wanted,
-        stay,
-    };
+    let mut spread = Spread { index: NodeIndex::of(state), wanted, stay };
     for task in leave {
         spread.index.remove(&task);
         if !placed.contains(&task.slot) && spread.place(&task).is_none() {
@@ -156,9 +148,7 @@ impl Spread {
                 && attribute::value(node, key) == last
         };
         let inside = self.index.iter().filter(|info| inside(&info.node));
-        inside
-            .map(|info| info.of_service(self.wanted.service))
-            .sum()
+        inside.map(|info| info.of_service(self.wanted.service)).sum()
     }
 
     /// Counts the service's tasks on a node.

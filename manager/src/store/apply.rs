@@ -3,22 +3,12 @@
 use crate::store::item::Item;
 use crate::store::routes_change;
 use crate::store::state::State;
-use crate::store::unique_claims::Claim;
-use crate::store::unique_claims::claims_of;
+use crate::store::unique_claims::{Claim, claims_of};
 use weft_proto::VolumeId;
-use weft_proto::command::AppliedCommand;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
-use weft_proto::command::CommandResult;
-use weft_proto::command::Conflict;
-use weft_proto::command::ConflictKind;
-use weft_proto::command::Precondition;
-use weft_proto::object::Meta;
-use weft_proto::object::Network;
-use weft_proto::object::Object;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::Task;
+use weft_proto::command::{
+    AppliedCommand, Change, Command, CommandResult, Conflict, ConflictKind, Precondition,
+};
+use weft_proto::object::{Meta, Network, Object, ObjectKey, SecretOrConfig, Task};
 use weft_proto::spec::TaskSpec;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -40,11 +30,7 @@ pub fn apply(state: &State, index: u64, command: &Command) -> Applied {
     let (result, steps, _) = state.transact(index, command.clone());
     state.advance(index);
     let changed = steps.iter().map(Step::key).collect();
-    Applied {
-        state,
-        result,
-        changed,
-    }
+    Applied { state, result, changed }
 }
 
 /// Describes the change of one object within a transaction.
@@ -81,12 +67,7 @@ impl State {
         if let Some(outcome) = self.outcome(command.id) {
             return (outcome.clone(), Vec::new(), Vec::new());
         }
-        let Command {
-            id,
-            at,
-            changes,
-            actor,
-        } = command;
+        let Command { id, at, changes, actor } = command;
         // A single change is checked before it is made; only several ones may need a rollback.
         let before = (changes.len() > 1).then(|| self.clone());
         let last = self.revision();
@@ -123,23 +104,23 @@ impl State {
     /// Returns an object's kind and name, for messages.
     pub fn describe(&self, key: ObjectKey) -> String {
         match key {
-            ObjectKey::Service(id) => self
-                .service(id)
-                .map(|service| format!("service {}", service.spec.name)),
-            ObjectKey::Network(id) => self
-                .network(id)
-                .map(|network| format!("network {}", network.spec.name)),
-            ObjectKey::Node(id) => self
-                .node(id)
-                .map(|node| format!("node {}", node.description.hostname)),
+            ObjectKey::Service(id) => {
+                self.service(id).map(|service| format!("service {}", service.spec.name))
+            }
+            ObjectKey::Network(id) => {
+                self.network(id).map(|network| format!("network {}", network.spec.name))
+            }
+            ObjectKey::Node(id) => {
+                self.node(id).map(|node| format!("node {}", node.description.hostname))
+            }
             ObjectKey::Task(id) => self.task(id).map(|task| format!("task {}", task.name())),
             ObjectKey::User(id) => self.user(id).map(|user| format!("user {}", user.name)),
             ObjectKey::SecretOrConfig(kind, id) => self
                 .secret_or_config(id)
                 .map(|secret_or_config| format!("{kind} {}", secret_or_config.spec.name)),
-            ObjectKey::Volume(id) => self
-                .volume(id)
-                .map(|volume| format!("volume {}", volume.spec.name)),
+            ObjectKey::Volume(id) => {
+                self.volume(id).map(|volume| format!("volume {}", volume.spec.name))
+            }
             ObjectKey::Cluster | ObjectKey::KeyRing | ObjectKey::JoinToken(_) => None,
         }
         .unwrap_or_else(|| key.to_string())
@@ -167,11 +148,7 @@ fn apply_change(
             check(state, key, expect)?;
             let object = routes_change::settle(state, revision, object)?;
             let created_at = state.item(key).map_or(at, |old| old.meta().created_at);
-            let meta = Meta {
-                version: revision,
-                created_at,
-                updated_at: at,
-            };
+            let meta = Meta { version: revision, created_at, updated_at: at };
             let item = Item::from(stamped(state.share(object), at).with_meta(meta));
             let claims = claims_of(&item);
             check_claims(state, key, &claims)?;
@@ -200,14 +177,12 @@ fn stamped(mut object: Object, now: Timestamp) -> Object {
 fn check(state: &State, key: ObjectKey, expect: Precondition) -> Result<(), Conflict> {
     match (expect, state.version(key)) {
         (Precondition::Any, _) | (Precondition::Absent, None) => Ok(()),
-        (Precondition::Absent, Some(_)) => Err(Conflict {
-            kind: ConflictKind::Exists,
-            message: format!("{key} exists already"),
-        }),
-        (Precondition::Version(_), None) => Err(Conflict {
-            kind: ConflictKind::Missing,
-            message: format!("{key} is gone"),
-        }),
+        (Precondition::Absent, Some(_)) => {
+            Err(Conflict { kind: ConflictKind::Exists, message: format!("{key} exists already") })
+        }
+        (Precondition::Version(_), None) => {
+            Err(Conflict { kind: ConflictKind::Missing, message: format!("{key} is gone") })
+        }
         (Precondition::Version(expected), Some(found)) if expected == found => Ok(()),
         (Precondition::Version(expected), Some(found)) => Err(Conflict {
             kind: ConflictKind::Version,
@@ -236,9 +211,9 @@ fn check_claims(state: &State, key: ObjectKey, claims: &[Claim]) -> Result<(), C
 fn check_port_modes(state: &State, key: ObjectKey, claims: &[Claim]) -> Result<(), Conflict> {
     for claim in claims {
         let other = match claim {
-            Claim::PublishedPort(protocol, port) if state.holder(claim) != Some(key) => state
-                .host_port_users(*protocol, *port)
-                .find(|user| *user != key),
+            Claim::PublishedPort(protocol, port) if state.holder(claim) != Some(key) => {
+                state.host_port_users(*protocol, *port).find(|user| *user != key)
+            }
             Claim::HostPort(protocol, port, _) if state.item(key).is_none() => {
                 let mesh = Claim::PublishedPort(*protocol, *port);
                 state.holder(&mesh).filter(|holder| *holder != key)
@@ -351,24 +326,16 @@ fn check_overlap(state: &State, network: &Network) -> Result<(), Conflict> {
     let mut overlaps = others.filter_map(|other| {
         let (subnet, theirs) = network.overlap(other)?;
         let name = &other.spec.name;
-        Some(format!(
-            "subnet {subnet} overlaps {theirs} of network {name}"
-        ))
+        Some(format!("subnet {subnet} overlaps {theirs} of network {name}"))
     });
     match overlaps.next() {
         None => Ok(()),
-        Some(message) => Err(Conflict {
-            kind: ConflictKind::Taken,
-            message,
-        }),
+        Some(message) => Err(Conflict { kind: ConflictKind::Taken, message }),
     }
 }
 
 fn check_removal(state: &State, key: ObjectKey) -> Result<(), Conflict> {
-    let invalid = |message: String| Conflict {
-        kind: ConflictKind::Invalid,
-        message,
-    };
+    let invalid = |message: String| Conflict { kind: ConflictKind::Invalid, message };
     match key {
         ObjectKey::Cluster => Err(invalid("the cluster itself cannot be removed".to_owned())),
         ObjectKey::KeyRing => Err(invalid("the key ring cannot be removed".to_owned())),
@@ -416,8 +383,5 @@ fn user(state: &State, uses: impl Fn(&TaskSpec) -> bool) -> Option<String> {
     }
     let mut tasks = state.tasks();
     let task = tasks.find(|task| !task.status.state.is_terminal() && uses(&task.spec))?;
-    Some(format!(
-        "it is used by task {}, which is still stopping",
-        task.name()
-    ))
+    Some(format!("it is used by task {}, which is still stopping", task.name()))
 }

@@ -2,8 +2,7 @@
 
 use crate::store::state::State;
 use std::sync::Arc;
-use weft_proto::audit::Actor;
-use weft_proto::audit::AuditRecord;
+use weft_proto::audit::{Actor, AuditRecord};
 use weft_proto::time::Timestamp;
 
 /// Most audit records, regardless of their age: weeks of a busy team, in about 3 MB. The oldest are
@@ -18,11 +17,7 @@ impl State {
 
     /// Appends an audit record.
     pub(super) fn record_audit(&mut self, revision: u64, at: Timestamp, actor: Actor) {
-        self.restore_audit(AuditRecord {
-            revision,
-            at,
-            actor,
-        });
+        self.restore_audit(AuditRecord { revision, at, actor });
     }
 
     pub(super) fn restore_audit(&mut self, record: AuditRecord) {

@@ -1,8 +1,7 @@
 //! Hashes the whole state, to compare replicas.
 
 use crate::store::State;
-use aws_lc_rs::digest::Context;
-use aws_lc_rs::digest::SHA256;
+use aws_lc_rs::digest::{Context, SHA256};
 use prost::Message;
 use weft_proto::wire;
 
@@ -48,14 +47,10 @@ fn record(hash: &mut Context, message: &impl Message) {
 
 #[cfg(test)]
 mod tests {
-    use crate::fixture::network;
-    use crate::fixture::service;
-    use crate::fixture::state;
-    use crate::store::State;
-    use crate::store::apply;
+    use crate::fixture::{network, service, state};
+    use crate::store::{State, apply};
     use weft_proto::CommandId;
-    use weft_proto::command::Change;
-    use weft_proto::command::Command;
+    use weft_proto::command::{Change, Command};
     use weft_proto::time::Timestamp;
 
     fn create(n: u8) -> Command {

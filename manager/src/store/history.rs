@@ -62,11 +62,7 @@ pub(super) struct History {
 impl History {
     /// Starts an empty history at `revision`.
     pub(super) fn begin(revision: u64) -> Self {
-        History {
-            complete_since: revision,
-            last: revision,
-            ..History::default()
-        }
+        History { complete_since: revision, last: revision, ..History::default() }
     }
 
     /// Adds the changes of a transaction.
@@ -102,9 +98,7 @@ impl History {
         if revision < self.complete_since {
             return Err(Lagged(revision));
         }
-        let first = self
-            .kept
-            .partition_point(|kept| kept.set.revision <= revision);
+        let first = self.kept.partition_point(|kept| kept.set.revision <= revision);
         Ok(self.kept.range(first..))
     }
 

@@ -1,19 +1,10 @@
 //! Holds objects of the state behind shared pointers, so that views never copy them.
 
 use std::sync::Arc;
-use weft_proto::object::Cluster;
-use weft_proto::object::IssuedToken;
-use weft_proto::object::KeyRing;
-use weft_proto::object::Meta;
-use weft_proto::object::Network;
-use weft_proto::object::Node;
-use weft_proto::object::Object;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::object::User;
-use weft_proto::object::Volume;
+use weft_proto::object::{
+    Cluster, IssuedToken, KeyRing, Meta, Network, Node, Object, ObjectKey, SecretOrConfig, Service,
+    Task, User, Volume,
+};
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 use weft_proto::wire::object::Kind;

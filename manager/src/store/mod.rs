@@ -17,19 +17,13 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
-pub use apply::Applied;
-pub use apply::Step;
-pub use apply::apply;
+pub use apply::{Applied, Step, apply};
 pub use audit::AUDIT_RECORDS;
-pub use history::ChangeSet;
-pub use history::Delta;
-pub use history::Lagged;
+pub use history::{ChangeSet, Delta, Lagged};
 pub use item::Item;
-pub use state::ServiceRoutes;
-pub use state::State;
-pub use state::address_constraint;
-pub use state::new_name_of_network;
-pub use state::new_name_of_service;
+pub use state::{
+    ServiceRoutes, State, address_constraint, new_name_of_network, new_name_of_service,
+};
 pub use unique_claims::Claim;
 pub use watch::Store;
 

@@ -1,10 +1,8 @@
 //! Keeps two services from taking the same HTTP route at the same moment.
 
 use crate::store::state::State;
-use weft_proto::command::Conflict;
-use weft_proto::command::ConflictKind;
-use weft_proto::object::Object;
-use weft_proto::object::RoutesChange;
+use weft_proto::command::{Conflict, ConflictKind};
+use weft_proto::object::{Object, RoutesChange};
 
 /// Dates changed routes. Refuses them if another service has changed its own since they were compared:
 /// the caller then compares again. What routes mean is not decided here, since managers of two releases

@@ -8,32 +8,21 @@ use weft_proto::task_state::*;
 use weft_proto::time::Timestamp;
 
 fn command(id: u128, changes: Vec<Change>) -> Command {
-    Command {
-        id: CommandId::from_entropy(id),
-        at: Timestamp::from_millis(5),
-        changes,
-        actor: None,
-    }
+    Command { id: CommandId::from_entropy(id), at: Timestamp::from_millis(5), changes, actor: None }
 }
 
 fn refused(state: &State, changes: Vec<Change>) -> Conflict {
     let applied = apply(state, 9, &command(99, changes));
     assert!(applied.changed.is_empty());
     assert_eq!(applied.state.revision(), 9);
-    assert_eq!(
-        applied.state.to_snapshot().objects,
-        state.to_snapshot().objects
-    );
+    assert_eq!(applied.state.to_snapshot().objects, state.to_snapshot().objects);
     applied.result.unwrap_err()
 }
 
 #[test]
 fn a_transaction_applies_as_a_whole_or_not_at_all() {
     let start = state(vec![network(1).into()]);
-    let conflict = refused(
-        &start,
-        vec![Change::create(network(2)), Change::create(network(1))],
-    );
+    let conflict = refused(&start, vec![Change::create(network(2)), Change::create(network(1))]);
     assert_eq!(conflict.kind, ConflictKind::Exists);
 }
 
@@ -43,10 +32,7 @@ fn an_object_that_changed_since_it_was_read_is_not_overwritten() {
     let read = Service::clone(start.service(service_id(1)).unwrap());
     let next = apply(&start, 2, &command(1, vec![Change::update(read.clone())])).state;
     assert_eq!(next.service(read.id).unwrap().meta.version, 2);
-    assert_eq!(
-        refused(&next, vec![Change::update(read)]).kind,
-        ConflictKind::Version
-    );
+    assert_eq!(refused(&next, vec![Change::update(read)]).kind, ConflictKind::Version);
 }
 
 #[test]
@@ -92,20 +78,12 @@ fn a_published_port_belongs_to_one_service_and_the_refusal_names_it() {
 #[test]
 fn a_service_that_goes_back_to_a_hosts_port_locks_nobody_who_has_it_on_all_nodes() {
     let mut mesh = service(1, 1);
-    mesh.ports = vec![Port {
-        protocol: Protocol::Tcp,
-        target: 80,
-        published: Some(8080),
-        address: None,
-    }];
+    mesh.ports =
+        vec![Port { protocol: Protocol::Tcp, target: 80, published: Some(8080), address: None }];
     let start = state(vec![mesh.clone().into(), service(2, 1).into()]);
     let mut back = Service::clone(start.service(service_id(2)).unwrap());
-    back.spec.task.host_ports = vec![HostPort {
-        protocol: Protocol::Tcp,
-        target: 80,
-        published: 8080,
-        address: None,
-    }];
+    back.spec.task.host_ports =
+        vec![HostPort { protocol: Protocol::Tcp, target: 80, published: 8080, address: None }];
     let both = apply(&start, 2, &command(1, vec![Change::update(back)]));
     assert_eq!(both.result, Ok(2));
     let mut scaled = Service::clone(both.state.service(mesh.id).unwrap());
@@ -127,11 +105,7 @@ fn names_are_free_again_once_their_object_is_gone() {
     let mut twin = service(2, 1);
     twin.spec.name = name("svc1");
     let gone = Service::clone(start.service(service_id(1)).unwrap());
-    let next = apply(
-        &start,
-        2,
-        &command(1, vec![Change::remove(gone), Change::create(twin)]),
-    );
+    let next = apply(&start, 2, &command(1, vec![Change::remove(gone), Change::create(twin)]));
     assert_eq!(next.result, Ok(2));
 }
 
@@ -141,26 +115,17 @@ fn overlapping_subnets_are_refused_with_the_other_network_named() {
     let mut wide = network(2);
     wide.subnet = "10.0.0.0/16".parse().unwrap();
     let conflict = refused(&start, vec![Change::create(wide)]);
-    assert_eq!(
-        conflict.message,
-        "subnet 10.0.0.0/16 overlaps 10.0.1.0/24 of network net1"
-    );
+    assert_eq!(conflict.message, "subnet 10.0.0.0/16 overlaps 10.0.1.0/24 of network net1");
 }
 
 #[test]
 fn a_network_in_use_stays() {
     let mut user = service(1, 1);
-    user.spec.task.networks = vec![NetworkRef {
-        id: network_id(1),
-        aliases: vec![],
-        address: None,
-    }];
+    user.spec.task.networks =
+        vec![NetworkRef { id: network_id(1), aliases: vec![], address: None }];
     let start = state(vec![network(1).into(), user.into()]);
     let read = Network::clone(start.network(network_id(1)).unwrap());
-    assert_eq!(
-        refused(&start, vec![Change::remove(read)]).message,
-        "it is used by service svc1"
-    );
+    assert_eq!(refused(&start, vec![Change::remove(read)]).message, "it is used by service svc1");
 }
 
 #[test]
@@ -179,10 +144,7 @@ fn a_task_never_goes_back_and_gives_its_address_free_when_it_ends() {
 
     let read = Task::clone(start.task(task_id(1)).unwrap());
     let back = read.clone().state(TaskState::Starting);
-    assert_eq!(
-        refused(&start, vec![Change::update(back)]).kind,
-        ConflictKind::Invalid
-    );
+    assert_eq!(refused(&start, vec![Change::update(back)]).kind, ConflictKind::Invalid);
     let ended = read.state(TaskState::Failed);
     let changes = vec![Change::update(ended), Change::create(second)];
     assert_eq!(apply(&start, 2, &command(1, changes)).result, Ok(2));
@@ -198,10 +160,7 @@ fn tasks_are_found_by_service_and_node() {
         task(3, &db).on(&n1).into(),
     ]);
     assert_eq!(
-        start
-            .tasks_of_service(web.id)
-            .map(|t| t.id)
-            .collect::<Vec<_>>(),
+        start.tasks_of_service(web.id).map(|t| t.id).collect::<Vec<_>>(),
         [task_id(1), task_id(2)]
     );
     assert_eq!(
@@ -224,11 +183,7 @@ fn a_snapshot_holds_everything_a_replica_needs() {
     assert_eq!(restored.to_snapshot(), start.to_snapshot());
     assert_eq!(restored.tasks_of_node(node_id(1)).count(), 1);
     let again = command(7, vec![]);
-    assert_eq!(
-        apply(&restored, 2, &again).result,
-        Ok(1),
-        "remembers applied commands"
-    );
+    assert_eq!(apply(&restored, 2, &again).result, Ok(1), "remembers applied commands");
 }
 
 #[tokio::test]
@@ -236,19 +191,12 @@ async fn watchers_get_every_change_in_order_or_are_told_that_they_lag() {
     let store = Store::default();
     for n in 1..=3u8 {
         store
-            .apply(
-                u64::from(n),
-                &command(u128::from(n), vec![Change::create(network(n))]),
-            )
+            .apply(u64::from(n), &command(u128::from(n), vec![Change::create(network(n))]))
             .unwrap();
     }
     store.advance(4);
-    let revisions: Vec<u64> = store
-        .changes_since(1)
-        .unwrap()
-        .iter()
-        .map(|set| set.revision)
-        .collect();
+    let revisions: Vec<u64> =
+        store.changes_since(1).unwrap().iter().map(|set| set.revision).collect();
     assert_eq!(revisions, [2, 3]);
     assert_eq!(store.wait_for(4).await.revision(), 4);
     store.restore(State::from_snapshot(store.view().to_snapshot()));
@@ -261,18 +209,13 @@ fn a_removed_node_is_remembered_across_snapshots_and_its_addresses_rest() {
     let objects = vec![cluster().into(), node(1).into(), network(1).into()];
     let mut world = state(objects);
     let addr: std::net::IpAddr = "10.0.1.9".parse().unwrap();
-    let mut live = task(1, &service(1, 1))
-        .on(&node(1))
-        .state(TaskState::Running);
+    let mut live = task(1, &service(1, 1)).on(&node(1)).state(TaskState::Running);
     live.addresses.insert(network_id(1), addr);
     world = apply(&world, 100, &command(100, vec![Change::create(live)])).state;
     let gone = Node::clone(world.node(node_id(1)).unwrap());
     let removed = apply(&world, 101, &command(101, vec![Change::remove(gone)]));
     removed.result.unwrap();
-    for world in [
-        removed.state.clone(),
-        State::from_snapshot(removed.state.to_snapshot()),
-    ] {
+    for world in [removed.state.clone(), State::from_snapshot(removed.state.to_snapshot())] {
         let known = world.removed_node(node_id(1)).unwrap();
         assert_eq!(known.hostname, "n1");
         assert_eq!(known.at, Timestamp::from_millis(5));
@@ -300,12 +243,7 @@ fn no_task_begins_with_a_volume_that_was_removed_meanwhile() {
     busy.volume_removals = [(weft_proto::VolumeId::FIRST, "db".to_owned())].into();
     let waiting = task(1, &service).state(TaskState::Pending);
     let (placed, elsewhere) = (waiting.clone().on(&busy), waiting.clone().on(&node(2)));
-    let start = state(vec![
-        service.into(),
-        busy.into(),
-        node(2).into(),
-        waiting.into(),
-    ]);
+    let start = state(vec![service.into(), busy.into(), node(2).into(), waiting.into()]);
     let assign = |task: Task| {
         let stored = start.task(task.id).unwrap();
         let mut task = task.state(TaskState::Assigned);
@@ -314,9 +252,5 @@ fn no_task_begins_with_a_volume_that_was_removed_meanwhile() {
     };
     // The leader plans anew.
     assert_eq!(refused(&start, assign(placed)).kind, ConflictKind::Version);
-    assert!(
-        apply(&start, 9, &command(1, assign(elsewhere)))
-            .result
-            .is_ok()
-    );
+    assert!(apply(&start, 9, &command(1, assign(elsewhere))).result.is_ok());
 }

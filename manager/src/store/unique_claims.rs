@@ -5,18 +5,12 @@
 
 use crate::store::item::Item;
 use std::fmt;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use weft_proto::Name;
-use weft_proto::NetworkId;
-use weft_proto::ServiceId;
-use weft_proto::addr::NodeNumber;
-use weft_proto::addr::Vni;
+use std::net::{IpAddr, Ipv4Addr};
+use weft_proto::addr::{NodeNumber, Vni};
 use weft_proto::key::TunnelKey;
 use weft_proto::name::FoldedName;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::SecretOrConfigName;
+use weft_proto::spec::{Protocol, SecretOrConfigKind, SecretOrConfigName};
+use weft_proto::{Name, NetworkId, ServiceId};
 
 /// Identifies a resource that only one object may hold.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,17 +99,11 @@ pub(super) fn claims_of(item: &Item) -> Vec<Claim> {
                 .collect()
         }
         Item::Network(network) => {
-            vec![
-                Claim::NetworkName(network.spec.name.folded()),
-                Claim::Vni(network.vni),
-            ]
+            vec![Claim::NetworkName(network.spec.name.folded()), Claim::Vni(network.vni)]
         }
         Item::Service(service) => {
             let name = Claim::ServiceName(service.spec.name.folded());
-            let vips = service
-                .vips
-                .iter()
-                .map(|(network, vip)| Claim::Address(*network, *vip));
+            let vips = service.vips.iter().map(|(network, vip)| Claim::Address(*network, *vip));
             let ports = service
                 .ports
                 .iter()
@@ -123,12 +111,7 @@ pub(super) fn claims_of(item: &Item) -> Vec<Claim> {
             let host_ports = service.spec.task.host_ports.iter();
             let host_ports =
                 host_ports.map(|port| Claim::HostPort(port.protocol, port.published, service.id));
-            [name]
-                .into_iter()
-                .chain(vips)
-                .chain(ports)
-                .chain(host_ports)
-                .collect()
+            [name].into_iter().chain(vips).chain(ports).chain(host_ports).collect()
         }
         Item::User(user) => vec![Claim::UserName(user.name.clone())],
         Item::SecretOrConfig(secret_or_config) => {
@@ -138,13 +121,8 @@ pub(super) fn claims_of(item: &Item) -> Vec<Claim> {
         Item::Volume(volume) => vec![Claim::VolumeName(volume.spec.name.clone())],
         Item::Task(task) if task.status.state.is_terminal() => Vec::new(),
         Item::Task(task) => {
-            let addresses = task
-                .addresses
-                .iter()
-                .map(|(net, addr)| Claim::Address(*net, *addr));
-            addresses
-                .chain(task.ingress_addr.map(Claim::IngressAddress))
-                .collect()
+            let addresses = task.addresses.iter().map(|(net, addr)| Claim::Address(*net, *addr));
+            addresses.chain(task.ingress_addr.map(Claim::IngressAddress)).collect()
         }
     }
 }

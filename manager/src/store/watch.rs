@@ -1,17 +1,12 @@
 //! Applies committed commands to the live state, and notifies subscribers.
 
 use crate::store::View;
-use crate::store::history::ChangeSet;
-use crate::store::history::Delta;
-use crate::store::history::History;
-use crate::store::history::Lagged;
+use crate::store::history::{ChangeSet, Delta, History, Lagged};
 use crate::store::state::State;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;
-use weft_proto::command::Command;
-use weft_proto::command::CommandResult;
-use weft_proto::command::Conflict;
+use weft_proto::command::{Command, CommandResult, Conflict};
 use weft_proto::time::Timestamp;
 
 /// Holds the live state. It has one writer (the log) and any number of readers.
@@ -24,10 +19,7 @@ pub struct Store {
 
 impl Default for Store {
     fn default() -> Self {
-        Store {
-            current: watch::Sender::new(View::default()),
-            history: Mutex::default(),
-        }
+        Store { current: watch::Sender::new(View::default()), history: Mutex::default() }
     }
 }
 

@@ -1,8 +1,6 @@
 //! Sends connection traces to the agents connected to this manager, and returns their answers.
 
-use crate::sessions::Carrier;
-use crate::sessions::SendError;
-use crate::sessions::SessionRegistry;
+use crate::sessions::{Carrier, SendError, SessionRegistry};
 use crate::trace::NoTrace;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -10,9 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-use weft_proto::NodeId;
-use weft_proto::wire;
 use weft_proto::wire::manager_message::Kind as ToAgent;
+use weft_proto::{NodeId, wire};
 
 /// Timeout for an agent whose trace gets no answer: six seconds for a DNS name, four to connect,
 /// and some for a busy machine.
@@ -105,17 +102,11 @@ mod tests {
     use crate::sessions::SessionHandle;
 
     fn question() -> wire::TraceRequest {
-        wire::TraceRequest {
-            name: "web".to_owned(),
-            ..wire::TraceRequest::default()
-        }
+        wire::TraceRequest { name: "web".to_owned(), ..wire::TraceRequest::default() }
     }
 
     fn trace(applied_revision: u64) -> wire::Trace {
-        wire::Trace {
-            applied_revision,
-            ..wire::Trace::default()
-        }
+        wire::Trace { applied_revision, ..wire::Trace::default() }
     }
 
     async fn asked(session: &mut SessionHandle) -> wire::TraceRequest {
@@ -132,10 +123,8 @@ mod tests {
         let answer = async {
             let request = asked(&mut one).await;
             assert_eq!(request.name, "web");
-            let report = |applied| wire::TraceReport {
-                id: request.id,
-                trace: Some(trace(applied)),
-            };
+            let report =
+                |applied| wire::TraceReport { id: request.id, trace: Some(trace(applied)) };
             broker.deliver(other.session, report(666));
             broker.deliver(one.session, report(7));
         };

@@ -1,8 +1,7 @@
 //! Traces connections through all managers (fan-out).
 
 use crate::logs::Peers;
-use crate::trace::NoTrace;
-use crate::trace::TraceBroker;
+use crate::trace::{NoTrace, TraceBroker};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::fmt;
@@ -10,14 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::transport::Channel;
-use weft_proto::NodeId;
 use weft_proto::convert::ConvertError;
-use weft_proto::trace::ConnectionQuery;
-use weft_proto::trace::PortQuery;
-use weft_proto::trace::PortTrace;
-use weft_proto::trace::Trace;
-use weft_proto::wire;
+use weft_proto::trace::{ConnectionQuery, PortQuery, PortTrace, Trace};
 use weft_proto::wire::peer_client::PeerClient;
+use weft_proto::{NodeId, wire};
 
 /// Timeout; longer than another manager waits for an agent.
 const PATIENCE: Duration = Duration::from_secs(18);
@@ -70,14 +65,11 @@ impl ClusterTraces {
         node: NodeId,
         question: wire::TraceRequest,
     ) -> Result<wire::Trace, NoTrace> {
-        let request = wire::RelayTraceRequest {
-            node_id: node.to_string(),
-            request: Some(question),
-        };
+        let request =
+            wire::RelayTraceRequest { node_id: node.to_string(), request: Some(question) };
         let channels = self.peers.channels().into_iter();
-        let mut asked: FuturesUnordered<_> = channels
-            .map(|(_, channel)| relayed(channel, request.clone()))
-            .collect();
+        let mut asked: FuturesUnordered<_> =
+            channels.map(|(_, channel)| relayed(channel, request.clone())).collect();
         let mut last = NoTrace::NoSession;
         while let Some(answer) = asked.next().await {
             match answer {

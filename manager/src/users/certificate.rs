@@ -7,21 +7,11 @@ use crate::users::change::NewUser;
 use crate::users::error::UserError;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::SystemTime;
-use weft_pki::Authority;
-use weft_pki::CertificateChain;
-use weft_pki::UserIdentity;
-use weft_pki::key_digest;
-use weft_proto::Name;
-use weft_proto::UserId;
-use weft_proto::object::Cluster;
-use weft_proto::object::Fingerprint;
-use weft_proto::object::KeyDigest;
-use weft_proto::object::Meta;
-use weft_proto::object::User;
+use std::time::{Duration, SystemTime};
+use weft_pki::{Authority, CertificateChain, UserIdentity, key_digest};
+use weft_proto::object::{Cluster, Fingerprint, KeyDigest, Meta, User};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{Name, UserId, wire};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -112,10 +102,7 @@ fn issue(
     ttl: Duration,
 ) -> Result<CertificateChain, UserError> {
     let cluster = cluster(state)?;
-    let identity = UserIdentity {
-        cluster: cluster.id,
-        name: name.clone(),
-    };
+    let identity = UserIdentity { cluster: cluster.id, name: name.clone() };
     Ok(authority(cluster)?.issue_user(request, &identity, now, ttl)?)
 }
 

@@ -1,26 +1,17 @@
 //! Validates user requests and decides on the changes to the state. Pure.
 
 use crate::propose::retry::Decision;
-use crate::store::Claim;
-use crate::store::State;
-use crate::users::Certified;
-use crate::users::DEFAULT_TTL;
-use crate::users::MAX_USERS;
-use crate::users::TTLS;
+use crate::store::{Claim, State};
 use crate::users::error::UserError;
+use crate::users::{Certified, DEFAULT_TTL, MAX_USERS, TTLS};
 use std::sync::Arc;
 use std::time::Duration;
 use weft_pki::CertificateChain;
-use weft_proto::Name;
-use weft_proto::UserId;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
 use weft_proto::name::PlainName;
-use weft_proto::object::Feature;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::User;
-use weft_proto::object::UserRole;
-use weft_proto::wire;
+use weft_proto::object::{Feature, ObjectKey, User, UserRole};
+use weft_proto::{Name, UserId, wire};
 
 /// Holds a requested user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,10 +89,7 @@ fn read_ttl(millis: u64) -> Result<Duration, UserError> {
     let (least, most) = (TTLS.start().as_secs() / 60, hours(TTLS.end()) / 24);
     Err(UserError::Field(ConvertError::at(
         "ttl",
-        format!(
-            "invalid certificate lifetime {} s: expected {least}m to {most}d",
-            ttl.as_secs()
-        ),
+        format!("invalid certificate lifetime {} s: expected {least}m to {most}d", ttl.as_secs()),
     )))
 }
 
@@ -140,10 +128,7 @@ pub(super) fn create(
         return Err(UserError::TooMany);
     }
     check_stack_is_known(state, user.stack.as_ref())?;
-    Ok(Decision {
-        changes: vec![Change::create(user.clone())],
-        outcome: (user, chain),
-    })
+    Ok(Decision { changes: vec![Change::create(user.clone())], outcome: (user, chain) })
 }
 
 /// Finds a user by name or identifier.
@@ -185,22 +170,12 @@ pub(super) fn update(
         Some((user, chain)) => (user, Some(chain)),
         None => (new, None),
     };
-    let changes = if new == *old {
-        Vec::new()
-    } else {
-        vec![Change::update(new.clone())]
-    };
-    Ok(Decision {
-        changes,
-        outcome: (new, chain),
-    })
+    let changes = if new == *old { Vec::new() } else { vec![Change::update(new.clone())] };
+    Ok(Decision { changes, outcome: (new, chain) })
 }
 
 /// Removes a user.
 pub(super) fn remove(state: &State, target: &str) -> Result<Decision<User>, UserError> {
     let user = User::clone(&*find(state, target)?);
-    Ok(Decision {
-        changes: vec![Change::remove(user.clone())],
-        outcome: user,
-    })
+    Ok(Decision { changes: vec![Change::remove(user.clone())], outcome: user })
 }

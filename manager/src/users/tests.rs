@@ -1,31 +1,16 @@
-use crate::ca::BootstrapParams;
-use crate::ca::bootstrap;
+use crate::ca::{BootstrapParams, bootstrap};
 use crate::fixture;
 use crate::propose::fake::FakeProposer;
-use crate::users::MAX_USERS;
-use crate::users::UserService;
+use crate::users::{MAX_USERS, UserService};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
-use tonic::Code;
-use tonic::Status;
-use weft_pki::CertificateChain;
-use weft_pki::PrivateKey;
-use weft_pki::UserProof;
-use weft_pki::certificate_request;
-use weft_pki::key_digest;
-use weft_proto::CommandId;
-use weft_proto::UserId;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tonic::{Code, Status};
+use weft_pki::{CertificateChain, PrivateKey, UserProof, certificate_request, key_digest};
 use weft_proto::command::Change;
-use weft_proto::defaults;
-use weft_proto::object::KeyDigest;
-use weft_proto::object::User;
-use weft_proto::object::UserRole;
+use weft_proto::object::{KeyDigest, User, UserRole};
 use weft_proto::time::Clock;
-use weft_proto::wire;
+use weft_proto::{CommandId, UserId, defaults, wire};
 
 #[derive(Debug)]
 struct Stopped;
@@ -98,11 +83,7 @@ async fn a_user_gets_a_certificate_for_her_key_and_renews_it_with_the_same_one()
     assert_eq!(certificate.manager_addrs, ["192.0.2.1:2377"]);
     let month = Stopped.timestamp().after(Duration::from_secs(30 * 86_400));
     assert_eq!(user.expires.as_millis() / 1000, month.as_millis() / 1000);
-    refused(
-        users.create(&wanted, None).await,
-        Code::AlreadyExists,
-        &["alice", "weft user rm"],
-    );
+    refused(users.create(&wanted, None).await, Code::AlreadyExists, &["alice", "weft user rm"]);
     let proof = UserProof {
         identity: weft_pki::UserIdentity {
             cluster: fake.view().cluster().unwrap().id,
@@ -113,11 +94,7 @@ async fn a_user_gets_a_certificate_for_her_key_and_renews_it_with_the_same_one()
     let again = users.renew(&proof, &wanted.csr_der).await.unwrap();
     assert_eq!(digest(&again.certificate.unwrap()), user.key);
     let others = certificate_request(&key()).unwrap();
-    refused(
-        users.renew(&proof, &others).await,
-        Code::InvalidArgument,
-        &["another key", "alice"],
-    );
+    refused(users.renew(&proof, &others).await, Code::InvalidArgument, &["another key", "alice"]);
     // An admin gives her another key: the old one is worthless from then on.
     let anew = wire::UpdateUserRequest {
         target: "alice".to_owned(),
@@ -135,16 +112,8 @@ async fn a_user_gets_a_certificate_for_her_key_and_renews_it_with_the_same_one()
         &["weft user renew alice"],
     );
     users.remove("alice").await.unwrap();
-    refused(
-        users.renew(&proof, &wanted.csr_der).await,
-        Code::NotFound,
-        &["alice"],
-    );
-    refused(
-        users.remove("alice").await,
-        Code::NotFound,
-        &["weft user ls"],
-    );
+    refused(users.renew(&proof, &wanted.csr_der).await, Code::NotFound, &["alice"]);
+    refused(users.remove("alice").await, Code::NotFound, &["weft user ls"]);
 }
 
 #[tokio::test]
@@ -171,10 +140,7 @@ async fn what_cannot_be_a_user_is_refused_with_the_field() {
     let long = "a".repeat(64);
     for (bad, parts) in [
         (with(&|r| r.name = String::new()), vec!["name"]),
-        (
-            with(&|r| r.name = "Alice/../x".to_owned()),
-            vec!["name", "lower-case"],
-        ),
+        (with(&|r| r.name = "Alice/../x".to_owned()), vec!["name", "lower-case"]),
         (with(&|r| r.name.clone_from(&long)), vec!["name"]),
         (with(&|r| r.role = 0), vec!["role"]),
         (with(&|r| r.role = 77), vec!["role", "77"]),
@@ -191,11 +157,7 @@ async fn what_cannot_be_a_user_is_refused_with_the_field() {
             vec!["admin cannot be limited"],
         ),
     ] {
-        refused(
-            users.create(&bad, None).await,
-            Code::InvalidArgument,
-            &parts,
-        );
+        refused(users.create(&bad, None).await, Code::InvalidArgument, &parts);
     }
     assert_eq!(fake.view().users().count(), 0);
 }
@@ -213,11 +175,7 @@ async fn rights_change_as_asked_and_never_to_an_admin_of_a_stack() {
         ..wire::UpdateUserRequest::default()
     };
     let admin = Some(wire::UserRole::Admin);
-    refused(
-        users.update(&update(admin, None), None).await,
-        Code::InvalidArgument,
-        &["limited"],
-    );
+    refused(users.update(&update(admin, None), None).await, Code::InvalidArgument, &["limited"]);
     let done = users.update(&update(admin, Some("")), None).await.unwrap();
     let user = User::try_from(done.user.unwrap()).unwrap();
     assert_eq!((user.role, user.stack), (UserRole::Admin, None));
@@ -239,9 +197,5 @@ async fn users_are_bounded() {
     };
     fake.write((0..MAX_USERS).map(|n| Change::create(user(n))).collect());
     let one_more = request("alice", wire::UserRole::Viewer, &key());
-    refused(
-        users.create(&one_more, None).await,
-        Code::ResourceExhausted,
-        &["1000 users"],
-    );
+    refused(users.create(&one_more, None).await, Code::ResourceExhausted, &["1000 users"]);
 }

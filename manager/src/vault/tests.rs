@@ -1,7 +1,5 @@
-use crate::vault::Vault;
-use crate::vault::key_file;
-use weft_pki::KeySeal;
-use weft_pki::UnlockKey;
+use crate::vault::{Vault, key_file};
+use weft_pki::{KeySeal, UnlockKey};
 use weft_raft::KeyFileError;
 
 fn key(byte: u8) -> UnlockKey {
@@ -123,11 +121,7 @@ fn every_change_of_the_lock_brings_a_new_data_key_and_old_ones_go_when_they_are_
     assert_eq!(vault.old_keys(), [1, 2].into());
     let next = again(&dir);
     next.open(Some(&key(2))).unwrap();
-    assert_eq!(
-        next.old_keys(),
-        [1, 2].into(),
-        "kept until nothing needs them"
-    );
+    assert_eq!(next.old_keys(), [1, 2].into(), "kept until nothing needs them");
     assert_eq!(next.retire(&[1].into()).unwrap(), 1);
     assert_eq!(next.retire(&[3].into()).unwrap(), 0);
     assert_eq!(next.old_keys(), [].into());

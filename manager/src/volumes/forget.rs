@@ -4,11 +4,9 @@ use crate::store::State;
 use crate::volumes::slots::adopt;
 use crate::volumes::users;
 use std::collections::BTreeMap;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::VolumeId;
 use weft_proto::command::Change;
 use weft_proto::object::Volume;
+use weft_proto::{NodeId, ServiceId, VolumeId};
 
 /// What is lost with a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,10 +38,7 @@ pub fn without_node(state: &State, node: NodeId) -> Loss {
             continue;
         }
         let name = &volume.spec.name;
-        let missed = copy
-            .slots
-            .iter()
-            .any(|(id, _)| state.service(*id).is_some());
+        let missed = copy.slots.iter().any(|(id, _)| state.service(*id).is_some());
         if missed {
             loss.missed.push(name.clone());
         }
@@ -64,11 +59,7 @@ pub fn tidy(state: &State, drafts: &mut BTreeMap<VolumeId, Volume>) {
             let service = state.service(*id);
             !service.is_some_and(|service| users::has(service, *slot, &volume.spec.name))
         };
-        if volume
-            .copies
-            .values()
-            .any(|copy| copy.slots.iter().any(gone))
-        {
+        if volume.copies.values().any(|copy| copy.slots.iter().any(gone)) {
             let draft = drafts.entry(volume.id);
             let draft = draft.or_insert_with(|| Volume::clone(volume));
             for copy in draft.copies.values_mut() {

@@ -11,25 +11,16 @@ mod slots;
 mod table;
 mod users;
 
-pub use forget::Loss;
-pub use forget::tidy;
-pub use forget::without_node;
-pub use table::Home;
-pub use table::VolumeTable;
+pub use forget::{Loss, tidy, without_node};
+pub use table::{Home, VolumeTable};
 pub use users::users;
 
 use crate::store::State;
 use std::collections::BTreeMap;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::object::Task;
-use weft_proto::object::Volume;
-use weft_proto::object::VolumeCopy;
-use weft_proto::spec::MountSource;
-use weft_proto::spec::TaskSpec;
-use weft_proto::spec::VolumeSource;
-use weft_proto::spec::VolumeSpec;
-use weft_proto::spec::is_kept_by_node;
+use weft_proto::object::{Task, Volume, VolumeCopy};
+use weft_proto::spec::{MountSource, TaskSpec, VolumeSource, VolumeSpec, is_kept_by_node};
 
 /// Returns the nodes that have a volume of this name from before the cluster knew of it.
 pub fn existing(state: &State, name: &str) -> BTreeMap<NodeId, VolumeCopy> {
@@ -53,9 +44,7 @@ pub fn declared(state: &State, task: &Task) -> Vec<String> {
         return Vec::new();
     };
     let prefix = format!("{}-", task.volume_prefix());
-    let asked: Vec<String> = { task.volumes(None).into_iter() }
-        .map(|(name, _)| name)
-        .collect();
+    let asked: Vec<String> = { task.volumes(None).into_iter() }.map(|(name, _)| name).collect();
     let volumes = node.description.volumes.iter();
     let own = volumes.filter(|name| name.starts_with(&prefix) && !asked.contains(name));
     own.cloned().collect()

@@ -1,25 +1,12 @@
 //! Reads which volumes the nodes report, and adopts those that images declared for slots of services.
 
-use crate::store::Claim;
-use crate::store::State;
-use aws_lc_rs::digest::SHA256;
-use aws_lc_rs::digest::digest;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::store::{Claim, State};
+use aws_lc_rs::digest::{SHA256, digest};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use weft_proto::Name;
-use weft_proto::NodeId;
-use weft_proto::VolumeId;
-use weft_proto::object::Feature;
-use weft_proto::object::Meta;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Service;
-use weft_proto::object::Volume;
-use weft_proto::object::VolumeCopy;
-use weft_proto::spec::Labels;
-use weft_proto::spec::STACK_LABEL;
-use weft_proto::spec::VolumeSpec;
-use weft_proto::spec::stack_of;
+use weft_proto::object::{Feature, Meta, ObjectKey, Service, Volume, VolumeCopy};
+use weft_proto::spec::{Labels, STACK_LABEL, VolumeSpec, stack_of};
+use weft_proto::{Name, NodeId, VolumeId};
 
 /// Characters of a service's identifier in the name of a slot's volume.
 const SHORT: usize = 12;

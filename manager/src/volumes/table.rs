@@ -3,27 +3,15 @@
 use crate::store::State;
 use crate::volumes::is_kept;
 use crate::volumes::slots::reported_by;
-use aws_lc_rs::digest::SHA256;
-use aws_lc_rs::digest::digest;
+use aws_lc_rs::digest::{SHA256, digest};
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use weft_proto::NodeId;
-use weft_proto::VolumeId;
-use weft_proto::object::Feature;
-use weft_proto::object::Meta;
-use weft_proto::object::Node;
-use weft_proto::object::Task;
-use weft_proto::object::Volume;
-use weft_proto::object::VolumeCopy;
-use weft_proto::spec::Labels;
-use weft_proto::spec::Mode;
-use weft_proto::spec::STACK_LABEL;
-use weft_proto::spec::VolumeSource;
-use weft_proto::spec::VolumeSpec;
-use weft_proto::spec::is_volume_name;
-use weft_proto::spec::stack_of;
+use weft_proto::object::{Feature, Meta, Node, Task, Volume, VolumeCopy};
+use weft_proto::spec::{
+    Labels, Mode, STACK_LABEL, VolumeSource, VolumeSpec, is_volume_name, stack_of,
+};
+use weft_proto::{NodeId, VolumeId};
 
 /// Where the volumes of a task let it run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,11 +68,7 @@ impl<'a> VolumeTable<'a> {
                         return Home::Nowhere([(first, before), (name, nodes)]);
                     }
                     // The volume that leaves the least choice is the reason to name.
-                    let first = if both.len() < before.len() {
-                        name
-                    } else {
-                        first
-                    };
+                    let first = if both.len() < before.len() { name } else { first };
                     Some((both, first))
                 }
             };
@@ -131,9 +115,7 @@ impl<'a> VolumeTable<'a> {
         let earlier = self.state.tasks_of_service(task.service);
         let earlier = earlier.filter(|other| other.slot == task.slot && other.id != task.id);
         let last = earlier.max_by_key(|other| other.meta.created_at);
-        let last = last
-            .and_then(|last| last.node)
-            .filter(|n| nodes.contains(n));
+        let last = last.and_then(|last| last.node).filter(|n| nodes.contains(n));
         Some(last.map_or(nodes, |node| [node].into()))
     }
 
@@ -188,9 +170,7 @@ impl<'a> VolumeTable<'a> {
         let expand = |labels: &Labels| -> Labels {
             let filled = |text: &String| task.expand(text, node.id, &node.description.hostname);
             let labels = labels.iter();
-            labels
-                .map(|(key, text)| (key.clone(), filled(text)))
-                .collect()
+            labels.map(|(key, text)| (key.clone(), filled(text))).collect()
         };
         // Nodes that have one of this name from before keep it for other slots.
         let there = self.reported().get(name).into_iter().flatten();

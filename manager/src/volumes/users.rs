@@ -2,24 +2,13 @@
 
 use crate::store::State;
 use crate::volumes::slots::owner;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
-use weft_proto::object::Meta;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
-use weft_proto::spec::Labels;
-use weft_proto::spec::MountSource;
-use weft_proto::spec::ServiceSpec;
-use weft_proto::spec::VolumeSource;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{Meta, Node, NodeState, Service, Task, TaskStatus};
+use weft_proto::spec::{Labels, MountSource, ServiceSpec, VolumeSource};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, TaskId};
 
 /// Stand in for users that the caller may not know.
 const SERVICE_ELSEWHERE: &str = "a service outside of your stack";
@@ -44,10 +33,7 @@ pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, 
         let name = &volume.spec.name;
         let owner = owner(state, name);
         if let Some((service, _)) = owner.filter(|(service, slot)| *slot <= slots_now(service)) {
-            users
-                .entry(name.clone())
-                .or_default()
-                .insert(named(service));
+            users.entry(name.clone()).or_default().insert(named(service));
         }
     }
     let live = state.tasks().filter(|task| {
@@ -65,10 +51,7 @@ pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, 
         // Nobody knows any more to which stack the task of a removed service belongs.
         let labels = service.map(|service| service.spec.labels.clone());
         let (service, own) = match sees(&labels.unwrap_or_default()) {
-            true => (
-                format!("service {}", task.service_name),
-                format!("task {}", task.name()),
-            ),
+            true => (format!("service {}", task.service_name), format!("task {}", task.name())),
             false => (SERVICE_ELSEWHERE.to_owned(), TASK_ELSEWHERE.to_owned()),
         };
         for (name, _) in task.volumes(Some(place)) {

@@ -5,39 +5,28 @@ use std::collections::HashMap;
 use std::future::Future;
 use std::hash::Hash;
 use std::io;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustls::ServerConfig;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
-use tokio::sync::mpsc;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
-use tracing::debug;
-use tracing::info;
-use tracing::warn;
+use tracing::{debug, info, warn};
 use weft_proto::Name;
 
-use crate::LiveCredentials;
-use crate::NodeIdentity;
-use crate::PeerCertError;
-use crate::UserProof;
 use crate::host_certificate::HostCertificate;
-use crate::tls;
-use crate::transport::PeerIdentity;
-use crate::transport::ServerStream;
 use crate::transport::disconnect::Disconnect;
 use crate::transport::lifetime::time_left;
+use crate::transport::{PeerIdentity, ServerStream};
 use crate::user::Holder;
+use crate::{LiveCredentials, NodeIdentity, PeerCertError, UserProof, tls};
 
 /// Timeout of a handshake, which takes two round trips and a few milliseconds of work.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -102,12 +91,7 @@ pub fn serve_incoming(
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> impl Stream<Item = io::Result<ServerStream>> + Send + Unpin + 'static {
     let current = live.clone();
-    serve(
-        listener,
-        live,
-        move || Some(current.server_config()),
-        shutdown,
-    )
+    serve(listener, live, move || Some(current.server_config()), shutdown)
 }
 
 /// As [`serve_incoming`], for clients that check host names and speak HTTP/1.1. `certificate` returns the
@@ -121,10 +105,7 @@ pub fn serve_hosts(
     let current = live.clone();
     let settings = move || {
         let certificate = certificate()?;
-        Some(tls::with_host_certificate(
-            &current.server_config(),
-            &certificate,
-        ))
+        Some(tls::with_host_certificate(&current.server_config(), &certificate))
     };
     serve(listener, live, settings, shutdown)
 }
@@ -216,10 +197,7 @@ async fn handshake(
     let tls = TlsAcceptor::from(settings).accept(stream).await?;
     let leaf = tls.get_ref().1.peer_certificates();
     let leaf = leaf.and_then(<[_]>::first);
-    let holder = leaf
-        .map(Holder::from_certificate)
-        .transpose()
-        .map_err(io::Error::other)?;
+    let holder = leaf.map(Holder::from_certificate).transpose().map_err(io::Error::other)?;
     let (node, user) = match holder {
         Some(Holder::Node(node)) => (Some(node), None),
         Some(Holder::User(user)) => (None, Some(Arc::new(user))),
@@ -234,18 +212,8 @@ async fn handshake(
         (Some(_), _) | (None, None) => anonymous_disconnect(&callers.anonymous, remote.ip())?,
     };
     let is_known = user.is_some() || (node.is_some() && !revoked);
-    let peer = PeerIdentity {
-        node,
-        user,
-        remote,
-        revoked,
-    };
-    Ok(ServerStream::new(
-        tls,
-        peer,
-        disconnect,
-        byte_limit(is_known),
-    ))
+    let peer = PeerIdentity { node, user, remote, revoked };
+    Ok(ServerStream::new(tls, peer, disconnect, byte_limit(is_known)))
 }
 
 /// Limits a node's connections, and closes this one when its certificate expires or the node is
@@ -298,9 +266,7 @@ fn anonymous_disconnect(anonymous: &AnonymousLimits, address: IpAddr) -> io::Res
     let crowded = || io::Error::other("too many callers without a certificate");
     let places = anonymous.places.clone();
     let place = places.try_acquire_owned().map_err(|_| crowded())?;
-    let permit = anonymous
-        .limits
-        .admit(source(address), MAX_ANONYMOUS_PER_SOURCE);
+    let permit = anonymous.limits.admit(source(address), MAX_ANONYMOUS_PER_SOURCE);
     let permit = permit.ok_or_else(crowded)?;
     Ok(Disconnect::new(async move {
         let _here = (place, permit);
@@ -334,10 +300,7 @@ struct AnonymousLimits {
 
 impl Default for AnonymousLimits {
     fn default() -> Self {
-        AnonymousLimits {
-            places: Arc::new(Semaphore::new(MAX_ANONYMOUS)),
-            limits: Arc::default(),
-        }
+        AnonymousLimits { places: Arc::new(Semaphore::new(MAX_ANONYMOUS)), limits: Arc::default() }
     }
 }
 
@@ -360,9 +323,7 @@ struct ConnectionLimits<K> {
 
 impl<K> Default for ConnectionLimits<K> {
     fn default() -> Self {
-        ConnectionLimits {
-            counts: Mutex::default(),
-        }
+        ConnectionLimits { counts: Mutex::default() }
     }
 }
 
@@ -381,10 +342,7 @@ impl<K: Clone + Eq + Hash> ConnectionLimits<K> {
             return None;
         }
         *count += 1;
-        Some(ConnectionPermit {
-            limits: self.clone(),
-            side,
-        })
+        Some(ConnectionPermit { limits: self.clone(), side })
     }
 }
 

@@ -5,40 +5,29 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use rustls::time_provider::DefaultTimeProvider;
-use rustls::time_provider::TimeProvider;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWrite;
-use tokio::io::ReadBuf;
+use rustls::time_provider::{DefaultTimeProvider, TimeProvider};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use tonic::transport::{Channel, Endpoint};
+use weft_proto::{NodeId, Role};
 
-use crate::IdentityError;
-use crate::LiveCredentials;
-use crate::NodeIdentity;
-use crate::PeerCertError;
-use crate::RootDigest;
-use crate::UserCredentials;
-use crate::timestamp;
-use crate::tls;
 use crate::transport::ConnectError;
 use crate::transport::disconnect::Disconnect;
 use crate::transport::error::LATE_REFUSAL;
 use crate::transport::lifetime::time_left;
+use crate::{
+    IdentityError, LiveCredentials, NodeIdentity, PeerCertError, RootDigest, UserCredentials,
+    timestamp, tls,
+};
 
 /// Timeout for connecting, TCP and TLS together: enough for three round trips between continents,
 /// and short enough that a client with several managers soon tries the next.
@@ -66,18 +55,12 @@ pub struct Expect {
 impl Expect {
     /// Expects any manager.
     pub fn any_manager() -> Self {
-        Self {
-            role: Role::Manager,
-            node: None,
-        }
+        Self { role: Role::Manager, node: None }
     }
 
     /// Expects this manager.
     pub fn manager(node: NodeId) -> Self {
-        Self {
-            role: Role::Manager,
-            node: Some(node),
-        }
+        Self { role: Role::Manager, node: Some(node) }
     }
 }
 
@@ -241,12 +224,7 @@ async fn handshake(
         .connect(ServerName::IpAddress(addr.ip().into()), stream)
         .await
         .map_err(|source| ConnectError::of_tls(addr, source))?;
-    Ok(ClientStream {
-        tls,
-        addr,
-        disconnect: None,
-        early: Vec::new(),
-    })
+    Ok(ClientStream { tls, addr, disconnect: None, early: Vec::new() })
 }
 
 /// An outgoing connection, which explains a rejection that arrives after the handshake.
@@ -299,14 +277,10 @@ impl AsyncRead for ClientStream {
         }
         if !this.early.is_empty() {
             let count = this.early.len().min(buffer.remaining());
-            this.early
-                .drain(..count)
-                .for_each(|byte| buffer.put_slice(&[byte]));
+            this.early.drain(..count).for_each(|byte| buffer.put_slice(&[byte]));
             return Poll::Ready(Ok(()));
         }
-        Pin::new(&mut this.tls)
-            .poll_read(context, buffer)
-            .map_err(|error| this.explain(error))
+        Pin::new(&mut this.tls).poll_read(context, buffer).map_err(|error| this.explain(error))
     }
 }
 

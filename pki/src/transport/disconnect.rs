@@ -1,11 +1,9 @@
 //! Closes an open connection on an event, such as a revocation or an expired certificate.
 
-use std::fmt;
 use std::future::Future;
-use std::io;
 use std::pin::Pin;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
+use std::{fmt, io};
 
 /// The event that closes a connection.
 pub(super) enum Disconnect {

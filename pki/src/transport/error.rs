@@ -8,8 +8,7 @@ use std::time::SystemTime;
 use rustls::AlertDescription;
 
 use crate::PeerCertError;
-use crate::timestamp::apart;
-use crate::timestamp::show;
+use crate::timestamp::{apart, show};
 
 /// Errors of connecting to another node.
 #[derive(Debug, thiserror::Error)]
@@ -89,16 +88,12 @@ impl ConnectError {
     pub(super) fn of_tls(addr: SocketAddr, source: io::Error) -> Self {
         let tls = source.get_ref().and_then(|e| e.downcast_ref());
         if let Some(refusal) = tls.and_then(PeerCertError::from_tls) {
-            return Self::PeerRefused {
-                addr,
-                source: refusal,
-            };
+            return Self::PeerRefused { addr, source: refusal };
         }
         match tls {
-            Some(rustls::Error::AlertReceived(alert)) => Self::RefusedByPeer {
-                addr,
-                alert: *alert,
-            },
+            Some(rustls::Error::AlertReceived(alert)) => {
+                Self::RefusedByPeer { addr, alert: *alert }
+            }
             Some(_) | None => Self::Handshake { addr, source },
         }
     }
@@ -154,10 +149,7 @@ fn causes<'a>(error: Cause<'a>) -> impl Iterator<Item = Cause<'a>> {
 
 fn cause<'a>(error: Cause<'a>) -> Option<Cause<'a>> {
     // An io::Error's source skips the error that it carries.
-    match error
-        .downcast_ref::<io::Error>()
-        .and_then(io::Error::get_ref)
-    {
+    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
         Some(carried) => Some(carried),
         None => error.source(),
     }

@@ -2,17 +2,12 @@
 
 use std::io;
 use std::pin::Pin;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 
 use hyper_util::rt::TokioIo;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
-use tokio::io::DuplexStream;
-use tokio::io::ReadBuf;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tonic::transport::server::Connected;
+use tonic::transport::{Channel, Endpoint};
 
 use crate::PeerIdentity;
 

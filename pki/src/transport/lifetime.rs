@@ -1,8 +1,7 @@
 //! Limits the lifetime of a connection to that of the certificate it was opened with, plus a grace
 //! period.
 
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::CertificateDer;
 use rustls::time_provider::TimeProvider;

@@ -4,19 +4,15 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
-use tokio::io::ReadBuf;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
-use crate::NodeIdentity;
-use crate::UserProof;
 use crate::transport::disconnect::Disconnect;
+use crate::{NodeIdentity, UserProof};
 
 /// The peer of the connection that a call came in on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,12 +52,7 @@ impl ServerStream {
         disconnect: Disconnect,
         left: Option<usize>,
     ) -> Self {
-        Self {
-            tls,
-            peer,
-            disconnect,
-            left,
-        }
+        Self { tls, peer, disconnect, left }
     }
 
     /// Returns the peer.

@@ -1,23 +1,13 @@
 //! Tests that connections are closed when their certificates expire, and replaced before.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::fixture::Node;
-use crate::fixture::call;
-use crate::fixture::call_from;
-use crate::fixture::credentials;
-use crate::fixture::credentials_for;
-use crate::fixture::live;
-use crate::fixture::now;
 use crate::fixture::raw::raw_handshake;
-use crate::fixture::root;
+use crate::fixture::{Node, call, call_from, credentials, credentials_for, live, now, root};
 use tokio::io::AsyncReadExt;
 use tonic::Code;
-use weft_pki::Expect;
-use weft_pki::channel;
-use weft_pki::server_with_max_connection_age;
+use weft_pki::{Expect, channel, server_with_max_connection_age};
 use weft_proto::Role;
 
 /// Certificate lifetime: long enough to be used, short enough for a test.
@@ -61,9 +51,7 @@ async fn a_client_disconnects_from_a_manager_whose_certificate_has_expired() {
         }
     };
     let refused = tokio::time::timeout(Duration::from_secs(30), refused);
-    refused
-        .await
-        .expect("the connection ends, and no other comes about");
+    refused.await.expect("the connection ends, and no other comes about");
     // The manager renewed its certificate, so that it is accepted again.
     let fresh = credentials(&root, Role::Manager, 10);
     manager.live.swap(fresh).unwrap();
@@ -99,10 +87,7 @@ async fn a_client_that_renews_in_time_loses_no_call() {
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
     assert!(connections.len() > 3, "{connections:?}");
-    println!(
-        "{calls} calls over {} connections, {repeated} repeated",
-        connections.len()
-    );
+    println!("{calls} calls over {} connections, {repeated} repeated", connections.len());
     assert!(repeated < connections.len(), "{repeated} were sent twice");
 }
 
@@ -119,7 +104,5 @@ async fn connections_are_limited_for_each_node() {
     }
     assert_eq!(taken.len(), 128);
     let other = live(credentials(&root, Role::Worker, 21));
-    call(&channel(manager.addr, other, Expect::any_manager()))
-        .await
-        .unwrap();
+    call(&channel(manager.addr, other, Expect::any_manager())).await.unwrap();
 }

@@ -2,27 +2,12 @@
 
 use std::time::Duration;
 
-use crate::fixture::DAY;
-use crate::fixture::credentials;
-use crate::fixture::identity;
-use crate::fixture::now;
-use crate::fixture::root;
-use rcgen::BasicConstraints;
-use rcgen::CertificateParams;
-use rcgen::IsCa;
-use rcgen::KeyPair;
-use rcgen::KeyUsagePurpose;
-use weft_pki::CertificateChain;
-use weft_pki::Credentials;
-use weft_pki::CredentialsError;
-use weft_pki::IssueError;
-use weft_pki::NodeIdentity;
-use weft_pki::PrivateKey;
-use weft_pki::RootCert;
-use weft_pki::RootDigest;
-use weft_pki::RootError;
-use weft_pki::certificate_request;
-use weft_pki::issue;
+use crate::fixture::{DAY, credentials, identity, now, root};
+use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, KeyUsagePurpose};
+use weft_pki::{
+    CertificateChain, Credentials, CredentialsError, IssueError, NodeIdentity, PrivateKey,
+    RootCert, RootDigest, RootError, certificate_request, issue,
+};
 use weft_proto::Role;
 use x509_parser::parse_x509_certificate;
 
@@ -62,9 +47,7 @@ fn a_request_for_more_gets_none_of_it() {
     greedy.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     greedy.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let wanted = identity(&root, Role::Manager, 1).uri();
-    greedy
-        .subject_alt_names
-        .push(rcgen::SanType::URI(wanted.try_into().unwrap()));
+    greedy.subject_alt_names.push(rcgen::SanType::URI(wanted.try_into().unwrap()));
     let request = greedy.serialize_request(&key).unwrap();
     let granted = identity(&root, Role::Worker, 2);
     let chain = issue(&root, request.der(), &granted, now(), DAY).unwrap();
@@ -142,9 +125,7 @@ fn damaged_foreign_and_oversized_requests_are_refused() {
     ));
     for algorithm in [&rcgen::PKCS_ED25519, &rcgen::PKCS_ECDSA_P384_SHA384] {
         let key = KeyPair::generate_for(algorithm).unwrap();
-        let request = CertificateParams::default()
-            .serialize_request(&key)
-            .unwrap();
+        let request = CertificateParams::default().serialize_request(&key).unwrap();
         assert!(matches!(
             issue(&root, request.der(), &who, now(), DAY),
             Err(IssueError::UnsupportedKey)

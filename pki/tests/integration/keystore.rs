@@ -4,14 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::fixture::DAY;
-use crate::fixture::credentials;
-use crate::fixture::credentials_at;
-use crate::fixture::now;
-use crate::fixture::root;
-use weft_pki::Credentials;
-use weft_pki::Keystore;
-use weft_pki::KeystoreError;
+use crate::fixture::{DAY, credentials, credentials_at, now, root};
+use weft_pki::{Credentials, Keystore, KeystoreError};
 use weft_proto::Role;
 
 fn mode(path: &Path) -> u32 {
@@ -85,9 +79,7 @@ fn an_expired_identity_is_still_loaded() {
 fn a_key_that_others_can_read_is_refused_with_a_remedy() {
     let dir = tempfile::tempdir().unwrap();
     let store = Keystore::new(dir.path());
-    store
-        .store(&credentials(&root(1), Role::Worker, 1))
-        .unwrap();
+    store.store(&credentials(&root(1), Role::Worker, 1)).unwrap();
     let key = dir.path().join("current/node.key");
     fs::set_permissions(&key, fs::Permissions::from_mode(0o640)).unwrap();
     let error = store.load().unwrap_err();
@@ -100,17 +92,12 @@ fn every_damaged_file_is_named() {
     for name in ["node.key", "node.crt", "root.crt"] {
         let dir = tempfile::tempdir().unwrap();
         let store = Keystore::new(dir.path());
-        store
-            .store(&credentials(&root(1), Role::Worker, 1))
-            .unwrap();
+        store.store(&credentials(&root(1), Role::Worker, 1)).unwrap();
         let path = dir.path().join("current").join(name);
         let text = fs::read_to_string(&path).unwrap();
         fs::write(&path, &text[..text.len() / 3]).unwrap();
         let error = store.load().unwrap_err().to_string();
-        assert!(
-            error.contains(name) && error.contains("join again"),
-            "{error}"
-        );
+        assert!(error.contains(name) && error.contains("join again"), "{error}");
         fs::remove_file(&path).unwrap();
         assert!(store.load().unwrap_err().to_string().contains(name));
     }
@@ -131,9 +118,7 @@ fn files_of_two_identities_are_not_mixed() {
 fn a_removed_identity_is_gone() {
     let dir = tempfile::tempdir().unwrap();
     let store = Keystore::new(dir.path().join("node"));
-    store
-        .store(&credentials(&root(1), Role::Worker, 1))
-        .unwrap();
+    store.store(&credentials(&root(1), Role::Worker, 1)).unwrap();
     fs::write(dir.path().join("node/other"), "not ours").unwrap();
     store.remove().unwrap();
     assert!(!store.exists());

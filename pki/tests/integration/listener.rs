@@ -2,24 +2,11 @@
 
 use std::time::Duration;
 
-use crate::fixture::DAY;
-use crate::fixture::Node;
-use crate::fixture::call;
-use crate::fixture::credentials;
-use crate::fixture::credentials_at;
-use crate::fixture::identity;
-use crate::fixture::live;
-use crate::fixture::now;
-use crate::fixture::raw::alert;
-use crate::fixture::raw::raw_handshake;
-use crate::fixture::raw::raw_handshake_from;
-use crate::fixture::root;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpSocket;
-use tokio::net::TcpStream;
-use weft_pki::Expect;
-use weft_pki::channel;
+use crate::fixture::raw::{alert, raw_handshake, raw_handshake_from};
+use crate::fixture::{DAY, Node, call, credentials, credentials_at, identity, live, now, root};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpSocket, TcpStream};
+use weft_pki::{Expect, channel};
 use weft_proto::Role;
 
 #[tokio::test]
@@ -37,9 +24,8 @@ async fn a_server_refuses_a_client_of_another_cluster() {
     let manager = Node::start(credentials(&root(1), Role::Manager, 10)).await;
     for other in [1, 2] {
         let theirs = credentials(&root(other), Role::Manager, 10);
-        let error = raw_handshake(&manager, Some(&theirs), &[&rustls::version::TLS13])
-            .await
-            .unwrap_err();
+        let error =
+            raw_handshake(&manager, Some(&theirs), &[&rustls::version::TLS13]).await.unwrap_err();
         assert!(alert(&error).is_some(), "{error:?}");
     }
 }
@@ -49,25 +35,16 @@ async fn a_server_refuses_an_expired_client() {
     let root = root(1);
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let expired = credentials_at(&root, Role::Worker, 20, now() - 2 * DAY);
-    let error = raw_handshake(&manager, Some(&expired), &[&rustls::version::TLS13])
-        .await
-        .unwrap_err();
-    assert_eq!(
-        alert(&error),
-        Some(rustls::AlertDescription::CertificateExpired)
-    );
+    let error =
+        raw_handshake(&manager, Some(&expired), &[&rustls::version::TLS13]).await.unwrap_err();
+    assert_eq!(alert(&error), Some(rustls::AlertDescription::CertificateExpired));
 }
 
 #[tokio::test]
 async fn a_client_that_speaks_only_tls_1_2_is_refused() {
     let manager = Node::start(credentials(&root(1), Role::Manager, 10)).await;
-    let error = raw_handshake(&manager, None, &[&rustls::version::TLS12])
-        .await
-        .unwrap_err();
-    assert_eq!(
-        alert(&error),
-        Some(rustls::AlertDescription::ProtocolVersion)
-    );
+    let error = raw_handshake(&manager, None, &[&rustls::version::TLS12]).await.unwrap_err();
+    assert_eq!(alert(&error), Some(rustls::AlertDescription::ProtocolVersion));
 }
 
 #[tokio::test]
@@ -79,20 +56,14 @@ async fn garbage_and_silence_on_the_listener_disturb_nobody() {
         let mut stream = TcpStream::connect(manager.addr).await.unwrap();
         match number % 3 {
             0 => stream.write_all(&[0xff; 4096]).await.unwrap(),
-            1 => stream
-                .write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
-                .await
-                .unwrap(),
+            1 => stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap(),
             _ => {}
         }
         silent.push(stream);
     }
     let worker = live(credentials(&root, Role::Worker, 20));
     let channel = channel(manager.addr, worker, Expect::any_manager());
-    assert_eq!(
-        call(&channel).await.unwrap(),
-        identity(&root, Role::Worker, 20).uri()
-    );
+    assert_eq!(call(&channel).await.unwrap(), identity(&root, Role::Worker, 20).uri());
 }
 
 #[tokio::test]
@@ -107,9 +78,7 @@ async fn clients_without_certificate_cannot_use_up_the_connection_limit_of_nodes
     }
     assert_eq!(strangers.len(), 64);
     // One from elsewhere still finds a place.
-    raw_handshake_from([127, 0, 0, 9], &manager, None, tls13)
-        .await
-        .unwrap();
+    raw_handshake_from([127, 0, 0, 9], &manager, None, tls13).await.unwrap();
     let worker = live(credentials(&root, Role::Worker, 20));
     let channel = channel(manager.addr, worker, Expect::any_manager());
     call(&channel).await.unwrap();
@@ -121,9 +90,7 @@ async fn clients_without_certificate_cannot_use_up_the_connection_limit_of_nodes
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), again)
-        .await
-        .expect("a free place");
+    tokio::time::timeout(Duration::from_secs(30), again).await.expect("a free place");
 }
 
 /// A TCP connection from one of the loopback's sixteen million addresses.
@@ -184,15 +151,9 @@ async fn a_client_without_certificate_that_sends_giant_frames_is_disconnected() 
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let tls13 = &[&rustls::version::TLS13];
     let mut stranger = raw_handshake(&manager, None, tls13).await.unwrap();
-    stranger
-        .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
-        .await
-        .unwrap();
+    stranger.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
     // SETTINGS, then PINGs without end: legal frames, of which nobody needs so many.
-    stranger
-        .write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0])
-        .await
-        .unwrap();
+    stranger.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).await.unwrap();
     let mut ping = vec![0, 0, 8, 6, 0, 0, 0, 0, 0];
     ping.extend([7; 8]);
     let pings = ping.repeat(64);

@@ -1,9 +1,5 @@
 //! Tests certificates and connections with nodes of the tests' own.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "a failed step is a failed test"
-)]
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a failed step is a failed test")]
 
 mod connection_lifetime;
 mod fixture;

@@ -1,14 +1,10 @@
 //! Tests the negotiated TLS version and key exchange.
 
-use crate::fixture::Node;
-use crate::fixture::credentials;
-use crate::fixture::raw::raw_handshake;
-use crate::fixture::raw::raw_handshake_with;
-use crate::fixture::root;
-use rustls::NamedGroup;
-use rustls::ProtocolVersion;
+use crate::fixture::raw::{raw_handshake, raw_handshake_with};
+use crate::fixture::{Node, credentials, root};
 use rustls::crypto::aws_lc_rs;
 use rustls::version::TLS13;
+use rustls::{NamedGroup, ProtocolVersion};
 use weft_proto::Role;
 
 #[tokio::test]

@@ -1,42 +1,19 @@
 //! Tests root rotation: which nodes accept each other at every stage, and the order of the stages.
 
-use crate::fixture::DAY;
-use crate::fixture::Node as Listener;
-use crate::fixture::call;
-use crate::fixture::live;
-use crate::fixture::now;
-use crate::fixture::root;
+use crate::fixture::{DAY, Node as Listener, call, live, now, root};
 use proptest::prelude::*;
 use std::sync::Arc;
 use std::time::Duration;
-use weft_pki::Authority;
-use weft_pki::Credentials;
-use weft_pki::Expect;
-use weft_pki::JoinToken;
-use weft_pki::NodeIdentity;
-use weft_pki::PrivateKey;
-use weft_pki::Root;
-use weft_pki::RootCert;
-use weft_pki::RootDigest;
-use weft_pki::TokenSecret;
-use weft_pki::UserCredentials;
-use weft_pki::UserIdentity;
-use weft_pki::channel;
-use weft_pki::enrol_channel;
 use weft_pki::proof::verify_proof;
-use weft_pki::renewal::Policy;
-use weft_pki::renewal::RenewalAction;
-use weft_pki::rotation;
-use weft_pki::rotation::PendingReason;
-use weft_pki::rotation::RotationError;
-use weft_pki::user_channel;
-use weft_pki::user_channel_to_any;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_proto::object::Cluster;
-use weft_proto::object::Node;
-use weft_proto::object::RotationStage;
-use weft_proto::wire;
+use weft_pki::renewal::{Policy, RenewalAction};
+use weft_pki::rotation::{PendingReason, RotationError};
+use weft_pki::{
+    Authority, Credentials, Expect, JoinToken, NodeIdentity, PrivateKey, Root, RootCert,
+    RootDigest, TokenSecret, UserCredentials, UserIdentity, channel, enrol_channel, rotation,
+    user_channel, user_channel_to_any,
+};
+use weft_proto::object::{Cluster, Node, RotationStage};
+use weft_proto::{NodeId, Role, wire};
 
 fn cluster_of(root: &Root) -> Cluster {
     let id = root.cert().cluster();
@@ -58,11 +35,7 @@ fn cluster_of(root: &Root) -> Cluster {
 /// Returns the credentials that the CA issues to node `n` at this stage.
 fn issued(cluster: &Cluster, role: Role, n: u128) -> Credentials {
     let authority = Authority::of(cluster).unwrap();
-    let identity = NodeIdentity {
-        cluster: cluster.id,
-        role,
-        node: NodeId::from_entropy(n),
-    };
+    let identity = NodeIdentity { cluster: cluster.id, role, node: NodeId::from_entropy(n) };
     let key = PrivateKey::generate().unwrap();
     let request = weft_pki::certificate_request(&key).unwrap();
     let chain = authority.issue(&request, &identity, now(), DAY).unwrap();
@@ -97,22 +70,13 @@ fn stage(cluster: &Cluster) -> Option<RotationStage> {
 fn a_rotation_goes_on_only_when_every_node_is_ready_and_ends_with_the_new_root_alone() {
     let (old, new) = (root(1), root(1));
     let cluster = cluster_of(&old);
-    let before = [
-        issued(&cluster, Role::Worker, 1),
-        issued(&cluster, Role::Worker, 2),
-    ];
+    let before = [issued(&cluster, Role::Worker, 1), issued(&cluster, Role::Worker, 2)];
     let spreading = rotation::begin(&cluster, &new, now()).unwrap();
     assert_eq!(stage(&spreading), Some(RotationStage::Spreading));
 
     let both = Authority::of(&spreading).unwrap().trust().clone();
-    let told = before
-        .each_ref()
-        .map(|one| one.with_trust(both.clone()).unwrap());
-    let mut nodes = [
-        node(1, Some(&told[0])),
-        node(2, Some(&before[1])),
-        node(3, None),
-    ];
+    let told = before.each_ref().map(|one| one.with_trust(both.clone()).unwrap());
+    let mut nodes = [node(1, Some(&told[0])), node(2, Some(&before[1])), node(3, None)];
     let missing: Vec<_> = rotation::pending_nodes(&spreading, &nodes)
         .into_iter()
         .map(|waiting| (waiting.node.id, waiting.reason))
@@ -124,20 +88,12 @@ fn a_rotation_goes_on_only_when_every_node_is_ready_and_ends_with_the_new_root_a
     assert_eq!(missing, expected);
     assert_eq!(rotation::step(&spreading, &nodes), None);
     nodes[1] = node(2, Some(&told[1]));
-    assert_eq!(
-        rotation::step(&spreading, &nodes),
-        None,
-        "one was never heard"
-    );
+    assert_eq!(rotation::step(&spreading, &nodes), None, "one was never heard");
     let nodes = &mut nodes[..2];
 
     let issuing = rotation::step(&spreading, &*nodes).unwrap();
     assert_eq!(stage(&issuing), Some(RotationStage::Issuing));
-    assert_eq!(
-        rotation::step(&issuing, &*nodes),
-        None,
-        "nobody has a new certificate"
-    );
+    assert_eq!(rotation::step(&issuing, &*nodes), None, "nobody has a new certificate");
     nodes[0] = node(1, Some(&issued(&issuing, Role::Worker, 1)));
     let waiting = rotation::pending_nodes(&issuing, &*nodes);
     assert_eq!(waiting.len(), 1);
@@ -151,14 +107,11 @@ fn a_rotation_goes_on_only_when_every_node_is_ready_and_ends_with_the_new_root_a
     assert_eq!(done.root_key.expose(), new.key_pem().as_str());
     let digests: Vec<_> = Authority::of(&done).unwrap().trust().fingerprints();
     assert_eq!(digests, [new.cert().digest().into()]);
-    for (was, is) in [
-        (&cluster.worker_token, &done.worker_token),
-        (&cluster.manager_token, &done.manager_token),
-    ] {
-        let (was, is) = (
-            JoinToken::parse(was.expose()).unwrap(),
-            JoinToken::parse(is.expose()).unwrap(),
-        );
+    for (was, is) in
+        [(&cluster.worker_token, &done.worker_token), (&cluster.manager_token, &done.manager_token)]
+    {
+        let (was, is) =
+            (JoinToken::parse(was.expose()).unwrap(), JoinToken::parse(is.expose()).unwrap());
         assert_eq!(is.root(), new.cert().digest());
         assert!(was.verifier().verify(is.secret()), "the secret is the same");
     }
@@ -170,11 +123,7 @@ fn an_aborted_rotation_returns_to_the_old_root_when_no_node_needs_the_new_one() 
     let (old, new) = (root(1), root(1));
     let cluster = cluster_of(&old);
     let spreading = rotation::begin(&cluster, &new, now()).unwrap();
-    assert_eq!(
-        rotation::abort(&spreading).unwrap(),
-        cluster,
-        "nothing was issued"
-    );
+    assert_eq!(rotation::abort(&spreading).unwrap(), cluster, "nothing was issued");
 
     let ready = [node(1, Some(&issued(&spreading, Role::Worker, 1)))];
     let issuing = rotation::step(&spreading, &ready).unwrap();
@@ -188,10 +137,7 @@ fn an_aborted_rotation_returns_to_the_old_root_when_no_node_needs_the_new_one() 
         PendingReason::NewCertificate
     );
     assert_eq!(rotation::step(&returning, &ready).unwrap(), cluster);
-    assert!(matches!(
-        rotation::abort(&cluster),
-        Err(RotationError::NotUnderWay)
-    ));
+    assert!(matches!(rotation::abort(&cluster), Err(RotationError::NotUnderWay)));
 }
 
 /// Connects every pair of credentials that two nodes can have while they are in adjacent stages.
@@ -217,11 +163,7 @@ async fn neighbouring_stages_accept_each_other_in_both_directions() {
             let caller = live(issued(calls, Role::Worker, 20));
             let channel = channel(manager.addr, caller, Expect::any_manager());
             let who = call(&channel).await.unwrap_or_else(|status| {
-                panic!(
-                    "{:?} called by {:?}: {status}",
-                    stage(listens),
-                    stage(calls)
-                )
+                panic!("{:?} called by {:?}: {status}", stage(listens), stage(calls))
             });
             assert!(who.contains("worker"), "{who}");
         }
@@ -233,10 +175,7 @@ async fn neighbouring_stages_accept_each_other_in_both_directions() {
 async fn a_user_of_the_previous_root_still_calls_managers_and_nobody_else_of_it_does() {
     let (old, new) = (root(1), root(1));
     let before = cluster_of(&old);
-    let alice = UserIdentity {
-        cluster: before.id,
-        name: "alice".parse().unwrap(),
-    };
+    let alice = UserIdentity { cluster: before.id, name: "alice".parse().unwrap() };
     let key = PrivateKey::generate().unwrap();
     let request = weft_pki::certificate_request(&key).unwrap();
     let authority = Authority::of(&before).unwrap();
@@ -301,11 +240,7 @@ async fn tokens_of_both_roots_find_a_manager_while_the_new_root_issues() {
 #[test]
 fn a_root_that_would_not_work_is_refused_before_anything_is_begun() {
     let cluster = cluster_of(&root(1));
-    let refused = |new: &Root| {
-        rotation::begin(&cluster, new, now())
-            .unwrap_err()
-            .to_string()
-    };
+    let refused = |new: &Root| rotation::begin(&cluster, new, now()).unwrap_err().to_string();
     assert!(refused(&root(2)).contains("must be URI:spiffe://"));
     let ended = Root::create(cluster.id, now() - 20 * 365 * DAY).unwrap();
     assert!(refused(&ended).contains("not valid now"));
@@ -313,9 +248,7 @@ fn a_root_that_would_not_work_is_refused_before_anything_is_begun() {
     let again = rotation::begin(&begun, &root(1), now()).unwrap_err();
     assert!(matches!(again, RotationError::UnderWay));
     let own = Root::from_pem(
-        &weft_pki::TrustBundle::from_der([cluster.root_certificate.clone()])
-            .unwrap()
-            .to_pem(),
+        &weft_pki::TrustBundle::from_der([cluster.root_certificate.clone()]).unwrap().to_pem(),
         cluster.root_key.expose(),
     );
     let same = rotation::begin(&cluster, &own.unwrap(), now()).unwrap_err();
@@ -328,19 +261,12 @@ fn an_external_root_is_accepted_when_it_names_the_cluster() {
     let key = rcgen_root(&cluster, |params| {
         params.distinguished_name = rcgen::DistinguishedName::new();
         let name = rcgen::DnValue::PrintableString("Example Corp".try_into().unwrap());
-        params
-            .distinguished_name
-            .push(rcgen::DnType::OrganizationName, name);
-        params
-            .distinguished_name
-            .push(rcgen::DnType::CommonName, "Root for Weft");
+        params.distinguished_name.push(rcgen::DnType::OrganizationName, name);
+        params.distinguished_name.push(rcgen::DnType::CommonName, "Root for Weft");
     });
     let begun = rotation::begin(&cluster, &key, now()).unwrap();
     let issuing = rotation::step(&begun, &[]).unwrap();
-    assert_eq!(
-        issued(&issuing, Role::Worker, 1).issuer(),
-        key.cert().digest().into()
-    );
+    assert_eq!(issued(&issuing, Role::Worker, 1).issuer(), key.cert().digest().into());
     // Made a minute ago, as the documentation shows.
     let fresh = rcgen_root(&cluster, |params| {
         params.not_before = (now() - Duration::from_secs(60)).into();
@@ -349,10 +275,7 @@ fn an_external_root_is_accepted_when_it_names_the_cluster() {
     issued(&issuing.unwrap(), Role::Worker, 1);
     let no_ca = rcgen_root(&cluster, |params| params.is_ca = rcgen::IsCa::NoCa);
     let refused = rotation::begin(&cluster, &no_ca, now()).unwrap_err();
-    assert!(
-        matches!(refused, RotationError::NotAnAuthority),
-        "{refused}"
-    );
+    assert!(matches!(refused, RotationError::NotAnAuthority), "{refused}");
 }
 
 fn rcgen_root(cluster: &Cluster, edit: impl Fn(&mut rcgen::CertificateParams)) -> Root {
@@ -436,14 +359,9 @@ fn a_node_follows_the_certificate_policy() {
         let key = PrivateKey::generate().unwrap();
         let request = weft_pki::certificate_request(&key).unwrap();
         let ttl = longer.settings.certificate_ttl;
-        let chain = authority
-            .issue(&request, &held.identity(), now(), ttl)
-            .unwrap();
+        let chain = authority.issue(&request, &held.identity(), now(), ttl).unwrap();
         let fresh = Credentials::new(key, chain, authority.trust().clone()).unwrap();
-        assert!(
-            matches!(due(&fresh, &longer), RenewalAction::Later(_)),
-            "{ttl:?}"
-        );
+        assert!(matches!(due(&fresh, &longer), RenewalAction::Later(_)), "{ttl:?}");
     }
 }
 

@@ -2,26 +2,13 @@
 
 use std::time::Duration;
 
-use crate::fixture::DAY;
-use crate::fixture::Node;
-use crate::fixture::Wire;
-use crate::fixture::call;
-use crate::fixture::credentials;
-use crate::fixture::credentials_at;
-use crate::fixture::identity;
-use crate::fixture::live;
-use crate::fixture::now;
-use crate::fixture::reason;
-use crate::fixture::root;
-use weft_pki::ConnectError;
-use weft_pki::Expect;
-use weft_pki::PeerCertError;
-use weft_pki::RootDigest;
-use weft_pki::channel;
-use weft_pki::connect_error;
-use weft_pki::enrol_channel;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use crate::fixture::{
+    DAY, Node, Wire, call, credentials, credentials_at, identity, live, now, reason, root,
+};
+use weft_pki::{
+    ConnectError, Expect, PeerCertError, RootDigest, channel, connect_error, enrol_channel,
+};
+use weft_proto::{NodeId, Role};
 
 #[tokio::test]
 async fn both_sides_prove_who_they_are() {
@@ -49,9 +36,7 @@ async fn a_joining_node_refuses_a_server_with_another_root() {
     let ours = root(1);
     let theirs = root(1);
     let manager = Node::start(credentials(&theirs, Role::Manager, 10)).await;
-    let status = call(&enrol_channel(manager.addr, ours.cert().digest()))
-        .await
-        .unwrap_err();
+    let status = call(&enrol_channel(manager.addr, ours.cert().digest())).await.unwrap_err();
     let expected: RootDigest = ours.cert().digest();
     assert!(
         matches!(
@@ -67,9 +52,7 @@ async fn a_joining_node_refuses_a_server_with_another_root() {
 async fn a_joining_node_refuses_a_worker() {
     let root = root(1);
     let worker = Node::start(credentials(&root, Role::Worker, 10)).await;
-    let status = call(&enrol_channel(worker.addr, root.cert().digest()))
-        .await
-        .unwrap_err();
+    let status = call(&enrol_channel(worker.addr, root.cert().digest())).await.unwrap_err();
     assert!(reason(&status).contains("is a worker, but a manager was expected"));
 }
 
@@ -78,9 +61,7 @@ async fn a_caller_refuses_a_worker_where_it_expects_a_manager() {
     let root = root(1);
     let worker = Node::start(credentials(&root, Role::Worker, 10)).await;
     let caller = live(credentials(&root, Role::Worker, 20));
-    let status = call(&channel(worker.addr, caller, Expect::any_manager()))
-        .await
-        .unwrap_err();
+    let status = call(&channel(worker.addr, caller, Expect::any_manager())).await.unwrap_err();
     assert!(reason(&status).contains("is a worker, but a manager was expected"));
 }
 
@@ -90,16 +71,11 @@ async fn a_caller_refuses_another_manager_than_the_one_it_dialled() {
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let caller = live(credentials(&root, Role::Manager, 20));
     let expect = Expect::manager(NodeId::from_entropy(11));
-    let status = call(&channel(manager.addr, caller, expect))
-        .await
-        .unwrap_err();
+    let status = call(&channel(manager.addr, caller, expect)).await.unwrap_err();
     assert!(
         matches!(
             connect_error(&status),
-            Some(ConnectError::PeerRefused {
-                source: PeerCertError::OtherNode { .. },
-                ..
-            })
+            Some(ConnectError::PeerRefused { source: PeerCertError::OtherNode { .. }, .. })
         ),
         "{status:?}"
     );
@@ -110,9 +86,7 @@ async fn a_caller_refuses_a_manager_of_another_cluster() {
     let manager = Node::start(credentials(&root(1), Role::Manager, 10)).await;
     for other in [1, 2] {
         let caller = live(credentials(&root(other), Role::Worker, 20));
-        let status = call(&channel(manager.addr, caller, Expect::any_manager()))
-            .await
-            .unwrap_err();
+        let status = call(&channel(manager.addr, caller, Expect::any_manager())).await.unwrap_err();
         assert!(
             reason(&status).contains("not issued by this cluster's root"),
             "{}",
@@ -126,9 +100,7 @@ async fn a_node_with_an_expired_certificate_is_told_so_with_dates() {
     let root = root(1);
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let expired = live(credentials_at(&root, Role::Worker, 20, now() - 2 * DAY));
-    let status = call(&channel(manager.addr, expired, Expect::any_manager()))
-        .await
-        .unwrap_err();
+    let status = call(&channel(manager.addr, expired, Expect::any_manager())).await.unwrap_err();
     let reason = reason(&status);
     assert!(
         reason.contains("this node's certificate expired at")
@@ -143,9 +115,7 @@ async fn an_expired_server_is_refused_with_both_dates() {
     let root = root(1);
     let manager = Node::start(credentials_at(&root, Role::Manager, 10, now() - 2 * DAY)).await;
     let caller = live(credentials(&root, Role::Worker, 20));
-    let status = call(&channel(manager.addr, caller, Expect::any_manager()))
-        .await
-        .unwrap_err();
+    let status = call(&channel(manager.addr, caller, Expect::any_manager())).await.unwrap_err();
     let reason = reason(&status);
     assert!(
         reason.contains("its certificate expired at") && reason.contains("and it is"),
@@ -158,9 +128,7 @@ async fn a_server_from_the_future_is_refused_and_the_clocks_are_named() {
     let root = root(1);
     let manager = Node::start(credentials_at(&root, Role::Manager, 10, now() + DAY)).await;
     let caller = live(credentials(&root, Role::Worker, 20));
-    let status = call(&channel(manager.addr, caller, Expect::any_manager()))
-        .await
-        .unwrap_err();
+    let status = call(&channel(manager.addr, caller, Expect::any_manager())).await.unwrap_err();
     let reason = reason(&status);
     assert!(
         reason.contains("its certificate is valid only from")
@@ -176,9 +144,7 @@ async fn a_late_refusal_by_the_server_is_named() {
     let root = root(1);
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let caller = live(credentials_at(&root, Role::Worker, 20, now() + DAY));
-    let status = call(&channel(manager.addr, caller, Expect::any_manager()))
-        .await
-        .unwrap_err();
+    let status = call(&channel(manager.addr, caller, Expect::any_manager())).await.unwrap_err();
     let reason = reason(&status);
     assert!(
         reason.contains("refused this node") && reason.contains("compare the two clocks"),
@@ -196,10 +162,7 @@ async fn new_connections_use_new_certificates_while_an_open_one_goes_on() {
     assert_eq!(call(&open).await.unwrap(), old(20));
 
     worker.swap(credentials(&root, Role::Worker, 21)).unwrap();
-    manager
-        .live
-        .swap(credentials(&root, Role::Manager, 11))
-        .unwrap();
+    manager.live.swap(credentials(&root, Role::Manager, 11)).unwrap();
 
     assert_eq!(call(&open).await.unwrap(), old(20));
     let eleven = Expect::manager(NodeId::from_entropy(11));
@@ -228,9 +191,7 @@ async fn a_channel_reconnects_with_the_credentials_of_that_moment() {
             }
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), again)
-        .await
-        .expect("a reconnection");
+    tokio::time::timeout(Duration::from_secs(30), again).await.expect("a reconnection");
 }
 
 #[tokio::test]
@@ -258,9 +219,7 @@ async fn until_refused(channel: &tonic::transport::Channel) -> tonic::Status {
             }
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), refused)
-        .await
-        .expect("a refusal within 30 s")
+    tokio::time::timeout(Duration::from_secs(30), refused).await.expect("a refusal within 30 s")
 }
 
 fn revoked(answer: &str) -> bool {
@@ -278,9 +237,7 @@ async fn a_revoked_node_loses_its_open_connection_and_a_new_one_is_marked() {
     call(&open).await.unwrap();
     call(&other).await.unwrap();
 
-    manager
-        .live
-        .set_revoked([identity(&root, Role::Worker, 20)]);
+    manager.live.set_revoked([identity(&root, Role::Worker, 20)]);
     // The connection is closed and reopened, and the server knows that the node is revoked.
     let marked = async {
         while !call(&open).await.is_ok_and(|answer| revoked(&answer)) {
@@ -319,9 +276,7 @@ async fn an_address_where_nobody_listens_is_named() {
     let addr = listener.local_addr().unwrap();
     drop(listener);
     let caller = live(credentials(&root(1), Role::Worker, 20));
-    let status = call(&channel(addr, caller, Expect::any_manager()))
-        .await
-        .unwrap_err();
+    let status = call(&channel(addr, caller, Expect::any_manager())).await.unwrap_err();
     assert!(reason(&status).contains(&format!("cannot reach {addr}")));
 }
 
@@ -331,8 +286,6 @@ async fn a_machine_that_does_not_answer_is_named() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let caller = live(credentials(&root(1), Role::Worker, 20));
-    let status = call(&channel(addr, caller, Expect::any_manager()))
-        .await
-        .unwrap_err();
+    let status = call(&channel(addr, caller, Expect::any_manager())).await.unwrap_err();
     assert!(reason(&status).contains(&format!("no answer from {addr}")));
 }

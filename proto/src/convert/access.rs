@@ -1,13 +1,7 @@
 //! Converts what people ask for in running tasks.
 
-use crate::access::AccessOrder;
-use crate::access::CopySource;
-use crate::access::ExecOrder;
-use crate::access::SourceKind;
-use crate::access::TerminalSize;
-use crate::convert::ConvertError;
-use crate::convert::field;
-use crate::convert::try_from_wire;
+use crate::access::{AccessOrder, CopySource, ExecOrder, SourceKind, TerminalSize};
+use crate::convert::{ConvertError, field, try_from_wire};
 use crate::wire;
 use crate::wire::access_start::Kind;
 use crate::wire::copy_source::Kind as WireSourceKind;
@@ -38,10 +32,7 @@ fn path(field: &str, path: String) -> Result<String, ConvertError> {
 fn size(wire: wire::TerminalSize) -> TerminalSize {
     // Some programs divide by it.
     let dimension = |number: u32| u16::try_from(number).unwrap_or(u16::MAX).max(1);
-    TerminalSize {
-        rows: dimension(wire.rows),
-        columns: dimension(wire.columns),
-    }
+    TerminalSize { rows: dimension(wire.rows), columns: dimension(wire.columns) }
 }
 
 fn exec(wire: wire::ExecStart) -> Result<ExecOrder, ConvertError> {
@@ -83,10 +74,7 @@ fn source(wire: wire::CopySource) -> Result<CopySource, ConvertError> {
     let name = path("name", wire.name)?;
     let plain = !["", ".", ".."].contains(&&*name) && !name.contains('/');
     if !plain && kind != SourceKind::Contents {
-        return Err(ConvertError::at(
-            "name",
-            "expected the name of a file, without a path",
-        ));
+        return Err(ConvertError::at("name", "expected the name of a file, without a path"));
     }
     Ok(CopySource { kind, name })
 }
@@ -102,10 +90,9 @@ fn order(wire: wire::AccessStart) -> Result<AccessOrder, ConvertError> {
             let port = |port| field::port("", port);
             AccessOrder::Forward(field::list("ports", wire.ports, port)?)
         }
-        Kind::Connect(wire) => AccessOrder::Connect {
-            port: field::port("port", wire.port)?,
-            ticket: wire.ticket,
-        },
+        Kind::Connect(wire) => {
+            AccessOrder::Connect { port: field::port("port", wire.port)?, ticket: wire.ticket }
+        }
         Kind::ReadFiles(wire) => AccessOrder::ReadFiles {
             path: path("path", wire.path)?,
             prefix: path("prefix", wire.prefix)?,
@@ -130,10 +117,7 @@ impl From<wire::TerminalSize> for TerminalSize {
 
 impl From<TerminalSize> for wire::TerminalSize {
     fn from(size: TerminalSize) -> Self {
-        wire::TerminalSize {
-            rows: size.rows.into(),
-            columns: size.columns.into(),
-        }
+        wire::TerminalSize { rows: size.rows.into(), columns: size.columns.into() }
     }
 }
 
@@ -144,10 +128,7 @@ impl From<&CopySource> for wire::CopySource {
             SourceKind::Directory => WireSourceKind::Directory,
             SourceKind::Contents => WireSourceKind::Contents,
         };
-        wire::CopySource {
-            kind: kind.into(),
-            name: source.name.clone(),
-        }
+        wire::CopySource { kind: kind.into(), name: source.name.clone() }
     }
 }
 
@@ -165,23 +146,19 @@ impl From<&AccessOrder> for Kind {
             AccessOrder::Forward(ports) => Kind::Forward(wire::ForwardStart {
                 ports: ports.iter().copied().map(u32::from).collect(),
             }),
-            AccessOrder::Connect { port, ticket } => Kind::Connect(wire::ConnectStart {
-                port: u32::from(*port),
-                ticket: ticket.clone(),
-            }),
-            AccessOrder::ReadFiles { path, prefix } => Kind::ReadFiles(wire::ReadFilesStart {
-                path: path.clone(),
-                prefix: prefix.clone(),
-            }),
-            AccessOrder::WriteFiles {
-                path,
-                source,
-                owners,
-            } => Kind::WriteFiles(wire::WriteFilesStart {
-                path: path.clone(),
-                source: Some(source.into()),
-                owners: *owners,
-            }),
+            AccessOrder::Connect { port, ticket } => {
+                Kind::Connect(wire::ConnectStart { port: u32::from(*port), ticket: ticket.clone() })
+            }
+            AccessOrder::ReadFiles { path, prefix } => {
+                Kind::ReadFiles(wire::ReadFilesStart { path: path.clone(), prefix: prefix.clone() })
+            }
+            AccessOrder::WriteFiles { path, source, owners } => {
+                Kind::WriteFiles(wire::WriteFilesStart {
+                    path: path.clone(),
+                    source: Some(source.into()),
+                    owners: *owners,
+                })
+            }
         }
     }
 }
@@ -191,10 +168,7 @@ mod tests {
     use super::*;
 
     fn sent(order: &AccessOrder) -> wire::AccessStart {
-        wire::AccessStart {
-            target: "web".to_owned(),
-            kind: Some(order.into()),
-        }
+        wire::AccessStart { target: "web".to_owned(), kind: Some(order.into()) }
     }
 
     fn problem(order: &AccessOrder) -> String {
@@ -208,10 +182,7 @@ mod tests {
     fn write(kind: SourceKind, name: &str) -> AccessOrder {
         AccessOrder::WriteFiles {
             path: "/srv".to_owned(),
-            source: CopySource {
-                kind,
-                name: name.to_owned(),
-            },
+            source: CopySource { kind, name: name.to_owned() },
             owners: true,
         }
     }
@@ -224,22 +195,13 @@ mod tests {
             user: Some("postgres".to_owned()),
             working_dir: Some("/tmp".to_owned()),
             input: true,
-            terminal: Some(TerminalSize {
-                rows: 24,
-                columns: 80,
-            }),
+            terminal: Some(TerminalSize { rows: 24, columns: 80 }),
         };
         let orders = [
             AccessOrder::Exec(exec),
             AccessOrder::Forward(vec![80, 443]),
-            AccessOrder::Connect {
-                port: 80,
-                ticket: "x".to_owned(),
-            },
-            AccessOrder::ReadFiles {
-                path: "/etc".to_owned(),
-                prefix: String::new(),
-            },
+            AccessOrder::Connect { port: 80, ticket: "x".to_owned() },
+            AccessOrder::ReadFiles { path: "/etc".to_owned(), prefix: String::new() },
             write(SourceKind::File, "a b"),
             write(SourceKind::Contents, ""),
         ];

@@ -1,11 +1,7 @@
 //! Converts what the cluster keeps of the certificates that it orders by itself.
 
-use crate::convert::ConvertError;
-use crate::convert::try_from_wire;
-use crate::object::AcmeAccount;
-use crate::object::AcmeCertificate;
-use crate::object::AcmeChallenge;
-use crate::object::AcmeRecord;
+use crate::convert::{ConvertError, try_from_wire};
+use crate::object::{AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord};
 use crate::time::Timestamp;
 use crate::wire;
 use crate::wire::acme_record::Kind;
@@ -59,11 +55,7 @@ impl From<&AcmeChallenge> for wire::AcmeChallenge {
 }
 
 pub(super) fn read_challenge(wire: wire::AcmeChallenge) -> AcmeChallenge {
-    AcmeChallenge {
-        host: wire.host,
-        token: wire.token,
-        answer: wire.answer,
-    }
+    AcmeChallenge { host: wire.host, token: wire.token, answer: wire.answer }
 }
 
 impl From<&AcmeCertificate> for wire::AcmeCertificate {

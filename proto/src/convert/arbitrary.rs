@@ -1,83 +1,33 @@
 //! Generates arbitrary valid domain values for property tests (proptest strategies).
 
-use crate::addr::NodeNumber;
-use crate::addr::Vni;
+use crate::addr::{NodeNumber, Vni};
 use crate::defaults;
-use crate::id::ClusterId;
-use crate::id::CommandId;
-use crate::id::JoinTokenId;
-use crate::id::NetworkId;
-use crate::id::NodeId;
-use crate::id::SecretOrConfigId;
-use crate::id::ServiceId;
-use crate::id::TaskId;
-use crate::id::VolumeId;
-use crate::key::SecretKey;
-use crate::key::TunnelKey;
-use crate::name::DnsName;
-use crate::name::Name;
-use crate::object::AcmeAccount;
-use crate::object::AcmeCertificate;
-use crate::object::AcmeChallenge;
-use crate::object::AcmeRecord;
-use crate::object::Cluster;
-use crate::object::ClusterSettings;
-use crate::object::Data;
-use crate::object::DataPorts;
-use crate::object::Feature;
-use crate::object::Fingerprint;
-use crate::object::HttpSettings;
-use crate::object::IssuedToken;
-use crate::object::KeyEpoch;
-use crate::object::KeyPhase;
-use crate::object::KeyRing;
-use crate::object::ManagerStatus;
-use crate::object::Meta;
-use crate::object::Network;
-use crate::object::Node;
-use crate::object::NodeCertificate;
-use crate::object::NodeDescription;
-use crate::object::NodeState;
-use crate::object::NodeStatus;
-use crate::object::PendingNode;
-use crate::object::PreviousRoot;
-use crate::object::RootRotation;
-use crate::object::RotationStage;
-use crate::object::SecretOrConfig;
-use crate::object::SecretOrConfigVersion;
-use crate::object::VipBackend;
-use crate::object::Volume;
-use crate::object::VolumeCopy;
-use crate::object::WireguardKind;
+use crate::id::{
+    ClusterId, CommandId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId,
+    VolumeId,
+};
+use crate::key::{SecretKey, TunnelKey};
+use crate::name::{DnsName, Name};
+use crate::object::{
+    AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord, Cluster, ClusterSettings, Data,
+    DataPorts, Feature, Fingerprint, HttpSettings, IssuedToken, KeyEpoch, KeyPhase, KeyRing,
+    ManagerStatus, Meta, Network, Node, NodeCertificate, NodeDescription, NodeState, NodeStatus,
+    PendingNode, PreviousRoot, RootRotation, RotationStage, SecretOrConfig, SecretOrConfigVersion,
+    VipBackend, Volume, VolumeCopy, WireguardKind,
+};
 use crate::role::Role;
-use crate::spec::Availability;
-use crate::spec::FileRef;
-use crate::spec::GenericResources;
-use crate::spec::Labels;
-use crate::spec::NetworkSpec;
-use crate::spec::NodeSpec;
-use crate::spec::Protocol;
-use crate::spec::Resources;
-use crate::spec::Runtime;
-use crate::spec::SecretOrConfigKind;
-use crate::spec::SecretOrConfigName;
-use crate::spec::SecretOrConfigSpec;
-use crate::spec::VolumeSpec;
+use crate::spec::{
+    Availability, FileRef, GenericResources, Labels, NetworkSpec, NodeSpec, Protocol, Resources,
+    Runtime, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec, VolumeSpec,
+};
 use crate::time::Timestamp;
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use ipnet::Ipv6Net;
-use proptest::collection::btree_map;
-use proptest::collection::btree_set;
-use proptest::collection::vec;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 macro_rules! ids {
@@ -180,17 +130,13 @@ pub(super) fn protocol() -> impl Strategy<Value = Protocol> {
 }
 
 pub(super) fn resources() -> impl Strategy<Value = Resources> {
-    (any::<u64>(), any::<u64>()).prop_map(|(nano_cpus, memory_bytes)| Resources {
-        nano_cpus,
-        memory_bytes,
-    })
+    (any::<u64>(), any::<u64>())
+        .prop_map(|(nano_cpus, memory_bytes)| Resources { nano_cpus, memory_bytes })
 }
 
 fn data_ports() -> impl Strategy<Value = DataPorts> {
-    (1..*defaults::AUTO_PORTS.start() - 1).prop_map(|vxlan| DataPorts {
-        vxlan,
-        wireguard: vxlan + 1,
-    })
+    (1..*defaults::AUTO_PORTS.start() - 1)
+        .prop_map(|vxlan| DataPorts { vxlan, wireguard: vxlan + 1 })
 }
 
 pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
@@ -203,9 +149,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
             ClusterSettings {
                 address_pools,
                 subnet_prefix,
-                ingress_pool: Ipv4Net::new(Ipv4Addr::from_bits(bits), prefix)
-                    .unwrap()
-                    .trunc(),
+                ingress_pool: Ipv4Net::new(Ipv4Addr::from_bits(bits), prefix).unwrap().trunc(),
                 certificate_ttl,
                 key_rotation,
                 ingress_encrypted,
@@ -259,11 +203,8 @@ pub(super) fn cluster() -> impl Strategy<Value = Cluster> {
 }
 
 fn rotation() -> impl Strategy<Value = RootRotation> {
-    let stage = select(vec![
-        RotationStage::Spreading,
-        RotationStage::Issuing,
-        RotationStage::Returning,
-    ]);
+    let stage =
+        select(vec![RotationStage::Spreading, RotationStage::Issuing, RotationStage::Returning]);
     let (certificate, cross) = (any::<Vec<u8>>(), any::<Vec<u8>>());
     (stage, certificate, text(), cross, at()).prop_map(
         |(stage, certificate, key, cross, started)| RootRotation {
@@ -286,11 +227,7 @@ fn certificate() -> impl Strategy<Value = NodeCertificate> {
 }
 
 pub(super) fn node_spec() -> impl Strategy<Value = NodeSpec> {
-    let availability = vec![
-        Availability::Active,
-        Availability::Pause,
-        Availability::Drain,
-    ];
+    let availability = vec![Availability::Active, Availability::Pause, Availability::Drain];
     let role = select(vec![Role::Worker, Role::Manager]);
     (role, select(availability), labels()).prop_map(|(role, availability, labels)| NodeSpec {
         role,
@@ -303,11 +240,7 @@ pub(super) fn description() -> impl Strategy<Value = NodeDescription> {
     let runtimes = vec(select(Runtime::ALL.to_vec()), 0..2);
     let features = btree_set(select(Feature::ALL.to_vec()), 0..2);
     let volumes = btree_set(volume_name(), 0..3);
-    let wireguard = select(vec![
-        None,
-        Some(WireguardKind::Kernel),
-        Some(WireguardKind::Userspace),
-    ]);
+    let wireguard = select(vec![None, Some(WireguardKind::Kernel), Some(WireguardKind::Userspace)]);
     let balances = option::of(select(VipBackend::ALL.to_vec()));
     let ipv6 = vec(any::<Ipv6Addr>(), 0..3);
     let ipv4 = vec(Just("10.0.2.15/24".parse().unwrap()), 0..3);
@@ -370,10 +303,7 @@ pub(super) fn key_ring() -> impl Strategy<Value = KeyRing> {
                 std::cmp::Ordering::Greater => KeyPhase::Distributing,
             },
         };
-        KeyRing {
-            meta,
-            epochs: epochs.map(epoch).collect(),
-        }
+        KeyRing { meta, epochs: epochs.map(epoch).collect() }
     })
 }
 
@@ -386,12 +316,7 @@ pub(super) fn node() -> impl Strategy<Value = Node> {
     });
     let manager =
         (any::<u64>(), socket()).prop_map(|(raft_id, addr)| ManagerStatus { raft_id, addr });
-    let said = (
-        node_spec(),
-        description(),
-        status,
-        option::of(certificate()),
-    );
+    let said = (node_spec(), description(), status, option::of(certificate()));
     let removals = btree_map(volume_id(), volume_name(), 0..3);
     let rest = (option::of(manager), option::of(tunnel_key()), removals);
     (meta(), node_id(), said, number(), ip(), rest).prop_map(
@@ -479,14 +404,7 @@ pub(super) fn network_spec() -> impl Strategy<Value = NetworkSpec> {
 pub(super) fn network() -> impl Strategy<Value = Network> {
     let subnets = (subnet(), subnet6());
     (meta(), network_id(), network_spec(), vni(), subnets).prop_map(
-        |(meta, id, spec, vni, (subnet, subnet6))| Network {
-            meta,
-            id,
-            spec,
-            vni,
-            subnet,
-            subnet6,
-        },
+        |(meta, id, spec, vni, (subnet, subnet6))| Network { meta, id, spec, vni, subnet, subnet6 },
     )
 }
 
@@ -496,21 +414,10 @@ fn volume_name() -> impl Strategy<Value = String> {
 
 pub(super) fn volume() -> impl Strategy<Value = Volume> {
     let driver = option::of(select(vec!["nfs".to_owned(), "local".to_owned()]));
-    let spec =
-        (volume_name(), driver, labels(), labels()).prop_map(|(name, driver, options, labels)| {
-            VolumeSpec {
-                name,
-                driver,
-                options,
-                labels,
-            }
-        });
+    let spec = (volume_name(), driver, labels(), labels())
+        .prop_map(|(name, driver, options, labels)| VolumeSpec { name, driver, options, labels });
     let slots = btree_set((service_id(), any::<u32>()), 0..4);
-    let copies = btree_map(
-        node_id(),
-        slots.prop_map(|slots| VolumeCopy { slots }),
-        0..3,
-    );
+    let copies = btree_map(node_id(), slots.prop_map(|slots| VolumeCopy { slots }), 0..3);
     let slot = option::of("[a-z]{1,4}\\.[0-9]");
     (meta(), volume_id(), spec, slot, copies).prop_map(|(meta, id, spec, slot, copies)| Volume {
         meta,
@@ -534,14 +441,8 @@ pub(super) fn data() -> impl Strategy<Value = Data> {
 }
 
 pub(super) fn secret_or_config() -> impl Strategy<Value = SecretOrConfig> {
-    let spec =
-        (secret_or_config_name(), labels(), any::<bool>()).prop_map(|(name, labels, template)| {
-            SecretOrConfigSpec {
-                name,
-                labels,
-                template,
-            }
-        });
+    let spec = (secret_or_config_name(), labels(), any::<bool>())
+        .prop_map(|(name, labels, template)| SecretOrConfigSpec { name, labels, template });
     let version = (at(), data()).prop_map(|(at, data)| SecretOrConfigVersion { at, data });
     let versions = btree_map(1..=u64::MAX, version, 1..3);
     (
@@ -575,17 +476,15 @@ fn acme_record() -> impl Strategy<Value = AcmeRecord> {
     let valid = option::of((at(), at()));
     let certificate = (valid, any::<u32>(), at(), at(), text());
     let certificate =
-        certificate.prop_map(
-            |(valid, attempts, tried_at, retry_at, error)| AcmeCertificate {
-                hosts: ["a.test".to_owned(), "b.test".to_owned()].into(),
-                directory: "https://ca.example.com/dir".to_owned(),
-                valid,
-                attempts,
-                tried_at,
-                retry_at,
-                error,
-            },
-        );
+        certificate.prop_map(|(valid, attempts, tried_at, retry_at, error)| AcmeCertificate {
+            hosts: ["a.test".to_owned(), "b.test".to_owned()].into(),
+            directory: "https://ca.example.com/dir".to_owned(),
+            valid,
+            attempts,
+            tried_at,
+            retry_at,
+            error,
+        });
     let account = text().prop_map(|directory| AcmeAccount {
         directory,
         email: "ops@example.com".to_owned(),
@@ -598,26 +497,13 @@ fn acme_record() -> impl Strategy<Value = AcmeRecord> {
 }
 
 pub(super) fn files() -> impl Strategy<Value = Vec<FileRef>> {
-    let what = (
-        secret_or_config_kind(),
-        secret_or_config_id(),
-        secret_or_config_name(),
-        any::<u64>(),
-    );
+    let what =
+        (secret_or_config_kind(), secret_or_config_id(), secret_or_config_name(), any::<u64>());
     let owner = (any::<u32>(), any::<u32>(), 0..=0o777u32);
     btree_map("/[a-z]{1,4}(/[a-z]{1,4})?", (what, owner), 0..3).prop_map(|files| {
         let file = |(target, (what, owner)): (String, _)| {
             let ((kind, secret_or_config, name, version), (uid, gid, mode)) = (what, owner);
-            FileRef {
-                kind,
-                secret_or_config,
-                name,
-                version,
-                target,
-                uid,
-                gid,
-                mode,
-            }
+            FileRef { kind, secret_or_config, name, version, target, uid, gid, mode }
         };
         let mut files: Vec<FileRef> = files.into_iter().map(file).collect();
         let inside = |inner: &str, outer: &str| inner.starts_with(&format!("{outer}/"));

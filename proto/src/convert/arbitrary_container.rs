@@ -1,24 +1,11 @@
 //! Generates arbitrary images, mounts and container options for property tests.
 
-use crate::convert::arbitrary::ip;
-use crate::convert::arbitrary::labels;
-use crate::spec::BindSource;
-use crate::spec::ContainerOptions;
-use crate::spec::Device;
-use crate::spec::Digest;
-use crate::spec::DnsOptions;
-use crate::spec::ExtraHost;
-use crate::spec::Image;
-use crate::spec::LogDriver;
-use crate::spec::Mount;
-use crate::spec::MountSource;
-use crate::spec::Propagation;
-use crate::spec::PullPolicy;
-use crate::spec::TmpfsSource;
-use crate::spec::Ulimit;
-use crate::spec::VolumeSource;
-use proptest::collection::btree_map;
-use proptest::collection::vec;
+use crate::convert::arbitrary::{ip, labels};
+use crate::spec::{
+    BindSource, ContainerOptions, Device, Digest, DnsOptions, ExtraHost, Image, LogDriver, Mount,
+    MountSource, Propagation, PullPolicy, TmpfsSource, Ulimit, VolumeSource,
+};
+use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -28,32 +15,22 @@ pub(super) fn image() -> impl Strategy<Value = Image> {
     let digest = "[0-9a-f]{64}".prop_map(|hex| format!("sha256:{hex}").parse::<Digest>().unwrap());
     let pull = vec![PullPolicy::Missing, PullPolicy::Always, PullPolicy::Never];
     let entrypoint = option::of(vec("\\PC{0,4}", 0..3));
-    (
-        select(references.to_vec()),
-        option::of(digest),
-        entrypoint,
-        select(pull),
-    )
-        .prop_map(|(reference, digest, entrypoint, pull)| Image {
+    (select(references.to_vec()), option::of(digest), entrypoint, select(pull)).prop_map(
+        |(reference, digest, entrypoint, pull)| Image {
             reference: reference.parse().unwrap(),
             digest,
             entrypoint,
             pull,
             processors: vec!["amd64".to_owned()],
-        })
+        },
+    )
 }
 
 pub(super) fn mounts() -> impl Strategy<Value = Vec<Mount>> {
     let sources = prop_oneof![bind(), volume(), tmpfs()];
     btree_map("/[a-z]{1,4}", (any::<bool>(), sources), 0..3).prop_map(|mounts| {
         let mounts = mounts.into_iter();
-        mounts
-            .map(|(target, (read_only, source))| Mount {
-                target,
-                read_only,
-                source,
-            })
-            .collect()
+        mounts.map(|(target, (read_only, source))| Mount { target, read_only, source }).collect()
     })
 }
 
@@ -61,11 +38,7 @@ fn bind() -> impl Strategy<Value = MountSource> {
     let paths = select(vec!["/", "/srv/data", "/srv/{{.Task.Slot}}"]);
     let propagation = select(Propagation::ALL.to_vec());
     (paths, propagation, any::<bool>()).prop_map(|(path, propagation, create)| {
-        MountSource::Bind(BindSource {
-            path: path.to_owned(),
-            propagation,
-            create,
-        })
+        MountSource::Bind(BindSource { path: path.to_owned(), propagation, create })
     })
 }
 
@@ -129,11 +102,7 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
             cap_drop: texts(rights.2),
             security_opt: rights.3,
             ulimits: { limits.into_iter() }
-                .map(|(name, soft)| Ulimit {
-                    name: name.to_owned(),
-                    soft,
-                    hard: -1,
-                })
+                .map(|(name, soft)| Ulimit { name: name.to_owned(), soft, hard: -1 })
                 .collect(),
             sysctls,
             pids_limit,
@@ -149,16 +118,9 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
                 })
                 .collect(),
             extra_hosts: { addrs.into_iter() }
-                .map(|addr| ExtraHost {
-                    name: "db".to_owned(),
-                    addr,
-                })
+                .map(|addr| ExtraHost { name: "db".to_owned(), addr })
                 .collect(),
-            dns: DnsOptions {
-                servers,
-                search: words.clone(),
-                options: words,
-            },
+            dns: DnsOptions { servers, search: words.clone(), options: words },
             log_driver: log_driver.map(|(name, options)| LogDriver { name, options }),
             labels,
         }

@@ -1,54 +1,29 @@
 //! Generates arbitrary tasks, commands, snapshots and assignments for property tests.
 
-use crate::assignment::Assignment;
-use crate::assignment::AssignmentKey;
-use crate::assignment::Assignments;
-use crate::assignment::Backend;
-use crate::assignment::EndpointRecord;
-use crate::assignment::EpochsRecord;
-use crate::assignment::HttpBackend;
-use crate::assignment::HttpRouterRecord;
-use crate::assignment::HttpSecret;
-use crate::assignment::HttpServiceRecord;
-use crate::assignment::NetworkRecord;
-use crate::assignment::PeerRecord;
-use crate::assignment::PublishedRecord;
-use crate::assignment::SecretOrConfigRecord;
-use crate::assignment::ServiceRecord;
-use crate::assignment::TunnelRecord;
-use crate::audit::Actor;
-use crate::audit::AuditRecord;
-use crate::command::AppliedCommand;
-use crate::command::Change;
-use crate::command::Command;
-use crate::command::CommandResult;
-use crate::command::Conflict;
-use crate::command::ConflictKind;
-use crate::command::Precondition;
-use crate::command::StoreSnapshot;
+use crate::assignment::{
+    Assignment, AssignmentKey, Assignments, Backend, EndpointRecord, EpochsRecord, HttpBackend,
+    HttpRouterRecord, HttpSecret, HttpServiceRecord, NetworkRecord, PeerRecord, PublishedRecord,
+    SecretOrConfigRecord, ServiceRecord, TunnelRecord,
+};
+use crate::audit::{Actor, AuditRecord};
+use crate::command::{
+    AppliedCommand, Change, Command, CommandResult, Conflict, ConflictKind, Precondition,
+    StoreSnapshot,
+};
 use crate::convert::arbitrary::*;
 use crate::convert::arbitrary_service::*;
 use crate::id::UserId;
-use crate::object::Fingerprint;
-use crate::object::KeyDigest;
-use crate::object::Object;
-use crate::object::ObjectKey;
-use crate::object::RemovedNode;
-use crate::object::Task;
-use crate::object::TaskStatus;
-use crate::object::User;
-use crate::object::UserRole;
+use crate::object::{
+    Fingerprint, KeyDigest, Object, ObjectKey, RemovedNode, Task, TaskStatus, User, UserRole,
+};
 use crate::spec::VipScheduler;
-use crate::task_state::DesiredState;
-use crate::task_state::TASK_STATES;
+use crate::task_state::{DesiredState, TASK_STATES};
 use crate::time::Timestamp;
-use proptest::collection::btree_map;
-use proptest::collection::vec;
+use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 pub(super) fn task_status() -> impl Strategy<Value = TaskStatus> {
     let code = option::of(any::<i32>());
@@ -64,11 +39,7 @@ pub(super) fn task_status() -> impl Strategy<Value = TaskStatus> {
 }
 
 pub(super) fn task() -> impl Strategy<Value = Task> {
-    let desired = select(vec![
-        DesiredState::Running,
-        DesiredState::Shutdown,
-        DesiredState::Remove,
-    ]);
+    let desired = select(vec![DesiredState::Running, DesiredState::Shutdown, DesiredState::Remove]);
     let who = (meta(), task_id(), service_id(), name(), 1..=u32::MAX);
     let place = (
         option::of(node_id()),
@@ -222,22 +193,15 @@ pub(super) fn snapshot() -> impl Strategy<Value = StoreSnapshot> {
         number: number.try_into().unwrap(),
         at: Timestamp::from_millis(at),
     });
-    let all = (
-        any::<u64>(),
-        vec(object(), 0..4),
+    let all =
+        (any::<u64>(), vec(object(), 0..4), recent, vec(removed, 0..4), vec(audit_record(), 0..4));
+    all.prop_map(|(revision, objects, recent, removed, audit)| StoreSnapshot {
+        revision,
+        objects,
         recent,
-        vec(removed, 0..4),
-        vec(audit_record(), 0..4),
-    );
-    all.prop_map(
-        |(revision, objects, recent, removed, audit)| StoreSnapshot {
-            revision,
-            objects,
-            recent,
-            removed,
-            audit,
-        },
-    )
+        removed,
+        audit,
+    })
 }
 
 fn network_record() -> impl Strategy<Value = NetworkRecord> {
@@ -284,16 +248,14 @@ fn service_record() -> impl Strategy<Value = ServiceRecord> {
         option::of(ip()),
         select(vec![VipScheduler::Rr, VipScheduler::Sh]),
     )
-        .prop_map(
-            |(network, service, name, aliases, vip, scheduler)| ServiceRecord {
-                network,
-                service,
-                name,
-                aliases,
-                vip,
-                scheduler,
-            },
-        )
+        .prop_map(|(network, service, name, aliases, vip, scheduler)| ServiceRecord {
+            network,
+            service,
+            name,
+            aliases,
+            vip,
+            scheduler,
+        })
 }
 
 fn published_record() -> impl Strategy<Value = PublishedRecord> {
@@ -349,16 +311,14 @@ fn secret_or_config_record() -> impl Strategy<Value = SecretOrConfigRecord> {
 fn http_router_record() -> impl Strategy<Value = HttpRouterRecord> {
     let ports = (1..=u16::MAX, 1..=u16::MAX);
     let rest = (option::of("[a-z]{1,9}"), any::<bool>());
-    (ports, rest).prop_map(
-        |((port, tls_port), (service_cluster, access_log))| HttpRouterRecord {
-            port,
-            tls_port,
-            service_cluster,
-            trusted_proxies: vec!["2001:db8::/32".parse().unwrap()],
-            challenges: vec![acme_challenge()],
-            access_log,
-        },
-    )
+    (ports, rest).prop_map(|((port, tls_port), (service_cluster, access_log))| HttpRouterRecord {
+        port,
+        tls_port,
+        service_cluster,
+        trusted_proxies: vec!["2001:db8::/32".parse().unwrap()],
+        challenges: vec![acme_challenge()],
+        access_log,
+    })
 }
 
 fn http_service_record() -> impl Strategy<Value = HttpServiceRecord> {
@@ -383,12 +343,7 @@ fn http_service_record() -> impl Strategy<Value = HttpServiceRecord> {
 fn tunnel_record() -> impl Strategy<Value = TunnelRecord> {
     let keys = btree_map(any::<u64>(), secret_key(), 0..4);
     (node_id(), tunnel_key(), ip(), keys).prop_map(|(node, public_key, data_addr, keys)| {
-        TunnelRecord {
-            node,
-            public_key,
-            data_addr,
-            keys,
-        }
+        TunnelRecord { node, public_key, data_addr, keys }
     })
 }
 
@@ -415,13 +370,7 @@ pub(super) fn assignments() -> impl Strategy<Value = Assignments> {
     let head = (any::<u64>(), any::<bool>());
     (head, upserts, removals, vec(socket(), 0..3)).prop_map(
         |((revision, snapshot), upserts, removals, managers): (_, _, Vec<AssignmentKey>, _)| {
-            Assignments {
-                revision,
-                snapshot,
-                upserts,
-                removals,
-                managers,
-            }
+            Assignments { revision, snapshot, upserts, removals, managers }
         },
     )
 }

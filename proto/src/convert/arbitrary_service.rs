@@ -1,53 +1,19 @@
 //! Generates arbitrary services and task specs for property tests.
 
-use crate::convert::MAX_REPLICAS;
-use crate::convert::MAX_STOP_GRACE;
-use crate::convert::arbitrary::at;
-use crate::convert::arbitrary::dns_name;
-use crate::convert::arbitrary::files;
-use crate::convert::arbitrary::generic;
-use crate::convert::arbitrary::ip;
-use crate::convert::arbitrary::labels;
-use crate::convert::arbitrary::meta;
-use crate::convert::arbitrary::millis;
-use crate::convert::arbitrary::name;
-use crate::convert::arbitrary::network_id;
-use crate::convert::arbitrary::protocol;
-use crate::convert::arbitrary::resources;
-use crate::convert::arbitrary::service_id;
-use crate::convert::arbitrary::text;
-use crate::convert::arbitrary_container::container_options;
-use crate::convert::arbitrary_container::image;
-use crate::convert::arbitrary_container::mounts;
-use crate::object::JobRun;
-use crate::object::RoutesChange;
-use crate::object::Service;
-use crate::object::UpdateState;
-use crate::object::UpdateStatus;
-use crate::spec::Constraint;
-use crate::spec::EndpointMode;
-use crate::spec::FailureAction;
-use crate::spec::HealthCheck;
-use crate::spec::HostPort;
-use crate::spec::Hostname;
-use crate::spec::Image;
-use crate::spec::Mode;
-use crate::spec::NetworkRef;
-use crate::spec::Port;
-use crate::spec::Ratio;
-use crate::spec::RestartCondition;
-use crate::spec::RestartPolicy;
-use crate::spec::Runtime;
-use crate::spec::ServiceSpec;
-use crate::spec::SpreadPreference;
-use crate::spec::TaskSpec;
-use crate::spec::UpdateConfig;
-use crate::spec::UpdateOrder;
-use crate::spec::VipScheduler;
+use crate::convert::arbitrary::{
+    at, dns_name, files, generic, ip, labels, meta, millis, name, network_id, protocol, resources,
+    service_id, text,
+};
+use crate::convert::arbitrary_container::{container_options, image, mounts};
+use crate::convert::{MAX_REPLICAS, MAX_STOP_GRACE};
+use crate::object::{JobRun, RoutesChange, Service, UpdateState, UpdateStatus};
+use crate::spec::{
+    Constraint, EndpointMode, FailureAction, HealthCheck, HostPort, Hostname, Image, Mode,
+    NetworkRef, Port, Ratio, RestartCondition, RestartPolicy, Runtime, ServiceSpec,
+    SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder, VipScheduler,
+};
 use ipnet::IpNet;
-use proptest::collection::btree_map;
-use proptest::collection::btree_set;
-use proptest::collection::vec;
+use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -61,11 +27,8 @@ fn hostname() -> impl Strategy<Value = Hostname> {
 }
 
 fn restart() -> impl Strategy<Value = RestartPolicy> {
-    let condition = select(vec![
-        RestartCondition::None,
-        RestartCondition::OnFailure,
-        RestartCondition::Any,
-    ]);
+    let condition =
+        select(vec![RestartCondition::None, RestartCondition::OnFailure, RestartCondition::Any]);
     (condition, millis(), any::<u32>(), millis()).prop_map(
         |(condition, delay, max_attempts, window)| RestartPolicy {
             condition,
@@ -80,12 +43,7 @@ fn networks() -> impl Strategy<Value = Vec<NetworkRef>> {
     let more = (vec(dns_name(), 0..3), option::of(ip()));
     btree_map(network_id(), more, 0..3).prop_map(|networks| {
         let refs = networks.into_iter();
-        refs.map(|(id, (aliases, address))| NetworkRef {
-            id,
-            aliases,
-            address,
-        })
-        .collect()
+        refs.map(|(id, (aliases, address))| NetworkRef { id, aliases, address }).collect()
     })
 }
 
@@ -100,14 +58,8 @@ fn constraint() -> impl Strategy<Value = Constraint> {
 }
 
 fn preference() -> impl Strategy<Value = SpreadPreference> {
-    select(vec![
-        "node.labels.zone",
-        "node.labels.rack",
-        "node.hostname",
-    ])
-    .prop_map(|key| SpreadPreference {
-        key: key.to_owned(),
-    })
+    select(vec!["node.labels.zone", "node.labels.rack", "node.hostname"])
+        .prop_map(|key| SpreadPreference { key: key.to_owned() })
 }
 
 // Boxed, as the other large ones: a test has 2 MiB of stack.
@@ -130,12 +82,7 @@ pub(super) fn task_spec() -> impl Strategy<Value = TaskSpec> {
         any::<u32>().prop_map(NonZeroU32::new),
         generic(),
     );
-    let end = (
-        restart(),
-        select(vec!["SIGTERM", "SIGINT", "SIGUSR2"]),
-        grace,
-        any::<u64>(),
-    );
+    let end = (restart(), select(vec!["SIGTERM", "SIGINT", "SIGUSR2"]), grace, any::<u64>());
     let introduced = btree_set(1..=u16::MAX, 0..3);
     let inside = (mounts(), container_options());
     let here = (host_ports(), option::of(health()), introduced, inside);
@@ -231,14 +178,12 @@ fn ports() -> impl Strategy<Value = Vec<Port>> {
     let chosen = btree_map((protocol(), 1..=u16::MAX), to, 0..3);
     let free = vec((protocol(), 1..=u16::MAX), 0..2);
     (chosen, free).prop_map(|(chosen, free)| {
-        let chosen = chosen
-            .into_iter()
-            .map(|((protocol, published), (target, address))| Port {
-                protocol,
-                target,
-                published: Some(published),
-                address,
-            });
+        let chosen = chosen.into_iter().map(|((protocol, published), (target, address))| Port {
+            protocol,
+            target,
+            published: Some(published),
+            address,
+        });
         let free = free.into_iter().map(|(protocol, target)| Port {
             protocol,
             target,
@@ -268,9 +213,7 @@ fn update_config(actions: Vec<FailureAction>) -> impl Strategy<Value = UpdateCon
 fn mode() -> impl Strategy<Value = Mode> {
     let slots = 0..=MAX_REPLICAS;
     prop_oneof![
-        slots
-            .clone()
-            .prop_map(|replicas| Mode::Replicated { replicas }),
+        slots.clone().prop_map(|replicas| Mode::Replicated { replicas }),
         Just(Mode::Global),
         (slots, any::<u32>()).prop_map(|(completions, max_concurrent)| Mode::ReplicatedJob {
             completions,
@@ -284,25 +227,12 @@ pub(crate) fn service_spec() -> impl Strategy<Value = ServiceSpec> {
     let stopping = vec![FailureAction::Pause, FailureAction::Continue];
     let all = [stopping.clone(), vec![FailureAction::Rollback]].concat();
     let rolls = (update_config(all), update_config(stopping));
-    let schedulers = vec![
-        VipScheduler::Rr,
-        VipScheduler::Wrr,
-        VipScheduler::Lc,
-        VipScheduler::Sh,
-    ];
+    let schedulers = vec![VipScheduler::Rr, VipScheduler::Wrr, VipScheduler::Lc, VipScheduler::Sh];
     let modes = select(vec![EndpointMode::Vip, EndpointMode::Dnsrr]);
     let endpoint_mode = (modes, select(schedulers));
     let schedule = option::of(select(vec!["* * * * *", "@daily", "30 4 * * MON"]));
     let runs = (mode(), schedule);
-    (
-        name(),
-        labels(),
-        task_spec(),
-        runs,
-        rolls,
-        endpoint_mode,
-        ports(),
-    )
+    (name(), labels(), task_spec(), runs, rolls, endpoint_mode, ports())
         .prop_map(
             |(
                 name,
@@ -320,9 +250,7 @@ pub(crate) fn service_spec() -> impl Strategy<Value = ServiceSpec> {
                     mode,
                     update,
                     rollback,
-                    schedule: schedule
-                        .filter(|_| mode.is_job())
-                        .map(|text| text.parse().unwrap()),
+                    schedule: schedule.filter(|_| mode.is_job()).map(|text| text.parse().unwrap()),
                     endpoint_mode,
                     vip_scheduler,
                     ports,
@@ -342,12 +270,7 @@ fn update_status() -> impl Strategy<Value = UpdateStatus> {
         UpdateState::RollbackCompleted,
     ]);
     (state, at(), option::of(at()), text()).prop_map(|(state, started, ended, message)| {
-        UpdateStatus {
-            state,
-            started,
-            ended,
-            message,
-        }
+        UpdateStatus { state, started, ended, message }
     })
 }
 
@@ -373,19 +296,8 @@ pub(super) fn service() -> impl Strategy<Value = Service> {
     );
     let history = (history, any::<bool>());
     (meta(), service_id(), service_spec(), vips, ports(), history)
-        .prop_map(
-            |(meta, id, spec, vips, ports, ((previous, update, run, routes), stopped))| Service {
-                meta,
-                id,
-                spec,
-                vips,
-                ports,
-                previous,
-                update,
-                run,
-                routes,
-                stopped,
-            },
-        )
+        .prop_map(|(meta, id, spec, vips, ports, ((previous, update, run, routes), stopped))| {
+            Service { meta, id, spec, vips, ports, previous, update, run, routes, stopped }
+        })
         .boxed()
 }

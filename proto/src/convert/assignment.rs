@@ -1,17 +1,11 @@
 //! Converts assignments, which managers send to agents.
 
-use crate::assignment::Assignment;
-use crate::assignment::AssignmentKey;
-use crate::assignment::Assignments;
-use crate::convert::ConvertError;
-use crate::convert::assignment_record;
-use crate::convert::field;
-use crate::convert::http_routing;
-use crate::convert::key_ring;
+use crate::assignment::{Assignment, AssignmentKey, Assignments};
 use crate::convert::object::kind;
-use crate::convert::secret_or_config;
-use crate::convert::task;
-use crate::convert::try_from_wire;
+use crate::convert::{
+    ConvertError, assignment_record, field, http_routing, key_ring, secret_or_config, task,
+    try_from_wire,
+};
 use crate::spec::Protocol;
 use crate::wire;
 use crate::wire::assignment::Kind;
@@ -80,15 +74,15 @@ fn read_one(wire: wire::Assignment) -> Result<Assignment, ConvertError> {
         Kind::Published(wire) => assignment_record::read_published(wire)
             .map(Assignment::Published)
             .map_err(|e| e.within("published")),
-        Kind::Peer(wire) => assignment_record::read_peer(wire)
-            .map(Assignment::Peer)
-            .map_err(|e| e.within("peer")),
+        Kind::Peer(wire) => {
+            assignment_record::read_peer(wire).map(Assignment::Peer).map_err(|e| e.within("peer"))
+        }
         Kind::Material(wire) => secret_or_config::read_record(wire)
             .map(Assignment::SecretOrConfig)
             .map_err(|e| e.within("material")),
-        Kind::Tunnel(wire) => key_ring::read_tunnel(wire)
-            .map(Assignment::Tunnel)
-            .map_err(|e| e.within("tunnel")),
+        Kind::Tunnel(wire) => {
+            key_ring::read_tunnel(wire).map(Assignment::Tunnel).map_err(|e| e.within("tunnel"))
+        }
         Kind::Epochs(wire) => Ok(Assignment::Epochs(wire.into())),
         Kind::HttpRouter(wire) => http_routing::read_router(wire)
             .map(Assignment::HttpRouter)
@@ -123,10 +117,7 @@ impl From<&AssignmentKey> for wire::AssignmentKey {
                 }
                 AssignmentKey::Peer(id) => KeyKind::Peer(id.to_string()),
                 AssignmentKey::SecretOrConfig(id, version) => {
-                    KeyKind::Material(wire::MaterialKey {
-                        id: id.to_string(),
-                        version: *version,
-                    })
+                    KeyKind::Material(wire::MaterialKey { id: id.to_string(), version: *version })
                 }
                 AssignmentKey::Tunnel(id) => KeyKind::Tunnel(id.to_string()),
                 AssignmentKey::Epochs => KeyKind::Epochs(true),

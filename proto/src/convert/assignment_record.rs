@@ -1,25 +1,18 @@
 //! Converts the records that assignments consist of: networks, endpoints, services, ports and
 //! peers.
 
-use crate::assignment::Backend;
-use crate::assignment::EndpointRecord;
-use crate::assignment::NetworkRecord;
-use crate::assignment::PeerRecord;
-use crate::assignment::PublishedRecord;
-use crate::assignment::ServiceRecord;
-use crate::convert::ConvertError;
+use crate::assignment::{
+    Backend, EndpointRecord, NetworkRecord, PeerRecord, PublishedRecord, ServiceRecord,
+};
 use crate::convert::cluster::read_ingress_pool;
-use crate::convert::field;
 use crate::convert::network::read_vni;
 use crate::convert::node::read_number;
-use crate::convert::try_from_wire;
+use crate::convert::{ConvertError, field, try_from_wire};
 use crate::name::DnsName;
 use crate::object::DataPorts;
-use crate::spec::Protocol;
-use crate::spec::VipScheduler;
+use crate::spec::{Protocol, VipScheduler};
 use crate::wire;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 impl From<&NetworkRecord> for wire::NetworkRecord {
     fn from(record: &NetworkRecord) -> Self {
@@ -99,9 +92,7 @@ pub(super) fn read_service(wire: wire::ServiceRecord) -> Result<ServiceRecord, C
         network: field::parse("network_id", &wire.network_id)?,
         service: field::parse("service_id", &wire.service_id)?,
         name: field::parse("name", &wire.name)?,
-        aliases: field::list("aliases", wire.aliases, |alias| {
-            field::parse::<DnsName>("", &alias)
-        })?,
+        aliases: field::list("aliases", wire.aliases, |alias| field::parse::<DnsName>("", &alias))?,
         vip: field::optional("vip", &wire.vip, field::ip)?,
         scheduler: field::enumeration_or::<wire::VipScheduler, VipScheduler>(
             "scheduler",
@@ -151,9 +142,7 @@ pub(super) fn read_published(wire: wire::PublishedRecord) -> Result<PublishedRec
         protocol: field::enumeration::<wire::Protocol, Protocol>("protocol", wire.protocol)?,
         port: field::port("port", wire.port)?,
         service_name: field::parse("service_name", &wire.service_name)?,
-        target: (wire.target != 0)
-            .then(|| field::port("target", wire.target))
-            .transpose()?,
+        target: (wire.target != 0).then(|| field::port("target", wire.target)).transpose()?,
         address: field::optional("address", &wire.address, field::cidr)?,
         backends: field::list("backends", wire.backends, read_backend)?,
     })

@@ -1,7 +1,6 @@
 //! Converts audit records. They hold display texts only, so there is nothing to validate.
 
-use crate::audit::Actor;
-use crate::audit::AuditRecord;
+use crate::audit::{Actor, AuditRecord};
 use crate::time::Timestamp;
 use crate::wire;
 

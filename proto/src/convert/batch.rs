@@ -83,10 +83,7 @@ mod tests {
         let read = decode_entry(&encode_entry(commands.clone())).unwrap();
         assert_eq!(read, (commands, true));
         let results = vec![vec![1], vec![], vec![2, 3]];
-        assert_eq!(
-            decode_results(&encode_results(results.clone())).unwrap(),
-            results
-        );
+        assert_eq!(decode_results(&encode_results(results.clone())).unwrap(), results);
     }
 
     #[test]

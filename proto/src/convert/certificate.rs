@@ -1,13 +1,7 @@
 //! Converts node certificates and root CA rotations.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
-use crate::convert::try_from_wire;
-use crate::object::Fingerprint;
-use crate::object::NodeCertificate;
-use crate::object::PreviousRoot;
-use crate::object::RootRotation;
-use crate::object::RotationStage;
+use crate::convert::{ConvertError, field, try_from_wire};
+use crate::object::{Fingerprint, NodeCertificate, PreviousRoot, RootRotation, RotationStage};
 use crate::time::Timestamp;
 use crate::wire;
 use crate::wire::root_rotation::Stage;
@@ -100,10 +94,7 @@ impl From<&PreviousRoot> for wire::PreviousRoot {
 
 impl From<wire::PreviousRoot> for PreviousRoot {
     fn from(wire: wire::PreviousRoot) -> Self {
-        PreviousRoot {
-            certificate: wire.certificate_der,
-            cross: wire.cross_der,
-        }
+        PreviousRoot { certificate: wire.certificate_der, cross: wire.cross_der }
     }
 }
 

@@ -1,21 +1,11 @@
 //! Converts the cluster object and its settings.
 
-use crate::convert::ConvertError;
-use crate::convert::certificate;
-use crate::convert::field;
-use crate::convert::limits::INGRESS_PREFIXES;
-use crate::convert::limits::KEY_ROTATIONS;
-use crate::convert::limits::SUBNET_PREFIXES_V6;
-use crate::convert::try_from_wire;
-use crate::defaults;
+use crate::convert::limits::{INGRESS_PREFIXES, KEY_ROTATIONS, SUBNET_PREFIXES_V6};
+use crate::convert::{ConvertError, certificate, field, try_from_wire};
 use crate::defaults::AUTO_PORTS;
-use crate::object::Cluster;
-use crate::object::ClusterSettings;
-use crate::object::DataPorts;
-use crate::object::HttpSettings;
-use crate::wire;
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
+use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings};
+use crate::{defaults, wire};
+use ipnet::{IpNet, Ipv4Net};
 use std::mem::take;
 use std::time::Duration;
 use zeroize::Zeroizing;
@@ -34,10 +24,7 @@ impl From<&Cluster> for wire::Cluster {
             rotation: cluster.rotation.as_ref().map(Into::into),
             previous_root: cluster.previous_root.as_ref().map(Into::into),
             keys_wanted: cluster.keys_wanted,
-            unlock_key: cluster
-                .unlock_key
-                .as_ref()
-                .map_or_else(Vec::new, |key| key.to_vec()),
+            unlock_key: cluster.unlock_key.as_ref().map_or_else(Vec::new, |key| key.to_vec()),
         }
     }
 }
@@ -84,11 +71,7 @@ try_from_wire!(Cluster => Cluster, read, "cluster");
 impl From<&ClusterSettings> for wire::ClusterSettings {
     fn from(settings: &ClusterSettings) -> Self {
         wire::ClusterSettings {
-            address_pools: settings
-                .address_pools
-                .iter()
-                .map(IpNet::to_string)
-                .collect(),
+            address_pools: settings.address_pools.iter().map(IpNet::to_string).collect(),
             subnet_prefix: settings.subnet_prefix.into(),
             ingress_pool: settings.ingress_pool.to_string(),
             certificate_ttl_ms: field::millis(settings.certificate_ttl),
@@ -138,10 +121,7 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
 
 impl From<DataPorts> for wire::DataPorts {
     fn from(ports: DataPorts) -> Self {
-        wire::DataPorts {
-            vxlan: ports.vxlan.into(),
-            wireguard: ports.wireguard.into(),
-        }
+        wire::DataPorts { vxlan: ports.vxlan.into(), wireguard: ports.wireguard.into() }
     }
 }
 

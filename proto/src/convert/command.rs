@@ -1,15 +1,7 @@
 //! Converts commands of the Raft log and their results.
 
-use crate::command::Change;
-use crate::command::Command;
-use crate::command::CommandResult;
-use crate::command::Conflict;
-use crate::command::ConflictKind;
-use crate::command::Precondition;
-use crate::convert::ConvertError;
-use crate::convert::field;
-use crate::convert::object;
-use crate::convert::try_from_wire;
+use crate::command::{Change, Command, CommandResult, Conflict, ConflictKind, Precondition};
+use crate::convert::{ConvertError, field, object, try_from_wire};
 use crate::object::ObjectKey;
 use crate::time::Timestamp;
 use crate::wire;
@@ -34,9 +26,7 @@ impl Command {
     /// # Errors
     /// The bytes are corrupt, or a field is invalid.
     pub fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
-        message::<wire::Command>(bytes)
-            .and_then(read)
-            .map_err(|error| error.within("command"))
+        message::<wire::Command>(bytes).and_then(read).map_err(|error| error.within("command"))
     }
 }
 

@@ -1,17 +1,10 @@
 //! Converts and validates the options of isolation and environment.
 
-use crate::convert::ConvertError;
 use crate::convert::capability::capability_name;
-use crate::convert::field;
 use crate::convert::field::shown;
 use crate::convert::task_spec::without_nul;
-use crate::spec::ContainerOptions;
-use crate::spec::Device;
-use crate::spec::DnsOptions;
-use crate::spec::ExtraHost;
-use crate::spec::Labels;
-use crate::spec::LogDriver;
-use crate::spec::Ulimit;
+use crate::convert::{ConvertError, field};
+use crate::spec::{ContainerOptions, Device, DnsOptions, ExtraHost, Labels, LogDriver, Ulimit};
 use crate::wire;
 use std::ops::RangeInclusive;
 
@@ -36,14 +29,8 @@ const ULIMITS: [&str; 15] = [
 /// Range of `oom_score_adj` (proc(5)).
 const OOM_SCORES: RangeInclusive<i32> = -1000..=1000;
 /// Security options that Docker knows.
-const SECURITY_OPTS: [&str; 6] = [
-    "apparmor",
-    "label",
-    "no-new-privileges",
-    "seccomp",
-    "systempaths",
-    "writable-cgroups",
-];
+const SECURITY_OPTS: [&str; 6] =
+    ["apparmor", "label", "no-new-privileges", "seccomp", "systempaths", "writable-cgroups"];
 /// Kernel parameters of IPC and UTS namespaces; those of network namespaces all begin with `net.`.
 const NAMESPACED_SYSCTLS: [&str; 9] = [
     "kernel.domainname",
@@ -111,10 +98,7 @@ impl From<&ContainerOptions> for wire::ContainerOptions {
 
 pub(super) fn read(wire: wire::ContainerOptions) -> Result<ContainerOptions, ConvertError> {
     let within = |field: &'static str| move |error: ConvertError| error.within(field);
-    if let Some(score) = wire
-        .oom_score_adj
-        .filter(|score| !OOM_SCORES.contains(score))
-    {
+    if let Some(score) = wire.oom_score_adj.filter(|score| !OOM_SCORES.contains(score)) {
         let problem = format!("invalid score {score}: expected -1000 to 1000");
         return Err(ConvertError::at("oom_score_adj", problem));
     }
@@ -204,16 +188,9 @@ fn read_ulimits(wire: Vec<wire::Ulimit>) -> Result<Vec<Ulimit>, ConvertError> {
         Ok(Ulimit { name, soft, hard })
     })?;
     for (index, limit) in limits.iter().enumerate() {
-        if limits
-            .iter()
-            .take(index)
-            .any(|other| other.name == limit.name)
-        {
+        if limits.iter().take(index).any(|other| other.name == limit.name) {
             let field = format!("ulimits[{index}].name");
-            return Err(ConvertError::at(
-                &field,
-                format!("{} is given twice", limit.name),
-            ));
+            return Err(ConvertError::at(&field, format!("{} is given twice", limit.name)));
         }
     }
     Ok(limits)
@@ -241,11 +218,7 @@ fn read_sysctls(wire: Vec<wire::Label>) -> Result<Labels, ConvertError> {
 }
 
 fn read_device(wire: wire::Device) -> Result<Device, ConvertError> {
-    let wire::Device {
-        source,
-        target,
-        permissions,
-    } = wire;
+    let wire::Device { source, target, permissions } = wire;
     without_nul("source", &source)?;
     // Container Device Interface: VENDOR/CLASS=NAME.
     let by_name = source.split_once('/').is_some_and(|(vendor, rest)| {
@@ -267,21 +240,14 @@ fn read_device(wire: wire::Device) -> Result<Device, ConvertError> {
         return Err(ConvertError::at("target", problem));
     }
     if permissions.chars().any(|c| !"rwm".contains(c)) {
-        let problem = format!(
-            "invalid permissions {}: expected some of rwm",
-            shown(&permissions)
-        );
+        let problem = format!("invalid permissions {}: expected some of rwm", shown(&permissions));
         return Err(ConvertError::at("permissions", problem));
     }
     let or = |text: String, default: &str| match text.is_empty() {
         true => default.to_owned(),
         false => text,
     };
-    Ok(Device {
-        target: or(target, &source),
-        permissions: or(permissions, "rwm"),
-        source,
-    })
+    Ok(Device { target: or(target, &source), permissions: or(permissions, "rwm"), source })
 }
 
 fn read_dns(wire: wire::DnsOptions) -> Result<DnsOptions, ConvertError> {

@@ -1,23 +1,15 @@
 //! Tests the validation of images, mounts and container options, and that specs without them look
 //! as they did in the first release.
 
-use crate::convert::capability_name;
-use crate::convert::capability_number;
-use crate::spec::HealthCheck;
-use crate::spec::Image;
-use crate::spec::MountSource;
-use crate::spec::Runtime;
-use crate::spec::TaskSpec;
+use crate::convert::{capability_name, capability_number};
+use crate::spec::{HealthCheck, Image, MountSource, Runtime, TaskSpec};
 use crate::wire;
 use crate::wire::mount::Kind;
 use prost::Message;
 
 fn image() -> wire::TaskSpec {
     wire::TaskSpec {
-        image: Some(wire::Image {
-            reference: "nginx:1.27".into(),
-            ..wire::Image::default()
-        }),
+        image: Some(wire::Image { reference: "nginx:1.27".into(), ..wire::Image::default() }),
         ..wire::TaskSpec::default()
     }
 }
@@ -58,11 +50,7 @@ fn a_process_looks_as_in_the_first_release() {
     let bytes = wire::TaskSpec::from(&spec).encode_to_vec();
     // Tags of the fields 110 to 112, which are the first with two bytes that begin so.
     let newer = [[0xf2, 0x06], [0xfa, 0x06], [0x82, 0x07]];
-    assert!(
-        !bytes
-            .windows(2)
-            .any(|pair| newer.iter().any(|tag| pair == tag))
-    );
+    assert!(!bytes.windows(2).any(|pair| newer.iter().any(|tag| pair == tag)));
 }
 
 #[test]
@@ -81,10 +69,7 @@ fn runtime_and_image_must_agree() {
 
 #[test]
 fn the_health_check_none_is_for_images_only() {
-    let off = wire::HealthCheck {
-        command: vec!["NONE".into()],
-        ..wire::HealthCheck::default()
-    };
+    let off = wire::HealthCheck { command: vec!["NONE".into()], ..wire::HealthCheck::default() };
     let mut spec = image();
     spec.health = Some(off.clone());
     let health = TaskSpec::try_from(spec).unwrap().health;
@@ -117,16 +102,11 @@ fn mounts_are_refused_in_words() {
         one(mount(Kind::Volume, "db", "/")),
         "task.mounts[0].target: \"/\" is the task's root: use a directory below it"
     );
-    let driver = wire::Mount {
-        driver: "nfs".into(),
-        ..mount(Kind::Bind, "/srv", "/data")
-    };
+    let driver = wire::Mount { driver: "nfs".into(), ..mount(Kind::Bind, "/srv", "/data") };
     assert_eq!(one(driver), "task.mounts[0].driver: is for volumes only");
     let twice = refused(|task| {
-        task.mounts = vec![
-            mount(Kind::Volume, "one", "/data"),
-            mount(Kind::Volume, "two", "/data/"),
-        ];
+        task.mounts =
+            vec![mount(Kind::Volume, "one", "/data"), mount(Kind::Volume, "two", "/data/")];
     });
     assert_eq!(
         twice,
@@ -152,30 +132,17 @@ fn a_volume_without_a_name_belongs_to_the_slot() {
 #[test]
 fn options_are_refused_in_words() {
     let options = |options: wire::ContainerOptions| refused(|task| task.options = Some(options));
-    let label = |key: &str| wire::Label {
-        key: key.into(),
-        value: "1".into(),
-    };
+    let label = |key: &str| wire::Label { key: key.into(), value: "1".into() };
     let with = wire::ContainerOptions::default;
     assert_eq!(
-        options(wire::ContainerOptions {
-            cap_add: vec!["net-admin".into()],
-            ..with()
-        }),
+        options(wire::ContainerOptions { cap_add: vec!["net-admin".into()], ..with() }),
         "task.options.cap_add[0]: invalid capability \"net-admin\": expected one like \
          CAP_NET_ADMIN, or ALL"
     );
-    let error = options(wire::ContainerOptions {
-        sysctls: vec![label("vm.swappiness")],
-        ..with()
-    });
+    let error = options(wire::ContainerOptions { sysctls: vec![label("vm.swappiness")], ..with() });
     assert!(error.starts_with("task.options.sysctls: \"vm.swappiness\" belongs to the whole node"));
     let error = options(wire::ContainerOptions {
-        ulimits: vec![wire::Ulimit {
-            name: "nofile".into(),
-            soft: -1,
-            hard: 1024,
-        }],
+        ulimits: vec![wire::Ulimit { name: "nofile".into(), soft: -1, hard: 1024 }],
         ..with()
     });
     assert!(error.starts_with("task.options.ulimits[0].soft: invalid limits -1:1024 of nofile"));

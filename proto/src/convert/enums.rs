@@ -4,23 +4,13 @@
 use crate::command::ConflictKind;
 use crate::convert::ConvertError;
 use crate::finding::Grade;
-use crate::object::KeyPhase;
-use crate::object::NodeState;
-use crate::object::UpdateState;
-use crate::object::UserRole;
+use crate::object::{KeyPhase, NodeState, UpdateState, UserRole};
 use crate::role::Role;
-use crate::spec::Availability;
-use crate::spec::EndpointMode;
-use crate::spec::FailureAction;
-use crate::spec::Protocol;
-use crate::spec::PullPolicy;
-use crate::spec::RestartCondition;
-use crate::spec::Runtime;
-use crate::spec::SecretOrConfigKind;
-use crate::spec::UpdateOrder;
-use crate::spec::VipScheduler;
-use crate::trace::PathElement;
-use crate::trace::ProbeResult;
+use crate::spec::{
+    Availability, EndpointMode, FailureAction, Protocol, PullPolicy, RestartCondition, Runtime,
+    SecretOrConfigKind, UpdateOrder, VipScheduler,
+};
+use crate::trace::{PathElement, ProbeResult};
 use crate::wire;
 
 macro_rules! same_variants {
@@ -47,98 +37,48 @@ macro_rules! same_variants {
     };
 }
 
-same_variants!(
-    wire::NodeRole,
-    Role { Worker, Manager },
-    "expected worker or manager"
-);
+same_variants!(wire::NodeRole, Role { Worker, Manager }, "expected worker or manager");
 same_variants!(
     wire::Availability,
-    Availability {
-        Active,
-        Pause,
-        Drain
-    },
+    Availability { Active, Pause, Drain },
     "expected active, pause or drain"
 );
 same_variants!(
     wire::NodeState,
-    NodeState {
-        Unknown,
-        Ready,
-        Down
-    },
+    NodeState { Unknown, Ready, Down },
     "expected unknown, ready or down"
 );
 same_variants!(
     wire::key_epoch::Phase,
-    KeyPhase {
-        Distributing,
-        Active,
-        Retired
-    },
+    KeyPhase { Distributing, Active, Retired },
     "expected distributing, active or retired"
 );
-same_variants!(
-    wire::Protocol,
-    Protocol { Tcp, Udp, Sctp },
-    "expected tcp, udp or sctp"
-);
-same_variants!(
-    wire::EndpointMode,
-    EndpointMode { Vip, Dnsrr },
-    "expected vip or dnsrr"
-);
-same_variants!(
-    wire::VipScheduler,
-    VipScheduler { Rr, Wrr, Lc, Sh },
-    "expected rr, wrr, lc or sh"
-);
+same_variants!(wire::Protocol, Protocol { Tcp, Udp, Sctp }, "expected tcp, udp or sctp");
+same_variants!(wire::EndpointMode, EndpointMode { Vip, Dnsrr }, "expected vip or dnsrr");
+same_variants!(wire::VipScheduler, VipScheduler { Rr, Wrr, Lc, Sh }, "expected rr, wrr, lc or sh");
 same_variants!(
     wire::RestartCondition,
-    RestartCondition {
-        None,
-        OnFailure,
-        Any
-    },
+    RestartCondition { None, OnFailure, Any },
     "expected none, on-failure or any"
 );
 same_variants!(
     wire::UpdateOrder,
-    UpdateOrder {
-        StopFirst,
-        StartFirst
-    },
+    UpdateOrder { StopFirst, StartFirst },
     "expected stop-first or start-first"
 );
 same_variants!(
     wire::FailureAction,
-    FailureAction {
-        Pause,
-        Continue,
-        Rollback
-    },
+    FailureAction { Pause, Continue, Rollback },
     "expected pause, continue or rollback"
 );
 same_variants!(
     wire::update_status::State,
-    UpdateState {
-        Updating,
-        Paused,
-        Completed,
-        RollingBack,
-        RollbackPaused,
-        RollbackCompleted
-    },
+    UpdateState { Updating, Paused, Completed, RollingBack, RollbackPaused, RollbackCompleted },
     "expected a state of an update"
 );
 same_variants!(
     wire::UserRole,
-    UserRole {
-        Viewer,
-        Operator,
-        Admin
-    },
+    UserRole { Viewer, Operator, Admin },
     "expected viewer, operator or admin"
 );
 same_variants!(
@@ -146,38 +86,20 @@ same_variants!(
     SecretOrConfigKind { Secret, Config },
     "expected secret or config"
 );
-same_variants!(
-    wire::Runtime,
-    Runtime { Process, Container },
-    "expected process or container"
-);
+same_variants!(wire::Runtime, Runtime { Process, Container }, "expected process or container");
 same_variants!(
     wire::PullPolicy,
-    PullPolicy {
-        Missing,
-        Always,
-        Never
-    },
+    PullPolicy { Missing, Always, Never },
     "expected missing, always or never"
 );
 same_variants!(
     wire::conflict::Kind,
-    ConflictKind {
-        Version,
-        Exists,
-        Missing,
-        Taken,
-        Invalid
-    },
+    ConflictKind { Version, Exists, Missing, Taken, Invalid },
     "expected version, exists, missing, taken or invalid"
 );
 same_variants!(
     wire::finding::Grade,
-    Grade {
-        Ok,
-        Warning,
-        Problem
-    },
+    Grade { Ok, Warning, Problem },
     "expected ok, warning or problem"
 );
 same_variants!(
@@ -199,11 +121,6 @@ same_variants!(
 );
 same_variants!(
     wire::trace::Reached,
-    ProbeResult {
-        Answers,
-        Refuses,
-        Silent,
-        Unsent
-    },
+    ProbeResult { Answers, Refuses, Silent, Unsent },
     "expected answers, refuses, silent or unsent"
 );

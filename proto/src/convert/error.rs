@@ -12,10 +12,7 @@ pub struct ConvertError {
 impl ConvertError {
     /// A problem without a field; callers add the path with [`ConvertError::within`].
     pub fn new(problem: impl Into<String>) -> Self {
-        ConvertError {
-            path: String::new(),
-            problem: problem.into(),
-        }
+        ConvertError { path: String::new(), problem: problem.into() }
     }
 
     /// A problem with `field`.
@@ -26,11 +23,8 @@ impl ConvertError {
     /// Prepends a field to the path: `published` within `ports[0]` is `ports[0].published`.
     #[must_use]
     pub fn within(mut self, outer: &str) -> Self {
-        self.path = if self.path.is_empty() {
-            outer.to_owned()
-        } else {
-            format!("{outer}.{}", self.path)
-        };
+        self.path =
+            if self.path.is_empty() { outer.to_owned() } else { format!("{outer}.{}", self.path) };
         self
     }
 

@@ -1,20 +1,16 @@
 //! Reads and validates single fields, for the conversions of all objects.
 
 use crate::convert::ConvertError;
-use crate::convert::limits::SUBNET_PREFIXES_V4;
-use crate::convert::limits::SUBNET_PREFIXES_V6;
+use crate::convert::limits::{SUBNET_PREFIXES_V4, SUBNET_PREFIXES_V6};
 use crate::id::NetworkId;
 use crate::name::Name;
-use crate::spec::GenericResources;
-use crate::spec::Labels;
+use crate::spec::{GenericResources, Labels};
 use crate::wire;
-use ipnet::IpNet;
-use ipnet::Ipv6Net;
+use ipnet::{IpNet, Ipv6Net};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fmt::Display;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -33,8 +29,7 @@ where
     T: FromStr,
     T::Err: Display,
 {
-    text.parse()
-        .map_err(|error: T::Err| ConvertError::at(field, error.to_string()))
+    text.parse().map_err(|error: T::Err| ConvertError::at(field, error.to_string()))
 }
 
 /// Unwraps a required message.
@@ -48,11 +43,7 @@ pub(super) fn optional<T>(
     text: &str,
     read: impl Fn(&str, &str) -> Result<T, ConvertError>,
 ) -> Result<Option<T>, ConvertError> {
-    if text.is_empty() {
-        Ok(None)
-    } else {
-        read(field, text).map(Some)
-    }
+    if text.is_empty() { Ok(None) } else { read(field, text).map(Some) }
 }
 
 /// Reads each item of a list; errors contain the index. Readers of scalar items pass an empty field
@@ -90,17 +81,12 @@ where
     W: TryFrom<i32>,
     D: TryFrom<W, Error = ConvertError>,
 {
-    if number == 0 {
-        Ok(default)
-    } else {
-        enumeration::<W, D>(field, number)
-    }
+    if number == 0 { Ok(default) } else { enumeration::<W, D>(field, number) }
 }
 
 /// Parses an IP address.
 pub(super) fn ip(field: &str, text: &str) -> Result<IpAddr, ConvertError> {
-    text.parse()
-        .map_err(|_| ConvertError::at(field, format!("invalid IP address {}", shown(text))))
+    text.parse().map_err(|_| ConvertError::at(field, format!("invalid IP address {}", shown(text))))
 }
 
 /// Parses an IPv4 address.
@@ -114,10 +100,7 @@ pub(super) fn socket(field: &str, text: &str) -> Result<SocketAddr, ConvertError
     text.parse().map_err(|_| {
         ConvertError::at(
             field,
-            format!(
-                "invalid address {}: expected IP:PORT, like 192.0.2.1:2377",
-                shown(text)
-            ),
+            format!("invalid address {}: expected IP:PORT, like 192.0.2.1:2377", shown(text)),
         )
     })
 }
@@ -126,10 +109,7 @@ pub(super) fn socket(field: &str, text: &str) -> Result<SocketAddr, ConvertError
 pub(super) fn port(field: &str, number: u32) -> Result<u16, ConvertError> {
     match u16::try_from(number) {
         Ok(port) if port != 0 => Ok(port),
-        _ => Err(ConvertError::at(
-            field,
-            format!("invalid port {number}: expected 1 to 65535"),
-        )),
+        _ => Err(ConvertError::at(field, format!("invalid port {number}: expected 1 to 65535"))),
     }
 }
 
@@ -138,10 +118,7 @@ pub(super) fn cidr(field: &str, text: &str) -> Result<IpNet, ConvertError> {
     let net: IpNet = text.parse().map_err(|_| {
         ConvertError::at(
             field,
-            format!(
-                "invalid CIDR {}: expected a form like 10.1.2.0/24",
-                shown(text)
-            ),
+            format!("invalid CIDR {}: expected a form like 10.1.2.0/24", shown(text)),
         )
     })?;
     if net.addr() != net.network() {
@@ -253,22 +230,14 @@ pub fn labels(pairs: Vec<wire::Label>) -> Result<Labels, ConvertError> {
 pub(super) fn wire_labels(labels: &Labels) -> Vec<wire::Label> {
     labels
         .iter()
-        .map(|(key, value)| wire::Label {
-            key: key.clone(),
-            value: value.clone(),
-        })
+        .map(|(key, value)| wire::Label { key: key.clone(), value: value.clone() })
         .collect()
 }
 
 /// Converts generic resources to the wire.
 pub(super) fn wire_generic(generic: &GenericResources) -> Vec<wire::GenericResource> {
     let pairs = generic.iter();
-    pairs
-        .map(|(name, count)| wire::GenericResource {
-            name: name.clone(),
-            count: *count,
-        })
-        .collect()
+    pairs.map(|(name, count)| wire::GenericResource { name: name.clone(), count: *count }).collect()
 }
 
 /// The inverse of [`wire_generic`]; resources with a count of zero are dropped.
@@ -279,10 +248,7 @@ pub(super) fn generic(
     let mut generic = GenericResources::new();
     for (index, resource) in wire.into_iter().enumerate() {
         let refuse = |problem| ConvertError::at(&format!("{field}[{index}].name"), problem);
-        let name: Name = resource
-            .name
-            .parse()
-            .map_err(|err| refuse(format!("{err}")))?;
+        let name: Name = resource.name.parse().map_err(|err| refuse(format!("{err}")))?;
         if resource.count == 0 {
             continue;
         }

@@ -1,12 +1,10 @@
 //! Converts and validates health checks.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
 use crate::convert::limits::HEALTH_TIMES;
 use crate::convert::task_spec::without_nul;
-use crate::defaults;
+use crate::convert::{ConvertError, field};
 use crate::spec::HealthCheck;
-use crate::wire;
+use crate::{defaults, wire};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
@@ -55,11 +53,7 @@ fn time(field: &str, ms: u64, default: Duration) -> Result<Duration, ConvertErro
         let (least, most) = (HEALTH_TIMES.start(), HEALTH_TIMES.end());
         return Err(ConvertError::at(
             field,
-            format!(
-                "is {ms} ms: use {} ms to {} ms, a day",
-                least.as_millis(),
-                most.as_millis()
-            ),
+            format!("is {ms} ms: use {} ms to {} ms, a day", least.as_millis(), most.as_millis()),
         ));
     }
     Ok(time)

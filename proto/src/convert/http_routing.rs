@@ -1,14 +1,8 @@
 //! Converts what HTTP routing consists of: the cluster's settings, a node's router, and services with
 //! routes.
 
-use crate::assignment::HttpBackend;
-use crate::assignment::HttpRouterRecord;
-use crate::assignment::HttpSecret;
-use crate::assignment::HttpServiceRecord;
-use crate::convert::ConvertError;
-use crate::convert::acme;
-use crate::convert::field;
-use crate::convert::try_from_wire;
+use crate::assignment::{HttpBackend, HttpRouterRecord, HttpSecret, HttpServiceRecord};
+use crate::convert::{ConvertError, acme, field, try_from_wire};
 use crate::object::HttpSettings;
 use crate::wire;
 
@@ -33,9 +27,7 @@ pub(super) fn read_router(wire: wire::HttpRouterRecord) -> Result<HttpRouterReco
         trusted_proxies: field::list("trusted_proxies", wire.trusted_proxies, |net| {
             field::cidr("", &net)
         })?,
-        challenges: { wire.challenges.into_iter() }
-            .map(acme::read_challenge)
-            .collect(),
+        challenges: { wire.challenges.into_iter() }.map(acme::read_challenge).collect(),
         access_log: !wire.no_access_log,
     })
 }
@@ -59,9 +51,7 @@ pub(super) fn read_service(
     Ok(HttpServiceRecord {
         service: field::parse("service_id", &wire.service_id)?,
         name: field::parse("name", &wire.name)?,
-        labels: { wire.labels.into_iter() }
-            .map(|label| (label.key, label.value))
-            .collect(),
+        labels: { wire.labels.into_iter() }.map(|label| (label.key, label.value)).collect(),
         ports: field::list("ports", wire.ports, |port| field::port("", port))?,
         backends: field::list("backends", wire.backends, read_backend)?,
         secrets: field::list("secrets", wire.secrets, read_secret)?,
@@ -97,11 +87,7 @@ impl From<&HttpSecret> for wire::HttpSecret {
 }
 
 fn read_secret(wire: wire::HttpSecret) -> Result<HttpSecret, ConvertError> {
-    Ok(HttpSecret {
-        name: wire.name,
-        id: field::parse("id", &wire.id)?,
-        version: wire.version,
-    })
+    Ok(HttpSecret { name: wire.name, id: field::parse("id", &wire.id)?, version: wire.version })
 }
 
 impl From<&HttpSettings> for wire::HttpSettings {
@@ -140,10 +126,7 @@ fn read_settings(wire: wire::HttpSettings) -> Result<HttpSettings, ConvertError>
         access_log: !wire.no_access_log,
     };
     if settings.port == settings.tls_port {
-        let said = format!(
-            "is {}, which is the port of HTTP: expected another one",
-            settings.port
-        );
+        let said = format!("is {}, which is the port of HTTP: expected another one", settings.port);
         return Err(ConvertError::at("tls_port", said));
     }
     Ok(settings)

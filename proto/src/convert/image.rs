@@ -1,10 +1,8 @@
 //! Converts and validates container images.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
 use crate::convert::task_spec::without_nul;
-use crate::spec::Image;
-use crate::spec::PullPolicy;
+use crate::convert::{ConvertError, field};
+use crate::spec::{Image, PullPolicy};
 use crate::wire;
 
 impl From<&Image> for wire::Image {

@@ -1,10 +1,7 @@
 //! Converts issued join tokens and nodes that wait for approval.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
-use crate::convert::try_from_wire;
-use crate::object::IssuedToken;
-use crate::object::PendingNode;
+use crate::convert::{ConvertError, field, try_from_wire};
+use crate::object::{IssuedToken, PendingNode};
 use crate::role::Role;
 use crate::spec::Availability;
 use crate::time::Timestamp;

@@ -1,16 +1,9 @@
 //! Converts the key ring and the tunnel keys of the data plane.
 
-use crate::assignment::EpochsRecord;
-use crate::assignment::TunnelRecord;
-use crate::convert::ConvertError;
-use crate::convert::field;
-use crate::convert::try_from_wire;
-use crate::key::KEY_LEN;
-use crate::key::SecretKey;
-use crate::key::TunnelKey;
-use crate::object::KeyEpoch;
-use crate::object::KeyPhase;
-use crate::object::KeyRing;
+use crate::assignment::{EpochsRecord, TunnelRecord};
+use crate::convert::{ConvertError, field, try_from_wire};
+use crate::key::{KEY_LEN, SecretKey, TunnelKey};
+use crate::object::{KeyEpoch, KeyPhase, KeyRing};
 use crate::time::Timestamp;
 use crate::wire;
 use std::collections::BTreeMap;
@@ -96,9 +89,7 @@ impl From<&TunnelRecord> for wire::TunnelRecord {
 }
 
 pub(super) fn read_tunnel(wire: wire::TunnelRecord) -> Result<TunnelRecord, ConvertError> {
-    let keys = field::list("keys", wire.keys, |pair| {
-        Ok((pair.epoch, secret("key", pair.key)?))
-    })?;
+    let keys = field::list("keys", wire.keys, |pair| Ok((pair.epoch, secret("key", pair.key)?)))?;
     Ok(TunnelRecord {
         node: field::parse("node_id", &wire.node_id)?,
         public_key: tunnel_key("public_key", &wire.public_key)?,
@@ -111,18 +102,12 @@ try_from_wire!(TunnelRecord => TunnelRecord, read_tunnel, "tunnel");
 
 impl From<&EpochsRecord> for wire::EpochsRecord {
     fn from(record: &EpochsRecord) -> Self {
-        wire::EpochsRecord {
-            active: record.active,
-            newest: record.newest,
-        }
+        wire::EpochsRecord { active: record.active, newest: record.newest }
     }
 }
 
 impl From<wire::EpochsRecord> for EpochsRecord {
     fn from(wire: wire::EpochsRecord) -> Self {
-        EpochsRecord {
-            active: wire.active,
-            newest: wire.newest,
-        }
+        EpochsRecord { active: wire.active, newest: wire.newest }
     }
 }

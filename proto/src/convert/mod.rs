@@ -58,29 +58,17 @@ mod validation_state_tests;
 #[cfg(test)]
 mod validation_tests;
 
-pub use batch::decode_entry;
-pub use batch::decode_results;
-pub use batch::encode_entry;
-pub use batch::encode_results;
-pub use capability::ALL_CAPABILITIES;
-pub use capability::capability_name;
-pub use capability::capability_number;
-pub use command::decode_result;
-pub use command::encode_changes;
-pub use command::encode_result;
+pub use batch::{decode_entry, decode_results, encode_entry, encode_results};
+pub use capability::{ALL_CAPABILITIES, capability_name, capability_number};
+pub use command::{decode_result, encode_changes, encode_result};
 pub use error::ConvertError;
 pub use field::labels;
-pub use limits::INGRESS_PREFIXES;
-pub use limits::KEY_ROTATIONS;
-pub use limits::MAX_REPLICAS;
-pub use limits::MAX_SECRET_OR_CONFIG_BYTES;
-pub use limits::MAX_SPEC_BYTES;
-pub use limits::MAX_STOP_GRACE;
-pub use limits::SUBNET_PREFIXES_V4;
-pub use limits::SUBNET_PREFIXES_V6;
+pub use limits::{
+    INGRESS_PREFIXES, KEY_ROTATIONS, MAX_REPLICAS, MAX_SECRET_OR_CONFIG_BYTES, MAX_SPEC_BYTES,
+    MAX_STOP_GRACE, SUBNET_PREFIXES_V4, SUBNET_PREFIXES_V6,
+};
 pub use service::resolve_networks;
-pub use signal::signal_name;
-pub use signal::signal_number;
+pub use signal::{signal_name, signal_number};
 pub use snapshot_stream::SnapshotError;
 
 /// Implements `TryFrom` by a reader whose errors are relative to the message, and prefixes their

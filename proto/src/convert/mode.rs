@@ -12,14 +12,8 @@ pub(super) fn write(mode: Mode, spec: &mut wire::ServiceSpec) {
             spec.replicated = Some(wire::ReplicatedMode { replicas });
         }
         Mode::Global => spec.global = Some(wire::GlobalMode {}),
-        Mode::ReplicatedJob {
-            completions,
-            max_concurrent,
-        } => {
-            spec.replicated_job = Some(wire::ReplicatedJobMode {
-                completions,
-                max_concurrent,
-            });
+        Mode::ReplicatedJob { completions, max_concurrent } => {
+            spec.replicated_job = Some(wire::ReplicatedJobMode { completions, max_concurrent });
         }
         Mode::GlobalJob => spec.global_job = Some(wire::GlobalJobMode {}),
     }
@@ -28,9 +22,7 @@ pub(super) fn write(mode: Mode, spec: &mut wire::ServiceSpec) {
 /// Reads the mode; exactly one of the fields must be set.
 pub(super) fn read(spec: &wire::ServiceSpec) -> Result<Mode, ConvertError> {
     let said = [
-        spec.replicated.map(|mode| Mode::Replicated {
-            replicas: mode.replicas,
-        }),
+        spec.replicated.map(|mode| Mode::Replicated { replicas: mode.replicas }),
         spec.global.map(|_| Mode::Global),
         spec.replicated_job.map(|mode| Mode::ReplicatedJob {
             completions: mode.completions,
@@ -41,10 +33,7 @@ pub(super) fn read(spec: &wire::ServiceSpec) -> Result<Mode, ConvertError> {
     let mut said = said.into_iter().flatten();
     // No default: a mode of a newer version must not run as something else here.
     let mode = said.next().ok_or_else(|| {
-        ConvertError::at(
-            "mode",
-            "is missing: say replicated, global, replicated_job or global_job",
-        )
+        ConvertError::at("mode", "is missing: say replicated, global, replicated_job or global_job")
     })?;
     if let Some(other) = said.next() {
         return Err(ConvertError::at(

@@ -1,18 +1,12 @@
 //! Converts and validates mounts.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
 use crate::convert::secret_or_config::read_target;
 use crate::convert::task_spec::without_nul;
-use crate::spec::BindSource;
-use crate::spec::Mount;
-use crate::spec::MountSource;
-use crate::spec::Propagation;
-use crate::spec::TmpfsSource;
-use crate::spec::VolumeSource;
-use crate::spec::is_volume_name;
-use crate::template::Template;
-use crate::template::TemplateContext;
+use crate::convert::{ConvertError, field};
+use crate::spec::{
+    BindSource, Mount, MountSource, Propagation, TmpfsSource, VolumeSource, is_volume_name,
+};
+use crate::template::{Template, TemplateContext};
 use crate::wire;
 use crate::wire::mount::Kind;
 
@@ -64,10 +58,7 @@ pub(super) fn read_all(wire: Vec<wire::Mount>) -> Result<Vec<Mount>, ConvertErro
         if before.into_iter().any(|other| other.target == mount.target) {
             return Err(ConvertError::at(
                 &format!("mounts[{index}].target"),
-                format!(
-                    "{} has a mount already: give one of them another target",
-                    mount.target
-                ),
+                format!("{} has a mount already: give one of them another target", mount.target),
             ));
         }
     }
@@ -78,10 +69,7 @@ fn read(wire: wire::Mount) -> Result<Mount, ConvertError> {
     let kind = match Kind::try_from(wire.kind) {
         Ok(Kind::Unspecified) => Err("is missing: expected bind, volume or tmpfs".to_owned()),
         Ok(kind) => Ok(kind),
-        Err(_) => Err(format!(
-            "unknown value {}: the sender may run a newer version",
-            wire.kind
-        )),
+        Err(_) => Err(format!("unknown value {}: the sender may run a newer version", wire.kind)),
     };
     let kind = kind.map_err(|problem| ConvertError::at("kind", problem))?;
     refuse_foreign(kind, &wire)?;
@@ -105,14 +93,9 @@ fn refuse_foreign(kind: Kind, wire: &wire::Mount) -> Result<(), ConvertError> {
         ("no_copy", wire.no_copy),
         ("subpath", !wire.subpath.is_empty()),
     ];
-    let of_bind = [
-        ("propagation", !wire.propagation.is_empty()),
-        ("create_source", wire.create_source),
-    ];
-    let of_tmpfs = [
-        ("size_bytes", wire.size_bytes > 0),
-        ("mode", wire.mode.is_some()),
-    ];
+    let of_bind =
+        [("propagation", !wire.propagation.is_empty()), ("create_source", wire.create_source)];
+    let of_tmpfs = [("size_bytes", wire.size_bytes > 0), ("mode", wire.mode.is_some())];
     let groups = [
         (Kind::Volume, "volumes", &of_volume[..]),
         (Kind::Bind, "binds", &of_bind),
@@ -125,24 +108,17 @@ fn refuse_foreign(kind: Kind, wire: &wire::Mount) -> Result<(), ConvertError> {
         }
     }
     if kind == Kind::Tmpfs && !wire.source.is_empty() {
-        return Err(ConvertError::at(
-            "source",
-            "a tmpfs mount has none: leave it out",
-        ));
+        return Err(ConvertError::at("source", "a tmpfs mount has none: leave it out"));
     }
     Ok(())
 }
 
 fn read_mount_target(text: &str) -> Result<String, ConvertError> {
     match text.trim_end_matches('/') {
-        "" if text.is_empty() => Err(ConvertError::at(
-            "target",
-            "is missing: give a path in the task",
-        )),
-        "" => Err(ConvertError::at(
-            "target",
-            "\"/\" is the task's root: use a directory below it",
-        )),
+        "" if text.is_empty() => {
+            Err(ConvertError::at("target", "is missing: give a path in the task"))
+        }
+        "" => Err(ConvertError::at("target", "\"/\" is the task's root: use a directory below it")),
         path => read_target(path.to_owned()),
     }
 }
@@ -159,27 +135,17 @@ fn read_bind(wire: wire::Mount) -> Result<BindSource, ConvertError> {
     if path.split('/').any(|part| part == "..") {
         return Err(ConvertError::at(
             "source",
-            format!(
-                "{} has \"..\": write the path without it",
-                field::shown(path)
-            ),
+            format!("{} has \"..\": write the path without it", field::shown(path)),
         ));
     }
     template("source", path)?;
-    let named = |name: &str| {
-        Propagation::ALL
-            .into_iter()
-            .find(|known| known.name() == name)
-    };
+    let named = |name: &str| Propagation::ALL.into_iter().find(|known| known.name() == name);
     Ok(BindSource {
         propagation: field::optional("propagation", &wire.propagation, |field, text| {
             named(text).ok_or_else(|| {
                 let names = Propagation::ALL.map(Propagation::name).join(", ");
                 let text = field::shown(text);
-                ConvertError::at(
-                    field,
-                    format!("invalid propagation {text}: expected {names}"),
-                )
+                ConvertError::at(field, format!("invalid propagation {text}: expected {names}"))
             })
         })?
         .unwrap_or_default(),
@@ -241,10 +207,7 @@ fn read_tmpfs(wire: &wire::Mount) -> Result<TmpfsSource, ConvertError> {
         let problem = format!("invalid mode {mode:o}: expected 0 to {MAX_DIR_MODE:o}");
         return Err(ConvertError::at("mode", problem));
     }
-    Ok(TmpfsSource {
-        size_bytes: wire.size_bytes,
-        mode: wire.mode,
-    })
+    Ok(TmpfsSource { size_bytes: wire.size_bytes, mode: wire.mode })
 }
 
 fn template(field: &str, text: &str) -> Result<(), ConvertError> {

@@ -1,20 +1,16 @@
 //! Converts and validates overlay networks.
 
 use crate::addr::Vni;
-use crate::convert::ConvertError;
-use crate::convert::field;
 use crate::convert::limits::MAX_RANGE_PREFIX;
-use crate::convert::try_from_wire;
+use crate::convert::{ConvertError, field, try_from_wire};
 use crate::name::Name;
 use crate::object::Network;
 use crate::spec::NetworkSpec;
 use crate::wire;
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
+use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 impl From<&Network> for wire::Network {
     fn from(network: &Network) -> Self {

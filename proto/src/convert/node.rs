@@ -1,24 +1,13 @@
 //! Converts nodes.
 
 use crate::addr::NodeNumber;
-use crate::convert::ConvertError;
-use crate::convert::certificate;
-use crate::convert::field;
-use crate::convert::key_ring;
 use crate::convert::limits::MAX_ADDRS;
-use crate::convert::try_from_wire;
-use crate::object::Feature;
-use crate::object::ManagerStatus;
-use crate::object::Node;
-use crate::object::NodeDescription;
-use crate::object::NodeState;
-use crate::object::NodeStatus;
-use crate::object::VipBackend;
-use crate::object::WireguardKind;
+use crate::convert::{ConvertError, certificate, field, key_ring, try_from_wire};
+use crate::object::{
+    Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend, WireguardKind,
+};
 use crate::role::Role;
-use crate::spec::Availability;
-use crate::spec::NodeSpec;
-use crate::spec::Runtime;
+use crate::spec::{Availability, NodeSpec, Runtime};
 use crate::time::Timestamp;
 use crate::wire;
 
@@ -34,10 +23,7 @@ impl From<&Node> for wire::Node {
             data_addr: node.data_addr.to_string(),
             manager: node.manager.as_ref().map(Into::into),
             certificate: node.certificate.as_ref().map(Into::into),
-            tunnel_key: node
-                .tunnel_key
-                .map(|key| key.as_bytes().to_vec())
-                .unwrap_or_default(),
+            tunnel_key: node.tunnel_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default(),
             volume_removals: { node.volume_removals.iter() }
                 .map(|(id, name)| wire::VolumeRemoval {
                     volume_id: id.to_string(),
@@ -60,11 +46,7 @@ pub(super) fn read(wire: wire::Node) -> Result<Node, ConvertError> {
         status: read_status(status).map_err(|e| e.within("status"))?,
         number: read_number(wire.number)?,
         data_addr: field::ip("data_addr", &wire.data_addr)?,
-        manager: wire
-            .manager
-            .map(read_manager)
-            .transpose()
-            .map_err(|e| e.within("manager"))?,
+        manager: wire.manager.map(read_manager).transpose().map_err(|e| e.within("manager"))?,
         certificate: wire
             .certificate
             .map(certificate::read)
@@ -75,27 +57,16 @@ pub(super) fn read(wire: wire::Node) -> Result<Node, ConvertError> {
             bytes => Some(key_ring::tunnel_key("tunnel_key", bytes)?),
         },
         volume_removals: { wire.volume_removals.into_iter() }
-            .map(|removal| {
-                Ok((
-                    field::parse("volume_removals", &removal.volume_id)?,
-                    removal.name,
-                ))
-            })
+            .map(|removal| Ok((field::parse("volume_removals", &removal.volume_id)?, removal.name)))
             .collect::<Result<_, ConvertError>>()?,
     })
 }
 
 /// Reads the field `number` of a node or peer.
 pub(super) fn read_number(number: u32) -> Result<NodeNumber, ConvertError> {
-    u16::try_from(number)
-        .ok()
-        .and_then(|number| NodeNumber::try_from(number).ok())
-        .ok_or_else(|| {
-            ConvertError::at(
-                "number",
-                format!("invalid node number {number}: expected 1 to 65535"),
-            )
-        })
+    u16::try_from(number).ok().and_then(|number| NodeNumber::try_from(number).ok()).ok_or_else(
+        || ConvertError::at("number", format!("invalid node number {number}: expected 1 to 65535")),
+    )
 }
 
 try_from_wire!(Node => Node, read, "node");
@@ -144,10 +115,7 @@ impl From<&NodeDescription> for wire::NodeDescription {
                 .vip_backend
                 .map(|backend| backend.name().to_owned())
                 .unwrap_or_default(),
-            wireguard: description
-                .wireguard
-                .map_or("", WireguardKind::as_str)
-                .to_owned(),
+            wireguard: description.wireguard.map_or("", WireguardKind::as_str).to_owned(),
             repairs: description.repairs,
             ipv6: description.ipv6,
             ipv6_addrs: field::texts(&description.ipv6_addrs),
@@ -228,18 +196,12 @@ try_from_wire!(NodeStatus => NodeStatus, read_status, "status");
 
 impl From<&ManagerStatus> for wire::ManagerStatus {
     fn from(manager: &ManagerStatus) -> Self {
-        wire::ManagerStatus {
-            raft_id: manager.raft_id,
-            addr: manager.addr.to_string(),
-        }
+        wire::ManagerStatus { raft_id: manager.raft_id, addr: manager.addr.to_string() }
     }
 }
 
 fn read_manager(wire: wire::ManagerStatus) -> Result<ManagerStatus, ConvertError> {
-    Ok(ManagerStatus {
-        raft_id: wire.raft_id,
-        addr: field::socket("addr", &wire.addr)?,
-    })
+    Ok(ManagerStatus { raft_id: wire.raft_id, addr: field::socket("addr", &wire.addr)? })
 }
 
 try_from_wire!(ManagerStatus => ManagerStatus, read_manager, "manager");

@@ -1,21 +1,10 @@
 //! Converts objects of any kind, and their keys.
 
-use crate::convert::ConvertError;
-use crate::convert::cluster;
-use crate::convert::field;
-use crate::convert::join_token;
-use crate::convert::key_ring;
-use crate::convert::network;
-use crate::convert::node;
-use crate::convert::secret_or_config;
-use crate::convert::service;
-use crate::convert::task;
-use crate::convert::try_from_wire;
-use crate::convert::user;
-use crate::convert::volume;
-use crate::object::Meta;
-use crate::object::Object;
-use crate::object::ObjectKey;
+use crate::convert::{
+    ConvertError, cluster, field, join_token, key_ring, network, node, secret_or_config, service,
+    task, try_from_wire, user, volume,
+};
+use crate::object::{Meta, Object, ObjectKey};
 use crate::spec::SecretOrConfigKind;
 use crate::time::Timestamp;
 use crate::wire;

@@ -1,16 +1,12 @@
 //! Tests that conversions are lossless in both directions, and that no input makes them panic.
 
 use crate::assignment::Assignments;
-use crate::command::Command;
-use crate::command::StoreSnapshot;
+use crate::command::{Command, StoreSnapshot};
 use crate::convert::arbitrary::*;
 use crate::convert::arbitrary_log::*;
 use crate::convert::arbitrary_service::*;
-use crate::convert::decode_result;
-use crate::convert::encode_changes;
-use crate::convert::encode_result;
-use crate::object::Meta;
-use crate::object::NodeDescription;
+use crate::convert::{decode_result, encode_changes, encode_result};
+use crate::object::{Meta, NodeDescription};
 use crate::spec::Resources;
 use crate::wire;
 use proptest::prelude::*;

@@ -1,22 +1,13 @@
 //! Converts secrets and configs, and validates where tasks mount them.
 
 use crate::assignment::SecretOrConfigRecord;
-use crate::convert::ConvertError;
-use crate::convert::acme;
-use crate::convert::field;
-use crate::convert::limits::MAX_FILE_MODE;
-use crate::convert::limits::MAX_SECRET_OR_CONFIG_BYTES;
-use crate::convert::try_from_wire;
-use crate::defaults;
-use crate::object::Data;
-use crate::object::SecretOrConfig;
-use crate::object::SecretOrConfigVersion;
-use crate::spec::FileRef;
-use crate::spec::SecretOrConfigKind;
-use crate::spec::SecretOrConfigSpec;
+use crate::convert::limits::{MAX_FILE_MODE, MAX_SECRET_OR_CONFIG_BYTES};
+use crate::convert::{ConvertError, acme, field, try_from_wire};
+use crate::object::{Data, SecretOrConfig, SecretOrConfigVersion};
+use crate::spec::{FileRef, SecretOrConfigKind, SecretOrConfigSpec};
 use crate::time::Timestamp;
-use crate::wire;
 use crate::wire::object::Kind;
+use crate::{defaults, wire};
 use std::collections::BTreeMap;
 
 /// Wraps the message as an object of its kind.
@@ -54,10 +45,7 @@ pub(super) fn read(wire: wire::Material) -> Result<SecretOrConfig, ConvertError>
         let item = format!("versions[{index}]");
         let at = Timestamp::from_millis(version.at_ms);
         let data = read_data(version.data).map_err(|error| error.within(&item))?;
-        if versions
-            .insert(version.number, SecretOrConfigVersion { at, data })
-            .is_some()
-        {
+        if versions.insert(version.number, SecretOrConfigVersion { at, data }).is_some() {
             let problem = format!("{} is given twice", version.number);
             return Err(ConvertError::at(&format!("{item}.number"), problem));
         }
@@ -83,10 +71,8 @@ try_from_wire!(Material => SecretOrConfig, read, "material");
 fn read_data(bytes: Vec<u8>) -> Result<Data, ConvertError> {
     let data = Data::new(bytes);
     if data.bytes().len() > MAX_SECRET_OR_CONFIG_BYTES {
-        let problem = format!(
-            "has {} bytes, at most {MAX_SECRET_OR_CONFIG_BYTES}",
-            data.bytes().len()
-        );
+        let problem =
+            format!("has {} bytes, at most {MAX_SECRET_OR_CONFIG_BYTES}", data.bytes().len());
         return Err(ConvertError::at("data", problem));
     }
     Ok(data)

@@ -1,24 +1,12 @@
 //! Converts and validates services and their ports.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
-use crate::convert::mode;
-use crate::convert::task_spec;
-use crate::convert::try_from_wire;
-use crate::convert::update;
-use crate::defaults;
+use crate::convert::{ConvertError, field, mode, task_spec, try_from_wire, update};
 use crate::id::NetworkId;
-use crate::object::RoutesChange;
-use crate::object::Service;
-use crate::spec::EndpointMode;
-use crate::spec::FailureAction;
-use crate::spec::HostPort;
-use crate::spec::Port;
-use crate::spec::Protocol;
-use crate::spec::Schedule;
-use crate::spec::ServiceSpec;
-use crate::spec::VipScheduler;
-use crate::wire;
+use crate::object::{RoutesChange, Service};
+use crate::spec::{
+    EndpointMode, FailureAction, HostPort, Port, Protocol, Schedule, ServiceSpec, VipScheduler,
+};
+use crate::{defaults, wire};
 use std::collections::BTreeSet;
 
 impl From<&Service> for wire::Service {
@@ -66,11 +54,7 @@ pub(super) fn read(wire: wire::Service) -> Result<Service, ConvertError> {
             .map(|spec| read_spec(spec).map(Box::new))
             .transpose()
             .map_err(|e| e.within("previous"))?,
-        update: wire
-            .update
-            .map(update::read_status)
-            .transpose()
-            .map_err(|e| e.within("update"))?,
+        update: wire.update.map(update::read_status).transpose().map_err(|e| e.within("update"))?,
         run: wire.run.map(Into::into),
         routes: match (wire.routes_checked, wire.routes_changed) {
             (0, 0) => None,
@@ -94,11 +78,7 @@ impl From<&ServiceSpec> for wire::ServiceSpec {
             endpoint_mode: wire::EndpointMode::from(spec.endpoint_mode).into(),
             vip_scheduler: wire::VipScheduler::from(spec.vip_scheduler).into(),
             ports: spec.ports.iter().map(Into::into).collect(),
-            schedule: spec
-                .schedule
-                .as_ref()
-                .map(Schedule::to_string)
-                .unwrap_or_default(),
+            schedule: spec.schedule.as_ref().map(Schedule::to_string).unwrap_or_default(),
             ..wire::ServiceSpec::default()
         };
         mode::write(spec.mode, &mut wire);

@@ -48,8 +48,5 @@ pub fn signal_name(text: &str) -> Option<&'static str> {
 
 /// The number of a signal by its full name.
 pub fn signal_number(name: &str) -> Option<u8> {
-    SIGNALS
-        .into_iter()
-        .find(|(known, _)| *known == name)
-        .map(|(_, number)| number)
+    SIGNALS.into_iter().find(|(known, _)| *known == name).map(|(_, number)| number)
 }

@@ -1,13 +1,8 @@
 //! Converts snapshots of the whole state.
 
-use crate::command::AppliedCommand;
-use crate::command::StoreSnapshot;
-use crate::convert::ConvertError;
-use crate::convert::command;
-use crate::convert::field;
+use crate::command::{AppliedCommand, StoreSnapshot};
 use crate::convert::node::read_number;
-use crate::convert::object;
-use crate::convert::try_from_wire;
+use crate::convert::{ConvertError, command, field, object, try_from_wire};
 use crate::object::RemovedNode;
 use crate::time::Timestamp;
 use crate::wire;

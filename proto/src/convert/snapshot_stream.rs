@@ -62,10 +62,7 @@ fn next_field(input: &mut dyn Read, field: &mut Vec<u8>) -> io::Result<bool> {
         _ => return Err(io::Error::new(io::ErrorKind::InvalidData, "no such field")),
     };
     if len > MAX_FIELD {
-        return Err(io::Error::new(
-            io::ErrorKind::InvalidData,
-            "a field is too long",
-        ));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "a field is too long"));
     }
     let read = input.take(len).read_to_end(field)?;
     if u64::try_from(read).ok() != Some(len) {
@@ -92,10 +89,7 @@ fn varint(input: &mut dyn Read, copy: &mut Vec<u8>) -> io::Result<Option<u64>> {
             return Ok(Some(number));
         }
     }
-    Err(io::Error::new(
-        io::ErrorKind::InvalidData,
-        "a number is too long",
-    ))
+    Err(io::Error::new(io::ErrorKind::InvalidData, "a number is too long"))
 }
 
 #[cfg(test)]
@@ -141,16 +135,10 @@ mod tests {
     #[test]
     fn pieces_written_one_after_the_other_decode_as_the_whole() {
         let whole = snapshot();
-        let revision = StoreSnapshot {
-            revision: 300,
-            ..StoreSnapshot::default()
-        };
+        let revision = StoreSnapshot { revision: 300, ..StoreSnapshot::default() };
         let mut bytes = revision.encode();
         for recent in &whole.recent {
-            let piece = StoreSnapshot {
-                recent: vec![recent.clone()],
-                ..StoreSnapshot::default()
-            };
+            let piece = StoreSnapshot { recent: vec![recent.clone()], ..StoreSnapshot::default() };
             bytes.extend(piece.encode());
         }
         assert_eq!(StoreSnapshot::decode(&bytes).unwrap(), whole);

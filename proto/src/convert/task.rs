@@ -1,13 +1,8 @@
 //! Converts tasks.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
-use crate::convert::task_spec;
-use crate::convert::try_from_wire;
-use crate::object::Task;
-use crate::object::TaskStatus;
-use crate::task_state::DesiredState;
-use crate::task_state::TaskState;
+use crate::convert::{ConvertError, field, task_spec, try_from_wire};
+use crate::object::{Task, TaskStatus};
+use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
 use crate::wire;
 
@@ -32,10 +27,7 @@ impl From<&Task> for wire::Task {
                     addr: addr.to_string(),
                 })
                 .collect(),
-            ingress_addr: task
-                .ingress_addr
-                .map(|addr| addr.to_string())
-                .unwrap_or_default(),
+            ingress_addr: task.ingress_addr.map(|addr| addr.to_string()).unwrap_or_default(),
             released: task.released,
             moving: task.moving,
         }
@@ -48,10 +40,7 @@ pub(super) fn read(wire: wire::Task) -> Result<Task, ConvertError> {
     if wire.slot == 0 {
         return Err(ConvertError::at("slot", "is 0: slots are counted from 1"));
     }
-    let addresses = wire
-        .addresses
-        .into_iter()
-        .map(|address| (address.network_id, address.addr));
+    let addresses = wire.addresses.into_iter().map(|address| (address.network_id, address.addr));
     Ok(Task {
         meta: wire.meta.unwrap_or_default().into(),
         id: field::parse("id", &wire.id)?,

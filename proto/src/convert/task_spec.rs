@@ -1,28 +1,16 @@
 //! Converts and validates the specs of tasks.
 
-use crate::convert::ConvertError;
-use crate::convert::container;
-use crate::convert::field;
-use crate::convert::health;
-use crate::convert::image;
 use crate::convert::limits::MAX_STOP_GRACE;
-use crate::convert::mount;
-use crate::convert::secret_or_config;
-use crate::convert::service;
 use crate::convert::signal::signal_name;
-use crate::convert::try_from_wire;
-use crate::defaults;
+use crate::convert::{
+    ConvertError, container, field, health, image, mount, secret_or_config, service, try_from_wire,
+};
 use crate::name::DnsName;
-use crate::spec::Constraint;
-use crate::spec::Hostname;
-use crate::spec::NetworkRef;
-use crate::spec::Resources;
-use crate::spec::RestartCondition;
-use crate::spec::RestartPolicy;
-use crate::spec::Runtime;
-use crate::spec::SpreadPreference;
-use crate::spec::TaskSpec;
-use crate::wire;
+use crate::spec::{
+    Constraint, Hostname, NetworkRef, Resources, RestartCondition, RestartPolicy, Runtime,
+    SpreadPreference, TaskSpec,
+};
+use crate::{defaults, wire};
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -36,11 +24,7 @@ impl From<&TaskSpec> for wire::TaskSpec {
             env: spec.env.clone(),
             working_dir: spec.working_dir.clone().unwrap_or_default(),
             user: spec.user.clone().unwrap_or_default(),
-            hostname: spec
-                .hostname
-                .as_ref()
-                .map(Hostname::to_string)
-                .unwrap_or_default(),
+            hostname: spec.hostname.as_ref().map(Hostname::to_string).unwrap_or_default(),
             limits: Some(spec.limits.into()),
             reservations: Some(spec.reservations.into()),
             restart: Some((&spec.restart).into()),
@@ -52,20 +36,13 @@ impl From<&TaskSpec> for wire::TaskSpec {
             preferences: spec
                 .preferences
                 .iter()
-                .map(|preference| wire::SpreadPreference {
-                    key: preference.key.clone(),
-                })
+                .map(|preference| wire::SpreadPreference { key: preference.key.clone() })
                 .collect(),
             max_per_node: spec.max_per_node.map_or(0, NonZeroU32::get),
             reserved_generic: field::wire_generic(&spec.reserved_generic),
             host_ports: spec.host_ports.iter().map(Into::into).collect(),
             health: spec.health.as_ref().map(Into::into),
-            proxy_protocol: spec
-                .proxy_protocol
-                .iter()
-                .copied()
-                .map(Into::into)
-                .collect(),
+            proxy_protocol: spec.proxy_protocol.iter().copied().map(Into::into).collect(),
             files: spec.files.iter().map(Into::into).collect(),
             mounts: spec.mounts.iter().map(Into::into).collect(),
             options: (!spec.options.is_default()).then(|| (&spec.options).into()),
@@ -134,10 +111,7 @@ pub(super) fn without_nul(field: &str, text: &str) -> Result<(), ConvertError> {
     if text.contains('\0') {
         Err(ConvertError::at(
             field,
-            format!(
-                "{} has a NUL character, which ends a text for the kernel",
-                field::shown(text)
-            ),
+            format!("{} has a NUL character, which ends a text for the kernel", field::shown(text)),
         ))
     } else {
         Ok(())
@@ -165,10 +139,7 @@ fn read_runtime(wire: i32, with_image: bool) -> Result<Runtime, ConvertError> {
 
 fn read_command(wire: Vec<String>, with_image: bool) -> Result<Vec<String>, ConvertError> {
     if !with_image && wire.first().is_none_or(String::is_empty) {
-        return Err(ConvertError::at(
-            "command",
-            "is empty: give the command to run",
-        ));
+        return Err(ConvertError::at("command", "is empty: give the command to run"));
     }
     field::list("command", wire, |argument| {
         without_nul("", &argument)?;
@@ -179,10 +150,9 @@ fn read_command(wire: Vec<String>, with_image: bool) -> Result<Vec<String>, Conv
 fn read_env(entry: String) -> Result<String, ConvertError> {
     without_nul("", &entry)?;
     match entry.split_once('=') {
-        None => Err(ConvertError::new(format!(
-            "{} has no '=': write NAME=value",
-            field::shown(&entry)
-        ))),
+        None => {
+            Err(ConvertError::new(format!("{} has no '=': write NAME=value", field::shown(&entry))))
+        }
         Some(("", _)) => Err(ConvertError::new(format!(
             "{} has no name: write NAME=value",
             field::shown(&entry)
@@ -206,10 +176,7 @@ fn read_dir(field: &str, text: &str) -> Result<String, ConvertError> {
 fn read_user(field: &str, text: &str) -> Result<String, ConvertError> {
     without_nul(field, text)?;
     if text.trim().is_empty() {
-        Err(ConvertError::at(
-            field,
-            "is blank: give a user, or leave it out for root",
-        ))
+        Err(ConvertError::at(field, "is blank: give a user, or leave it out for root"))
     } else {
         Ok(text.to_owned())
     }
@@ -281,9 +248,7 @@ impl From<&NetworkRef> for wire::NetworkAttachment {
 fn read_network(wire: wire::NetworkAttachment) -> Result<NetworkRef, ConvertError> {
     Ok(NetworkRef {
         id: field::parse("network_id", &wire.network_id)?,
-        aliases: field::list("aliases", wire.aliases, |alias| {
-            field::parse::<DnsName>("", &alias)
-        })?,
+        aliases: field::list("aliases", wire.aliases, |alias| field::parse::<DnsName>("", &alias))?,
         address: field::optional("address", &wire.address, field::parse)?,
     })
 }
@@ -306,18 +271,12 @@ try_from_wire!(NetworkAttachment => NetworkRef, read_network, "network");
 
 impl From<Resources> for wire::Resources {
     fn from(resources: Resources) -> Self {
-        wire::Resources {
-            nano_cpus: resources.nano_cpus,
-            memory_bytes: resources.memory_bytes,
-        }
+        wire::Resources { nano_cpus: resources.nano_cpus, memory_bytes: resources.memory_bytes }
     }
 }
 
 impl From<wire::Resources> for Resources {
     fn from(wire: wire::Resources) -> Self {
-        Resources {
-            nano_cpus: wire.nano_cpus,
-            memory_bytes: wire.memory_bytes,
-        }
+        Resources { nano_cpus: wire.nano_cpus, memory_bytes: wire.memory_bytes }
     }
 }

@@ -1,19 +1,11 @@
 //! Converts findings and traces of connections.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
-use crate::convert::try_from_wire;
-use crate::finding::Finding;
-use crate::finding::Grade;
+use crate::convert::{ConvertError, field, try_from_wire};
+use crate::finding::{Finding, Grade};
 use crate::object::VipBackend;
-use crate::trace::ConnectionQuery;
-use crate::trace::LoadBalancer;
-use crate::trace::NameAnswer;
-use crate::trace::NetworkPath;
-use crate::trace::PathElement;
-use crate::trace::ProbeResult;
-use crate::trace::Trace;
-use crate::trace::Tunnel;
+use crate::trace::{
+    ConnectionQuery, LoadBalancer, NameAnswer, NetworkPath, PathElement, ProbeResult, Trace, Tunnel,
+};
 use crate::wire;
 use crate::wire::trace::answer::Kind;
 use std::net::IpAddr;
@@ -105,11 +97,7 @@ impl From<&NameAnswer> for wire::trace::Answer {
             NameAnswer::NoSuchName => (Kind::NoSuchName, Vec::new(), String::new()),
             NameAnswer::Failed(why) => (Kind::Failed, Vec::new(), why.clone()),
         };
-        wire::trace::Answer {
-            kind: kind.into(),
-            addrs,
-            why,
-        }
+        wire::trace::Answer { kind: kind.into(), addrs, why }
     }
 }
 
@@ -139,10 +127,7 @@ fn balancer(wire: wire::trace::Balancer) -> Result<LoadBalancer, ConvertError> {
     Ok(LoadBalancer {
         addr: field::ip("addr", &wire.addr)?,
         by: by.ok_or_else(|| {
-            ConvertError::at(
-                "backend",
-                "unknown balancer: the sender may run a newer version",
-            )
+            ConvertError::at("backend", "unknown balancer: the sender may run a newer version")
         })?,
         intact: wire.intact,
         to: addrs("to", &wire.to)?,
@@ -160,9 +145,7 @@ impl From<&NetworkPath> for wire::trace::Way {
         wire::trace::Way {
             to: way.to.to_string(),
             mtu: way.mtu,
-            lacks: lacks
-                .map(|piece| wire::trace::Piece::from(*piece).into())
-                .collect(),
+            lacks: lacks.map(|piece| wire::trace::Piece::from(*piece).into()).collect(),
             reached: wire::trace::Reached::from(way.reached).into(),
             tunnel: way.tunnel.map(tunnel),
         }
@@ -218,10 +201,7 @@ mod tests {
                 mtu: 1390,
                 lacks: vec![PathElement::Forwarding, PathElement::TunnelPeer],
                 reached,
-                tunnel: Some(Tunnel {
-                    node_addr: ip(9),
-                    epoch,
-                }),
+                tunnel: Some(Tunnel { node_addr: ip(9), epoch }),
             };
             let trace = Trace {
                 applied: 7,
@@ -233,10 +213,7 @@ mod tests {
                     intact: true,
                     to: vec![ip(3)],
                 }],
-                ways: vec![
-                    way(Some(0), ProbeResult::Silent),
-                    way(None, ProbeResult::Answers),
-                ],
+                ways: vec![way(Some(0), ProbeResult::Silent), way(None, ProbeResult::Answers)],
             };
             assert_eq!(wire::Trace::from(&trace).try_into(), Ok(trace));
         }

@@ -1,13 +1,9 @@
 //! Converts traces of published ports.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
 use crate::convert::trace::way;
-use crate::convert::try_from_wire;
+use crate::convert::{ConvertError, field, try_from_wire};
 use crate::spec::Protocol;
-use crate::trace::PortQuery;
-use crate::trace::PortTrace;
-use crate::trace::TraceQuery;
+use crate::trace::{PortQuery, PortTrace, TraceQuery};
 use crate::wire;
 
 impl PortQuery {
@@ -75,17 +71,11 @@ try_from_wire!(Trace => PortTrace, trace, "trace of a port");
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trace::NetworkPath;
-    use crate::trace::PathElement;
-    use crate::trace::ProbeResult;
+    use crate::trace::{NetworkPath, PathElement, ProbeResult};
 
     #[test]
     fn a_port_and_what_was_found_of_it_survive_a_round_trip() {
-        let order = PortQuery {
-            protocol: Protocol::Udp,
-            port: 53,
-            called: true,
-        };
+        let order = PortQuery { protocol: Protocol::Udp, port: 53, called: true };
         let read = TraceQuery::try_from(order.with_id(3));
         assert_eq!(read, Ok(TraceQuery::Port(order)));
         for dropped_by in [None, Some("chain FORWARD of table ip filter".to_owned())] {

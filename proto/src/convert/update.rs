@@ -1,18 +1,10 @@
 //! Converts settings and status of rolling updates, and runs of jobs.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
-use crate::convert::try_from_wire;
-use crate::defaults;
-use crate::object::JobRun;
-use crate::object::UpdateState;
-use crate::object::UpdateStatus;
-use crate::spec::FailureAction;
-use crate::spec::Ratio;
-use crate::spec::UpdateConfig;
-use crate::spec::UpdateOrder;
+use crate::convert::{ConvertError, field, try_from_wire};
+use crate::object::{JobRun, UpdateState, UpdateStatus};
+use crate::spec::{FailureAction, Ratio, UpdateConfig, UpdateOrder};
 use crate::time::Timestamp;
-use crate::wire;
+use crate::{defaults, wire};
 use std::time::Duration;
 
 impl From<&UpdateConfig> for wire::UpdateConfig {
@@ -37,9 +29,7 @@ pub(super) fn read(wire: wire::UpdateConfig) -> Result<UpdateConfig, ConvertErro
             wire.order,
             defaults::UPDATE.order,
         )?,
-        monitor: wire
-            .monitor_ms
-            .map_or(defaults::UPDATE.monitor, Duration::from_millis),
+        monitor: wire.monitor_ms.map_or(defaults::UPDATE.monitor, Duration::from_millis),
         failure_action: field::enumeration_or::<wire::FailureAction, FailureAction>(
             "failure_action",
             wire.failure_action,

@@ -1,12 +1,8 @@
 //! Converts users.
 
-use crate::convert::ConvertError;
 use crate::convert::certificate::fingerprint;
-use crate::convert::field;
-use crate::convert::try_from_wire;
-use crate::object::KeyDigest;
-use crate::object::User;
-use crate::object::UserRole;
+use crate::convert::{ConvertError, field, try_from_wire};
+use crate::object::{KeyDigest, User, UserRole};
 use crate::time::Timestamp;
 use crate::wire;
 use std::time::Duration;
@@ -18,17 +14,11 @@ impl From<&User> for wire::User {
             id: user.id.to_string(),
             name: user.name.to_string(),
             role: wire::UserRole::from(user.role).into(),
-            stack: user
-                .stack
-                .as_ref()
-                .map(ToString::to_string)
-                .unwrap_or_default(),
+            stack: user.stack.as_ref().map(ToString::to_string).unwrap_or_default(),
             certificate_ttl_ms: field::millis(user.certificate_ttl),
             key_sha256: user.key.as_bytes().to_vec(),
             expires_ms: user.expires.as_millis(),
-            issuer_sha256: user
-                .issuer
-                .map_or_else(Vec::new, |issuer| issuer.as_bytes().to_vec()),
+            issuer_sha256: user.issuer.map_or_else(Vec::new, |issuer| issuer.as_bytes().to_vec()),
         }
     }
 }

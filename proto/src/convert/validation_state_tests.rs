@@ -2,13 +2,9 @@
 
 use crate::assignment::Assignments;
 use crate::command::Change;
-use crate::convert::arbitrary::network;
-use crate::convert::arbitrary::node;
+use crate::convert::arbitrary::{network, node};
 use crate::convert::arbitrary_log::task;
-use crate::object::KeyRing;
-use crate::object::Network;
-use crate::object::Node;
-use crate::object::Task;
+use crate::object::{KeyRing, Network, Node, Task};
 use crate::wire;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -28,14 +24,8 @@ fn tasks_are_refused_in_words() {
         Task::try_from(wire).unwrap_err().to_string()
     };
     assert_eq!(said(|t| t.status = None), "task.status: is missing");
-    assert_eq!(
-        said(|t| t.slot = 0),
-        "task.slot: is 0: slots are counted from 1"
-    );
-    assert_eq!(
-        said(|t| t.desired_state = 3),
-        "task.desired_state: invalid desired state 3"
-    );
+    assert_eq!(said(|t| t.slot = 0), "task.slot: is 0: slots are counted from 1");
+    assert_eq!(said(|t| t.desired_state = 3), "task.desired_state: invalid desired state 3");
     assert_eq!(
         said(|t| t.ingress_addr = "fd00::1".into()),
         "task.ingress_addr: invalid IPv4 address \"fd00::1\""
@@ -45,10 +35,7 @@ fn tasks_are_refused_in_words() {
         "task.id: \"x\" is not an identifier: it must be 25 characters out of 0-9 and a-z"
     );
     let id = "0".repeat(25);
-    let address = |addr: &str| wire::TaskAddress {
-        network_id: "0".repeat(25),
-        addr: addr.into(),
-    };
+    let address = |addr: &str| wire::TaskAddress { network_id: "0".repeat(25), addr: addr.into() };
     let mut twice = wire::Task::from(&sample(task()));
     twice.addresses = vec![address("10.0.0.1"), address("10.0.0.2")];
     assert_eq!(
@@ -87,22 +74,15 @@ fn numbers_and_addresses_of_nodes_and_networks_are_refused_in_words() {
 #[test]
 fn changes_and_assignments_are_refused_in_words() {
     let guard = wire::Guard {
-        key: Some(wire::ObjectKey {
-            kind: Some(wire::object_key::Kind::Cluster(true)),
-        }),
+        key: Some(wire::ObjectKey { kind: Some(wire::object_key::Kind::Cluster(true)) }),
         expect: None,
     };
-    let change = wire::Change {
-        kind: Some(wire::change::Kind::Guard(guard)),
-    };
+    let change = wire::Change { kind: Some(wire::change::Kind::Guard(guard)) };
     assert_eq!(
         Change::try_from(change).unwrap_err().to_string(),
         "change.guard.expect: is missing"
     );
-    let key = wire::assignment_key::Kind::Published(wire::PublishedKey {
-        protocol: 0,
-        port: 80,
-    });
+    let key = wire::assignment_key::Kind::Published(wire::PublishedKey { protocol: 0, port: 80 });
     let step = wire::Assignments {
         removals: vec![wire::AssignmentKey { kind: Some(key) }],
         ..Default::default()
@@ -135,10 +115,7 @@ fn rings_of_keys_that_cannot_be_are_refused_in_words() {
     }
     for bad in [&[][..], &[d], &[r], &[a, a], &[a, r], &[d, a], &[a, d, d]] {
         let refusal = read(ring(bad)).unwrap_err();
-        assert!(
-            refusal.starts_with("key_ring.epochs: invalid key ring"),
-            "{refusal}"
-        );
+        assert!(refusal.starts_with("key_ring.epochs: invalid key ring"), "{refusal}");
     }
     let mut twice = ring(&[r, a]);
     twice.epochs[1].number = 1;

@@ -1,35 +1,20 @@
 //! Tests that validation errors name the field and the reason, and that defaults are applied.
 
 use crate::command::Command;
-use crate::convert::ConvertError;
-use crate::convert::labels;
-use crate::convert::resolve_networks;
-use crate::convert::signal_name;
-use crate::convert::signal_number;
-use crate::defaults;
+use crate::convert::{ConvertError, labels, resolve_networks, signal_name, signal_number};
 use crate::id::NetworkId;
-use crate::object::ClusterSettings;
-use crate::object::Node;
-use crate::object::Object;
-use crate::object::TaskStatus;
-use crate::spec::Availability;
-use crate::spec::EndpointMode;
-use crate::spec::NetworkSpec;
-use crate::spec::NodeSpec;
-use crate::spec::Protocol;
-use crate::spec::Runtime;
-use crate::spec::ServiceSpec;
-use crate::wire;
+use crate::object::{ClusterSettings, Node, Object, TaskStatus};
+use crate::spec::{
+    Availability, EndpointMode, NetworkSpec, NodeSpec, Protocol, Runtime, ServiceSpec,
+};
+use crate::{defaults, wire};
 use std::time::Duration;
 
 /// The minimal valid spec.
 fn minimal_spec() -> wire::ServiceSpec {
     wire::ServiceSpec {
         name: "web".into(),
-        task: Some(wire::TaskSpec {
-            command: vec!["nginx".into()],
-            ..Default::default()
-        }),
+        task: Some(wire::TaskSpec { command: vec!["nginx".into()], ..Default::default() }),
         replicated: Some(wire::ReplicatedMode { replicas: 2 }),
         ..Default::default()
     }
@@ -48,12 +33,7 @@ fn task(change: impl FnOnce(&mut wire::TaskSpec)) -> String {
 }
 
 fn port(protocol: i32, target: u32, published: u32) -> wire::Port {
-    wire::Port {
-        protocol,
-        target,
-        published,
-        ..wire::Port::default()
-    }
+    wire::Port { protocol, target, published, ..wire::Port::default() }
 }
 
 fn attachment(network: &str) -> wire::NetworkAttachment {
@@ -76,10 +56,7 @@ fn what_is_not_said_takes_the_defaults() {
     assert_eq!(spec.ports[0].published, None);
     assert_eq!(spec.task.runtime, Runtime::Process);
     assert_eq!(spec.task.restart, defaults::RESTART);
-    assert_eq!(
-        spec.task.stop_signal.as_deref(),
-        Some(defaults::STOP_SIGNAL)
-    );
+    assert_eq!(spec.task.stop_signal.as_deref(), Some(defaults::STOP_SIGNAL));
     assert_eq!(spec.task.stop_grace, defaults::STOP_GRACE);
     assert_eq!(spec.task.limits, defaults::RESOURCES);
     let node = NodeSpec::try_from(wire::NodeSpec {
@@ -118,10 +95,8 @@ fn service_specs_are_refused_in_words() {
     assert_eq!(
         service(|s| {
             s.replicated = None;
-            s.replicated_job = Some(wire::ReplicatedJobMode {
-                completions: 10_001,
-                max_concurrent: 1,
-            });
+            s.replicated_job =
+                Some(wire::ReplicatedJobMode { completions: 10_001, max_concurrent: 1 });
         }),
         "service.replicated_job.completions: 10001 are too many: use at most 10000"
     );
@@ -255,10 +230,7 @@ fn networks_of_a_task_may_be_names_and_are_refused_in_words() {
         resolve_networks(spec, find)
     };
     assert_eq!(ask(&["front"]).unwrap().task.networks[0].id, id);
-    assert_eq!(
-        ask(&["front", "back"]).unwrap_err().to_string(),
-        "there is no network \"back\""
-    );
+    assert_eq!(ask(&["front", "back"]).unwrap_err().to_string(), "there is no network \"back\"");
     assert_eq!(
         ask(&["front", "alias"]).unwrap_err().to_string(),
         format!("service.task.networks[1].network_id: network {id} is given twice")
@@ -272,10 +244,9 @@ fn networks_of_a_task_may_be_names_and_are_refused_in_words() {
 #[test]
 fn what_is_set_aside_lies_in_the_subnet() {
     let said = |subnet: &str, ip_range: &str, reserved: &[&str]| {
-        let reserved = reserved.iter().map(|addr| wire::ReservedAddress {
-            name: "printer".into(),
-            addr: (*addr).into(),
-        });
+        let reserved = reserved
+            .iter()
+            .map(|addr| wire::ReservedAddress { name: "printer".into(), addr: (*addr).into() });
         let spec = wire::NetworkSpec {
             name: "front".into(),
             subnet: subnet.into(),
@@ -287,14 +258,8 @@ fn what_is_set_aside_lies_in_the_subnet() {
     };
     let subnet = "10.1.2.0/24";
     for (error, problem) in [
-        (
-            said(subnet, "10.1.3.0/25", &[]),
-            "ip_range: 10.1.3.0/25 is not in subnet 10.1.2.0/24",
-        ),
-        (
-            said(subnet, "10.1.0.0/16", &[]),
-            "ip_range: 10.1.0.0/16 is not in subnet 10.1.2.0/24",
-        ),
+        (said(subnet, "10.1.3.0/25", &[]), "ip_range: 10.1.3.0/25 is not in subnet 10.1.2.0/24"),
+        (said(subnet, "10.1.0.0/16", &[]), "ip_range: 10.1.0.0/16 is not in subnet 10.1.2.0/24"),
         (
             said("", "10.1.2.0/25", &[]),
             "ip_range: 10.1.2.0/25 is in no subnet that was asked for: name the subnet as well",
@@ -323,34 +288,16 @@ fn what_is_set_aside_lies_in_the_subnet() {
 #[test]
 fn subnets_are_refused_in_words() {
     let said = |subnet: &str| {
-        let spec = wire::NetworkSpec {
-            name: "front".into(),
-            subnet: subnet.into(),
-            ..Default::default()
-        };
+        let spec =
+            wire::NetworkSpec { name: "front".into(), subnet: subnet.into(), ..Default::default() };
         NetworkSpec::try_from(spec).unwrap_err().to_string()
     };
     for (subnet, problem) in [
-        (
-            "10.1.2.3/24",
-            "10.1.2.3/24 has host bits set: did you mean 10.1.2.0/24?",
-        ),
-        (
-            "10.1.2.0",
-            "invalid CIDR \"10.1.2.0\": expected a form like 10.1.2.0/24",
-        ),
-        (
-            "10.1.2.0/30",
-            "10.1.2.0/30 cannot be a subnet: use an IPv4 prefix length of 8 to 29",
-        ),
-        (
-            "fd00::/121",
-            "fd00::/121 cannot be a subnet: use an IPv6 prefix length of 8 to 120",
-        ),
-        (
-            "127.0.0.0/8",
-            "127.0.0.0/8 cannot be a subnet: its addresses are reserved",
-        ),
+        ("10.1.2.3/24", "10.1.2.3/24 has host bits set: did you mean 10.1.2.0/24?"),
+        ("10.1.2.0", "invalid CIDR \"10.1.2.0\": expected a form like 10.1.2.0/24"),
+        ("10.1.2.0/30", "10.1.2.0/30 cannot be a subnet: use an IPv4 prefix length of 8 to 29"),
+        ("fd00::/121", "fd00::/121 cannot be a subnet: use an IPv6 prefix length of 8 to 120"),
+        ("127.0.0.0/8", "127.0.0.0/8 cannot be a subnet: its addresses are reserved"),
     ] {
         assert_eq!(said(subnet), format!("network.subnet: {problem}"));
     }
@@ -359,15 +306,11 @@ fn subnets_are_refused_in_words() {
 #[test]
 fn nodes_and_settings_are_refused_in_words() {
     assert_eq!(
-        NodeSpec::try_from(wire::NodeSpec::default())
-            .unwrap_err()
-            .to_string(),
+        NodeSpec::try_from(wire::NodeSpec::default()).unwrap_err().to_string(),
         "node.role: is missing: expected worker or manager"
     );
     assert_eq!(
-        Node::try_from(wire::Node::default())
-            .unwrap_err()
-            .to_string(),
+        Node::try_from(wire::Node::default()).unwrap_err().to_string(),
         "node.spec: is missing"
     );
     let said = |change: fn(&mut wire::ClusterSettings)| {
@@ -413,27 +356,19 @@ fn nodes_and_settings_are_refused_in_words() {
 
 #[test]
 fn states_objects_commands_and_labels_are_refused_in_words() {
-    let status = wire::TaskStatus {
-        state: 1,
-        ..Default::default()
-    };
+    let status = wire::TaskStatus { state: 1, ..Default::default() };
     assert_eq!(
         TaskStatus::try_from(status).unwrap_err().to_string(),
         "status.state: invalid task state 1"
     );
     assert_eq!(
-        Object::try_from(wire::Object { kind: None })
-            .unwrap_err()
-            .to_string(),
+        Object::try_from(wire::Object { kind: None }).unwrap_err().to_string(),
         "object: holds nothing known here: the sender may be of a newer version"
     );
     let damaged = Command::decode(&[0xff]).unwrap_err();
     assert_eq!(damaged.path(), "command");
     assert!(damaged.problem().starts_with("is damaged: "), "{damaged}");
-    let twice = wire::Label {
-        key: "a".into(),
-        value: String::new(),
-    };
+    let twice = wire::Label { key: "a".into(), value: String::new() };
     assert_eq!(
         labels(vec![twice.clone(), twice]).unwrap_err().to_string(),
         "labels[1].key: \"a\" is given twice"
@@ -453,10 +388,8 @@ fn ports_of_mode_host_say_what_the_node_answers_and_health_checks_what_they_run(
     );
     let health = |change: fn(&mut wire::HealthCheck)| {
         task(|t| {
-            let mut check = wire::HealthCheck {
-                command: vec!["true".into()],
-                ..Default::default()
-            };
+            let mut check =
+                wire::HealthCheck { command: vec!["true".into()], ..Default::default() };
             change(&mut check);
             t.health = Some(check);
         })
@@ -471,16 +404,9 @@ fn ports_of_mode_host_say_what_the_node_answers_and_health_checks_what_they_run(
         "service.task.health.interval_ms: is 1 ms: use 100 ms to 86400000 ms, a day"
     );
     let mut spec = minimal_spec();
-    spec.task.as_mut().unwrap().health = Some(wire::HealthCheck {
-        command: vec!["true".into()],
-        ..Default::default()
-    });
-    let check = ServiceSpec::try_from(spec)
-        .unwrap()
-        .task
-        .health
-        .clone()
-        .unwrap();
+    spec.task.as_mut().unwrap().health =
+        Some(wire::HealthCheck { command: vec!["true".into()], ..Default::default() });
+    let check = ServiceSpec::try_from(spec).unwrap().task.health.clone().unwrap();
     assert_eq!(check.interval, defaults::HEALTH_INTERVAL);
     assert_eq!(check.timeout, defaults::HEALTH_TIMEOUT);
     assert_eq!(check.retries.get(), defaults::HEALTH_RETRIES);

@@ -1,16 +1,12 @@
 //! Converts and validates volumes.
 
-use crate::convert::ConvertError;
-use crate::convert::field;
 use crate::convert::mount::read_volume_name;
-use crate::convert::try_from_wire;
+use crate::convert::{ConvertError, field, try_from_wire};
 use crate::id::ServiceId;
-use crate::object::Volume;
-use crate::object::VolumeCopy;
+use crate::object::{Volume, VolumeCopy};
 use crate::spec::VolumeSpec;
 use crate::wire;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl From<&Volume> for wire::Volume {
     fn from(volume: &Volume) -> Self {
@@ -37,10 +33,7 @@ fn wire_slots(slots: &BTreeSet<(ServiceId, u32)>) -> Vec<wire::VolumeSlots> {
     }
     let services = services.into_iter();
     services
-        .map(|(service, slots)| wire::VolumeSlots {
-            service_id: service.to_string(),
-            slots,
-        })
+        .map(|(service, slots)| wire::VolumeSlots { service_id: service.to_string(), slots })
         .collect()
 }
 

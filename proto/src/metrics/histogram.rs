@@ -1,8 +1,7 @@
 //! Counts durations by length.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Counts durations by length, in buckets with fixed bounds. Clones share the counts.
@@ -21,11 +20,7 @@ impl Histogram {
     /// Counts from zero. `bounds` are the longest durations of the buckets, in ascending order.
     pub fn new(bounds: &'static [Duration]) -> Self {
         let counts = (0..=bounds.len()).map(|_| AtomicU64::new(0)).collect();
-        Self(Arc::new(Buckets {
-            bounds,
-            counts,
-            nanos: AtomicU64::new(0),
-        }))
+        Self(Arc::new(Buckets { bounds, counts, nanos: AtomicU64::new(0) }))
     }
 
     /// Counts a duration.

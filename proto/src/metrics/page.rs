@@ -6,9 +6,7 @@
 use crate::metrics::Histogram;
 use std::fmt;
 use std::fmt::Write;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Names and values of labels. Those with an empty value are left out, which means the same.
 pub type Labels<'a> = &'a [(&'a str, &'a str)];
@@ -127,11 +125,7 @@ impl Page {
     }
 
     fn begin(&mut self, kind: &'static str, name: &'static str, help: &'static str) -> Family<'_> {
-        Family {
-            page: self,
-            head: Some((kind, help)),
-            name,
-        }
+        Family { page: self, head: Some((kind, help)), name }
     }
 }
 

@@ -1,18 +1,12 @@
 //! Registers the parts of the program that have metrics, and makes one page of them.
 
-use crate::metrics::Kind;
-use crate::metrics::Page;
-use futures::future::BoxFuture;
-use futures::future::join_all;
+use crate::metrics::{Kind, Page};
+use futures::future::{BoxFuture, join_all};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// A part of the program that has metrics.
 pub trait Source: Send + Sync + 'static {
@@ -37,11 +31,7 @@ impl Registry {
     #[must_use]
     pub fn add(&self, name: &'static str, source: Arc<dyn Source>) -> Registration {
         self.lock().insert(name, Arc::clone(&source));
-        Registration {
-            registry: self.clone(),
-            name,
-            source,
-        }
+        Registration { registry: self.clone(), name, source }
     }
 
     /// Makes a page of all parts. One that takes longer than `limit` is missing on it, and the page
@@ -99,10 +89,7 @@ impl Drop for Registration {
     fn drop(&mut self) {
         let mut sources = self.registry.lock();
         // Another one may have taken its place.
-        if sources
-            .get(self.name)
-            .is_some_and(|source| Arc::ptr_eq(source, &self.source))
-        {
+        if sources.get(self.name).is_some_and(|source| Arc::ptr_eq(source, &self.source)) {
             sources.remove(self.name);
         }
     }

@@ -1,19 +1,12 @@
 //! Defines the cluster object: its CA, join tokens, unlock key and settings.
 
-use crate::defaults::HTTP_PORT;
-use crate::defaults::HTTPS_PORT;
-use crate::defaults::VXLAN_PORT;
-use crate::defaults::WIREGUARD_PORT;
+use crate::defaults::{HTTP_PORT, HTTPS_PORT, VXLAN_PORT, WIREGUARD_PORT};
 use crate::id::ClusterId;
-use crate::object::Meta;
-use crate::object::PreviousRoot;
-use crate::object::RootRotation;
+use crate::object::{Meta, PreviousRoot, RootRotation};
 use crate::secret_text::SecretText;
 use crate::spec::Constraint;
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use serde::Deserialize;
-use serde::Serialize;
+use ipnet::{IpNet, Ipv4Net};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
 use zeroize::Zeroizing;
@@ -135,9 +128,6 @@ pub struct DataPorts {
 
 impl Default for DataPorts {
     fn default() -> Self {
-        Self {
-            vxlan: VXLAN_PORT,
-            wireguard: WIREGUARD_PORT,
-        }
+        Self { vxlan: VXLAN_PORT, wireguard: WIREGUARD_PORT }
     }
 }

@@ -2,9 +2,7 @@
 
 use crate::id::NodeId;
 use crate::object::Task;
-use crate::template::Field;
-use crate::template::Template;
-use crate::template::TemplateContext;
+use crate::template::{Field, Template, TemplateContext};
 
 /// Longest host name in Linux, in bytes (`__NEW_UTS_LEN`).
 pub const HOSTNAME_MAX: usize = 64;

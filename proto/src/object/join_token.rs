@@ -1,17 +1,13 @@
 //! Defines issued join tokens, with expiry and a limit of uses, and the nodes that wait for
 //! approval.
 
-use crate::id::JoinTokenId;
-use crate::id::NodeId;
-use crate::object::Meta;
-use crate::object::NodeDescription;
+use crate::id::{JoinTokenId, NodeId};
+use crate::object::{Meta, NodeDescription};
 use crate::role::Role;
-use crate::spec::Availability;
-use crate::spec::Labels;
+use crate::spec::{Availability, Labels};
 use crate::time::Timestamp;
 use std::fmt;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 /// An issued join token, as the state stores it: a digest that is enough to verify the token's
 /// secret, but not to join. Has no `Serialize`, so that the digest is not shown by accident.

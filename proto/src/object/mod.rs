@@ -16,66 +16,32 @@ mod task;
 mod user;
 mod volume;
 
-pub use acme::AcmeAccount;
-pub use acme::AcmeCertificate;
-pub use acme::AcmeChallenge;
-pub use acme::AcmeRecord;
-pub use certificate::Fingerprint;
-pub use certificate::NodeCertificate;
-pub use certificate::ParseFingerprintError;
-pub use certificate::PreviousRoot;
-pub use certificate::RootRotation;
-pub use certificate::RotationStage;
-pub use cluster::Cluster;
-pub use cluster::ClusterSettings;
-pub use cluster::DataPorts;
-pub use cluster::HttpSettings;
+pub use acme::{AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord};
+pub use certificate::{
+    Fingerprint, NodeCertificate, ParseFingerprintError, PreviousRoot, RootRotation, RotationStage,
+};
+pub use cluster::{Cluster, ClusterSettings, DataPorts, HttpSettings};
 pub use hostname_template::HOSTNAME_MAX;
-pub use join_token::IssuedToken;
-pub use join_token::PendingNode;
-pub use key_ring::KeyEpoch;
-pub use key_ring::KeyPhase;
-pub use key_ring::KeyRing;
+pub use join_token::{IssuedToken, PendingNode};
+pub use key_ring::{KeyEpoch, KeyPhase, KeyRing};
 pub use network::Network;
-pub use node::AGENT_AWAY;
-pub use node::Feature;
-pub use node::ManagerStatus;
-pub use node::Node;
-pub use node::NodeDescription;
-pub use node::NodeState;
-pub use node::NodeStatus;
-pub use node::VipBackend;
-pub use node::WireguardKind;
+pub use node::{
+    AGENT_AWAY, Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend,
+    WireguardKind,
+};
 pub use removed_node::RemovedNode;
-pub use secret_or_config::Data;
-pub use secret_or_config::SecretOrConfig;
-pub use secret_or_config::SecretOrConfigVersion;
-pub use service::JobRun;
-pub use service::RoutesChange;
-pub use service::Service;
-pub use service::UpdateState;
-pub use service::UpdateStatus;
-pub use task::Task;
-pub use task::TaskStatus;
-pub use user::KeyDigest;
-pub use user::ParseUserRoleError;
-pub use user::User;
-pub use user::UserRole;
-pub use volume::Volume;
-pub use volume::VolumeCopy;
+pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
+pub use service::{JobRun, RoutesChange, Service, UpdateState, UpdateStatus};
+pub use task::{Task, TaskStatus};
+pub use user::{KeyDigest, ParseUserRoleError, User, UserRole};
+pub use volume::{Volume, VolumeCopy};
 
-use crate::id::JoinTokenId;
-use crate::id::NetworkId;
-use crate::id::NodeId;
-use crate::id::SecretOrConfigId;
-use crate::id::ServiceId;
-use crate::id::TaskId;
-use crate::id::UserId;
-use crate::id::VolumeId;
+use crate::id::{
+    JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId,
+};
 use crate::spec::SecretOrConfigKind;
 use crate::time::Timestamp;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Metadata that the store maintains for every object. Values set by callers are overwritten when a
@@ -218,17 +184,7 @@ macro_rules! into_object {
         }
     )*};
 }
-into_object!(
-    Cluster,
-    Node,
-    Network,
-    Service,
-    Task,
-    SecretOrConfig,
-    KeyRing,
-    User,
-    Volume
-);
+into_object!(Cluster, Node, Network, Service, Task, SecretOrConfig, KeyRing, User, Volume);
 
 impl From<IssuedToken> for Object {
     fn from(token: IssuedToken) -> Object {

@@ -5,12 +5,9 @@ use crate::id::NetworkId;
 use crate::ipv6::derived_ipv6;
 use crate::object::Meta;
 use crate::spec::NetworkSpec;
-use ipnet::IpNet;
-use ipnet::Ipv6Net;
-use serde::Deserialize;
-use serde::Serialize;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
+use ipnet::{IpNet, Ipv6Net};
+use serde::{Deserialize, Serialize};
+use std::net::{IpAddr, Ipv6Addr};
 
 /// An overlay network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,9 +51,7 @@ impl Network {
 
     /// Finds overlapping subnets: one of this network, one of the other.
     pub fn overlap(&self, other: &Network) -> Option<(IpNet, IpNet)> {
-        let pairs = self
-            .subnets()
-            .flat_map(|own| other.subnets().map(move |theirs| (own, theirs)));
+        let pairs = self.subnets().flat_map(|own| other.subnets().map(move |theirs| (own, theirs)));
         { pairs }.find(|(own, theirs)| own.contains(theirs) || theirs.contains(own))
     }
 

@@ -2,27 +2,16 @@
 //! managers see it.
 
 use crate::addr::NodeNumber;
-use crate::id::NodeId;
-use crate::id::VolumeId;
+use crate::id::{NodeId, VolumeId};
 use crate::key::TunnelKey;
-use crate::object::Meta;
-use crate::object::NodeCertificate;
-use crate::spec::Constraint;
-use crate::spec::GenericResources;
-use crate::spec::NODE_IP;
-use crate::spec::NodeSpec;
-use crate::spec::Resources;
-use crate::spec::Runtime;
+use crate::object::{Meta, NodeCertificate};
+use crate::spec::{Constraint, GenericResources, NODE_IP, NodeSpec, Resources, Runtime};
 use crate::time::Timestamp;
 use ipnet::Ipv4Net;
-use serde::Deserialize;
-use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,8 +1,7 @@
 //! Defines the tombstone of a removed node.
 
 use crate::addr::NodeNumber;
-use crate::id::NetworkId;
-use crate::id::NodeId;
+use crate::id::{NetworkId, NodeId};
 use crate::time::Timestamp;
 use std::net::IpAddr;
 

@@ -1,11 +1,8 @@
 //! Defines secrets and configs: named, versioned data that is mounted into tasks as files.
 
 use crate::id::SecretOrConfigId;
-use crate::object::AcmeRecord;
-use crate::object::Meta;
-use crate::object::ObjectKey;
-use crate::spec::SecretOrConfigKind;
-use crate::spec::SecretOrConfigSpec;
+use crate::object::{AcmeRecord, Meta, ObjectKey};
+use crate::spec::{SecretOrConfigKind, SecretOrConfigSpec};
 use crate::time::Timestamp;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -50,9 +47,7 @@ impl SecretOrConfig {
 
     /// Number of the current version; 0 if there is none.
     pub fn current(&self) -> u64 {
-        self.versions
-            .last_key_value()
-            .map_or(0, |(number, _)| *number)
+        self.versions.last_key_value().map_or(0, |(number, _)| *number)
     }
 
     /// Data of the current version.
@@ -103,9 +98,6 @@ mod tests {
             data: Data::new(b"hunter2".to_vec()),
         };
         let shown = format!("{version:?} {version:#?}");
-        assert!(
-            shown.contains("7 bytes") && !shown.contains("hunter2"),
-            "{shown}"
-        );
+        assert!(shown.contains("7 bytes") && !shown.contains("hunter2"), "{shown}");
     }
 }

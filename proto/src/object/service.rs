@@ -1,14 +1,11 @@
 //! Defines the service object: its spec, virtual IPs and published ports, and the state of its
 //! rolling update.
 
-use crate::id::NetworkId;
-use crate::id::ServiceId;
+use crate::id::{NetworkId, ServiceId};
 use crate::object::Meta;
-use crate::spec::Port;
-use crate::spec::ServiceSpec;
+use crate::spec::{Port, ServiceSpec};
 use crate::time::Timestamp;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;

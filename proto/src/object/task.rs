@@ -1,21 +1,15 @@
 //! Defines the task object: one run of one replica of a service.
 
-use crate::id::NetworkId;
-use crate::id::NodeId;
-use crate::id::ServiceId;
-use crate::id::TaskId;
+use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::name::Name;
 use crate::object::Meta;
 use crate::shared::Shared;
 use crate::spec::TaskSpec;
-use crate::task_state::DesiredState;
-use crate::task_state::TaskState;
+use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// One run of one replica of a service. A restart is a new task in the same slot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,11 +2,9 @@
 
 use crate::id::UserId;
 use crate::name::Name;
-use crate::object::Fingerprint;
-use crate::object::Meta;
+use crate::object::{Fingerprint, Meta};
 use crate::time::Timestamp;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;

@@ -1,22 +1,11 @@
 //! Defines the volume object: data that outlives the tasks that use it, and the nodes that have it.
 
-use crate::id::NodeId;
-use crate::id::ServiceId;
-use crate::id::VolumeId;
-use crate::object::Meta;
-use crate::object::Node;
-use crate::object::Task;
-use crate::spec::MountSource;
-use crate::spec::VolumeSource;
-use crate::spec::VolumeSpec;
-use crate::spec::is_kept_by_node;
-use crate::template::Field;
-use crate::template::Template;
-use crate::template::TemplateContext;
-use serde::Deserialize;
-use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::id::{NodeId, ServiceId, VolumeId};
+use crate::object::{Meta, Node, Task};
+use crate::spec::{MountSource, VolumeSource, VolumeSpec, is_kept_by_node};
+use crate::template::{Field, Template, TemplateContext};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,11 +127,8 @@ mod tests {
     use super::*;
     use crate::id::TaskId;
     use crate::object::TaskStatus;
-    use crate::spec::Image;
-    use crate::spec::Mount;
-    use crate::spec::TaskSpec;
-    use crate::task_state::DesiredState;
-    use crate::task_state::TaskState;
+    use crate::spec::{Image, Mount, TaskSpec};
+    use crate::task_state::{DesiredState, TaskState};
     use crate::time::Timestamp;
 
     fn mounted(sources: &[Option<&str>], image: bool) -> Task {

@@ -1,8 +1,7 @@
 //! Defines the options of isolation and environment that tasks share with Docker's containers.
 
 use crate::spec::Labels;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
 /// Label of what runs once for a person, on the service and on its container. What the image declares as

@@ -1,11 +1,9 @@
 //! Parses cron schedules of jobs.
 
 use crate::time::Timestamp;
-use chrono::DateTime;
-use chrono::Utc;
+use chrono::{DateTime, Utc};
 use croner::Cron;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
@@ -76,10 +74,7 @@ impl FromStr for Schedule {
                 fields => format!("it has {fields} of five fields"),
             })
         })?;
-        let schedule = Schedule {
-            text: text.to_owned(),
-            cron,
-        };
+        let schedule = Schedule { text: text.to_owned(), cron };
         match schedule.next_after(Timestamp::from_millis(0)) {
             Some(_) => Ok(schedule),
             None => Err(ParseScheduleError::Never(text.to_owned())),

@@ -1,8 +1,7 @@
 //! Defines health checks, which decide on a task's readiness and liveness.
 
 use crate::defaults;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::num::NonZeroU32;
 use std::time::Duration;
 

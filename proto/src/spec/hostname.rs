@@ -2,10 +2,8 @@
 
 use crate::name::DnsName;
 use crate::object::HOSTNAME_MAX;
-use crate::template::Template;
-use crate::template::TemplateContext;
-use serde::Deserialize;
-use serde::Serialize;
+use crate::template::{Template, TemplateContext};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
@@ -32,9 +30,9 @@ impl FromStr for Hostname {
 
     fn from_str(text: &str) -> Result<Self, ParseHostnameError> {
         let problem = match text.contains("{{") {
-            true => Template::parse(text, TemplateContext::Spec)
-                .err()
-                .map(|error| error.to_string()),
+            true => {
+                Template::parse(text, TemplateContext::Spec).err().map(|error| error.to_string())
+            }
             false if text.len() > HOSTNAME_MAX => Some(format!(
                 "invalid host name: expected at most {HOSTNAME_MAX} characters, found {}",
                 text.len()
@@ -80,12 +78,7 @@ mod tests {
     #[test]
     fn a_host_name_is_a_name_or_has_placeholders() {
         let long = ["a"; 32].join(".");
-        for good in [
-            "web",
-            "mail.example.com",
-            &long,
-            "{{.Node.Hostname}}-{{.Task.Slot}}",
-        ] {
+        for good in ["web", "mail.example.com", &long, "{{.Node.Hostname}}-{{.Task.Slot}}"] {
             assert_eq!(good.parse::<Hostname>().unwrap().as_str(), good);
         }
         let longer = ["a"; 33].join(".");

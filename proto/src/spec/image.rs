@@ -1,10 +1,7 @@
 //! Defines the container image of a task, and parses image references as Docker does.
 
-use crate::spec::ParseSecretOrConfigNameError;
-use crate::spec::SecretOrConfigName;
-use crate::spec::runs_images_for;
-use serde::Deserialize;
-use serde::Serialize;
+use crate::spec::{ParseSecretOrConfigNameError, SecretOrConfigName, runs_images_for};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
@@ -116,12 +113,7 @@ impl<'a> Parts<'a> {
             Some((registry, path)) => (Some(registry), path),
             None => (None, name),
         };
-        Parts {
-            registry,
-            path,
-            tag,
-            digest,
-        }
+        Parts { registry, path, tag, digest }
     }
 }
 
@@ -184,10 +176,7 @@ impl FromStr for ImageRef {
                 "expected a tag of 1 to 128 letters, digits, '_', '.' and '-' after the ':'",
             );
         }
-        if parts
-            .digest
-            .is_some_and(|text| text.parse::<Digest>().is_err())
-        {
+        if parts.digest.is_some_and(|text| text.parse::<Digest>().is_err()) {
             return refuse("expected a digest like sha256:<64 hexadecimal digits> after the '@'");
         }
         Ok(ImageRef(text.to_owned()))
@@ -219,9 +208,7 @@ fn is_registry(text: &str) -> bool {
         let edge = |b: Option<&u8>| b.is_some_and(u8::is_ascii_alphanumeric);
         edge(bytes.first())
             && edge(bytes.last())
-            && bytes
-                .iter()
-                .all(|b| b.is_ascii_alphanumeric() || *b == b'-')
+            && bytes.iter().all(|b| b.is_ascii_alphanumeric() || *b == b'-')
     };
     let ipv6 = host
         .strip_prefix('[')
@@ -337,12 +324,7 @@ mod tests {
         for (text, registry, repository, tag) in [
             ("nginx", "docker.io", "nginx", Some("latest")),
             ("team/app:1.2", "docker.io", "team/app", Some("1.2")),
-            (
-                "r.example/a/b__c",
-                "r.example",
-                "r.example/a/b__c",
-                Some("latest"),
-            ),
+            ("r.example/a/b__c", "r.example", "r.example/a/b__c", Some("latest")),
             ("r:5000/a:b", "r:5000", "r:5000/a", Some("b")),
             ("[::1]:5000/a", "[::1]:5000", "[::1]:5000/a", Some("latest")),
             ("REG/a-b", "REG", "REG/a-b", Some("latest")),
@@ -360,10 +342,7 @@ mod tests {
     #[test]
     fn a_login_is_found_by_the_registry_of_an_image() {
         let secret = |text: &str| text.parse::<ImageRef>().unwrap().login_secret().unwrap();
-        assert_eq!(
-            secret("r.example:5000/a").as_str(),
-            "registry.r.example_5000"
-        );
+        assert_eq!(secret("r.example:5000/a").as_str(), "registry.r.example_5000");
         assert_eq!(secret("nginx").as_str(), "registry.docker.io");
     }
 
@@ -407,9 +386,6 @@ mod tests {
             assert!(text.parse::<ImageRef>().is_err(), "{text:?}");
         }
         let error = "Nginx".parse::<ImageRef>().unwrap_err().to_string();
-        assert_eq!(
-            error,
-            "invalid image \"Nginx\": a repository has lowercase letters only"
-        );
+        assert_eq!(error, "invalid image \"Nginx\": a repository has lowercase letters only");
     }
 }

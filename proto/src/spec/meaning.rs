@@ -3,15 +3,8 @@
 
 use crate::id::NetworkId;
 use crate::name::DnsName;
-use crate::spec::Constraint;
-use crate::spec::FileRef;
-use crate::spec::NetworkRef;
-use crate::spec::Port;
-use crate::spec::ServiceSpec;
-use crate::spec::SpreadPreference;
-use crate::spec::TaskSpec;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::spec::{Constraint, FileRef, NetworkRef, Port, ServiceSpec, SpreadPreference, TaskSpec};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 impl ServiceSpec {
@@ -57,8 +50,7 @@ impl TaskSpec {
             self.working_dir.clone_from(&old.working_dir);
         }
         let place = |id: NetworkId| old.networks.iter().position(|net| net.id == id);
-        self.networks
-            .sort_by_key(|net| place(net.id).unwrap_or(usize::MAX));
+        self.networks.sort_by_key(|net| place(net.id).unwrap_or(usize::MAX));
         self
     }
 

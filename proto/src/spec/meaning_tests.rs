@@ -7,9 +7,7 @@ use std::time::Duration;
 /// The same spec as somebody else would write it: other orders, a condition twice, capitals.
 fn rewritten(mut spec: ServiceSpec) -> impl Strategy<Value = (ServiceSpec, ServiceSpec)> {
     let mut names = BTreeSet::new();
-    spec.task
-        .env
-        .retain(|entry| names.insert(entry.split('=').next().unwrap().to_owned()));
+    spec.task.env.retain(|entry| names.insert(entry.split('=').next().unwrap().to_owned()));
     let task = spec.task.clone();
     let lists = (
         Just(spec.ports.clone()).prop_shuffle(),
@@ -19,25 +17,23 @@ fn rewritten(mut spec: ServiceSpec) -> impl Strategy<Value = (ServiceSpec, Servi
         Just(task.host_ports.clone()).prop_shuffle(),
         Just(task.files.clone()).prop_shuffle(),
     );
-    lists.prop_map(
-        move |(ports, env, constraints, networks, host_ports, files)| {
-            let mut other = spec.clone();
-            other.ports = ports;
-            let task = &mut *other.task;
-            task.constraints = constraints.iter().chain(&constraints).cloned().collect();
-            for value in task.constraints.iter_mut().flat_map(|c| &mut c.values) {
-                *value = value.to_uppercase();
-            }
-            (task.env, task.networks) = (env, networks);
-            (task.host_ports, task.files) = (host_ports, files);
-            task.networks.iter_mut().for_each(|n| n.aliases.reverse());
-            task.preferences.extend(task.preferences.first().cloned());
-            if task.image.is_none() {
-                task.working_dir = task.working_dir.take().or(Some("/".to_owned()));
-            }
-            (spec.clone(), other)
-        },
-    )
+    lists.prop_map(move |(ports, env, constraints, networks, host_ports, files)| {
+        let mut other = spec.clone();
+        other.ports = ports;
+        let task = &mut *other.task;
+        task.constraints = constraints.iter().chain(&constraints).cloned().collect();
+        for value in task.constraints.iter_mut().flat_map(|c| &mut c.values) {
+            *value = value.to_uppercase();
+        }
+        (task.env, task.networks) = (env, networks);
+        (task.host_ports, task.files) = (host_ports, files);
+        task.networks.iter_mut().for_each(|n| n.aliases.reverse());
+        task.preferences.extend(task.preferences.first().cloned());
+        if task.image.is_none() {
+            task.working_dir = task.working_dir.take().or(Some("/".to_owned()));
+        }
+        (spec.clone(), other)
+    })
 }
 
 proptest! {
@@ -75,11 +71,7 @@ fn changed(change: impl FnOnce(&mut TaskSpec)) -> (TaskSpec, TaskSpec) {
 }
 
 fn network(n: u128) -> NetworkRef {
-    NetworkRef {
-        id: NetworkId::from_entropy(n),
-        aliases: Vec::new(),
-        address: None,
-    }
+    NetworkRef { id: NetworkId::from_entropy(n), aliases: Vec::new(), address: None }
 }
 
 #[test]
@@ -89,15 +81,11 @@ fn tasks_take_over_what_their_process_never_sees() {
         assert_ne!(old, new);
         new.keeps_tasks_of(&old)
     };
-    assert!(keeps(
-        |spec| spec.constraints = vec!["node.role==worker".parse().unwrap()]
-    ));
+    assert!(keeps(|spec| spec.constraints = vec!["node.role==worker".parse().unwrap()]));
     assert!(keeps(|spec| spec.reservations.memory_bytes = 10 << 20));
     assert!(keeps(|spec| spec.restart.condition = RestartCondition::None));
     assert!(keeps(|spec| spec.stop_grace = Duration::from_secs(12)));
-    assert!(keeps(
-        |spec| spec.networks[0].aliases = vec!["db".parse().unwrap()]
-    ));
+    assert!(keeps(|spec| spec.networks[0].aliases = vec!["db".parse().unwrap()]));
     assert!(!keeps(|spec| spec.limits.memory_bytes = 10 << 20));
     assert!(!keeps(|spec| spec.env.clear()));
     assert!(!keeps(|spec| spec.networks.truncate(1)));

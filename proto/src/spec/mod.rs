@@ -20,76 +20,34 @@ mod task;
 mod update;
 mod volume;
 
-pub use container::ContainerOptions;
-pub use container::Device;
-pub use container::DnsOptions;
-pub use container::ExtraHost;
-pub use container::HOST_NETWORK;
-pub use container::LogDriver;
-pub use container::RUN_LABEL;
-pub use container::Ulimit;
-pub use cron::ParseScheduleError;
-pub use cron::Schedule;
+pub use container::{
+    ContainerOptions, Device, DnsOptions, ExtraHost, HOST_NETWORK, LogDriver, RUN_LABEL, Ulimit,
+};
+pub use cron::{ParseScheduleError, Schedule};
 pub use health::HealthCheck;
-pub use hostname::Hostname;
-pub use hostname::ParseHostnameError;
-pub use image::Digest;
-pub use image::Image;
-pub use image::ImageRef;
-pub use image::LOGIN_LABEL;
-pub use image::LOGIN_PREFIX;
-pub use image::ParseImageError;
-pub use image::PullPolicy;
-pub use image::login_secret;
+pub use hostname::{Hostname, ParseHostnameError};
+pub use image::{
+    Digest, Image, ImageRef, LOGIN_LABEL, LOGIN_PREFIX, ParseImageError, PullPolicy, login_secret,
+};
 pub use mode::Mode;
-pub use mount::BindSource;
-pub use mount::Mount;
-pub use mount::MountSource;
-pub use mount::Propagation;
-pub use mount::TmpfsSource;
-pub use mount::VolumeSource;
+pub use mount::{BindSource, Mount, MountSource, Propagation, TmpfsSource, VolumeSource};
 pub use network::NetworkSpec;
-pub use node::Availability;
-pub use node::NodeSpec;
-pub use placement::Constraint;
-pub use placement::NODE_IP;
-pub use placement::ParseConstraintError;
-pub use placement::ParsePreferenceError;
-pub use placement::SpreadPreference;
-pub use processor::WRONG_PROCESSOR;
-pub use processor::image_processor;
-pub use processor::runs_images_for;
-pub use secret_or_config::FileRef;
-pub use secret_or_config::ParseSecretOrConfigNameError;
-pub use secret_or_config::SecretOrConfigKind;
-pub use secret_or_config::SecretOrConfigName;
-pub use secret_or_config::SecretOrConfigSpec;
-pub use service::EndpointMode;
-pub use service::HostPort;
-pub use service::Port;
-pub use service::Protocol;
-pub use service::ServiceSpec;
-pub use service::VipScheduler;
-pub use service::bracketed;
-pub use stack::DOCKER_STACK_LABEL;
-pub use stack::STACK_LABEL;
-pub use stack::is_only_of_stack;
-pub use stack::stack_of;
-pub use task::GenericResources;
-pub use task::NetworkRef;
-pub use task::Resources;
-pub use task::RestartCondition;
-pub use task::RestartPolicy;
-pub use task::Runtime;
-pub use task::TaskSpec;
-pub use update::FailureAction;
-pub use update::ParseRatioError;
-pub use update::Ratio;
-pub use update::UpdateConfig;
-pub use update::UpdateOrder;
-pub use volume::VolumeSpec;
-pub use volume::is_kept_by_node;
-pub use volume::is_volume_name;
+pub use node::{Availability, NodeSpec};
+pub use placement::{
+    Constraint, NODE_IP, ParseConstraintError, ParsePreferenceError, SpreadPreference,
+};
+pub use processor::{WRONG_PROCESSOR, image_processor, runs_images_for};
+pub use secret_or_config::{
+    FileRef, ParseSecretOrConfigNameError, SecretOrConfigKind, SecretOrConfigName,
+    SecretOrConfigSpec,
+};
+pub use service::{EndpointMode, HostPort, Port, Protocol, ServiceSpec, VipScheduler, bracketed};
+pub use stack::{DOCKER_STACK_LABEL, STACK_LABEL, is_only_of_stack, stack_of};
+pub use task::{
+    GenericResources, NetworkRef, Resources, RestartCondition, RestartPolicy, Runtime, TaskSpec,
+};
+pub use update::{FailureAction, ParseRatioError, Ratio, UpdateConfig, UpdateOrder};
+pub use volume::{VolumeSpec, is_kept_by_node, is_volume_name};
 
 use std::collections::BTreeMap;
 

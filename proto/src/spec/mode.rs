@@ -1,7 +1,6 @@
 //! Mode of a service, as in Swarm mode.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Mode of a service, as in Swarm mode.

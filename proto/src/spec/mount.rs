@@ -1,8 +1,7 @@
 //! Defines what is mounted into tasks: volumes, directories of the node, file systems in memory.
 
 use crate::spec::Labels;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// A mount in a task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,14 +63,8 @@ pub enum Propagation {
 
 impl Propagation {
     /// All of them.
-    pub const ALL: [Self; 6] = [
-        Self::Rprivate,
-        Self::Private,
-        Self::Rshared,
-        Self::Shared,
-        Self::Rslave,
-        Self::Slave,
-    ];
+    pub const ALL: [Self; 6] =
+        [Self::Rprivate, Self::Private, Self::Rshared, Self::Shared, Self::Rslave, Self::Slave];
 
     /// Name, as Docker spells it.
     pub fn name(self) -> &'static str {

@@ -2,8 +2,7 @@
 
 use crate::role::Role;
 use crate::spec::Labels;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Availability of a node for tasks.

@@ -1,8 +1,7 @@
 //! Parses placement constraints and spread preferences.
 
 use ipnet::IpNet;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -56,13 +55,7 @@ fn known_key(key: &str) -> Option<String> {
         Some(label) => format!("node.labels.{label}"),
         None => key.to_owned(),
     };
-    let fixed = [
-        "node.id",
-        "node.hostname",
-        "node.role",
-        "node.platform.os",
-        "node.platform.arch",
-    ];
+    let fixed = ["node.id", "node.hostname", "node.role", "node.platform.os", "node.platform.arch"];
     let label = key.strip_prefix("node.labels.");
     let known = fixed.contains(&&*key) || label.is_some_and(|label| !label.is_empty());
     known.then_some(key)
@@ -118,11 +111,7 @@ impl FromStr for Constraint {
         if is_address && let Some(odd) = values.iter().find(|value| subnet(value).is_none()) {
             return Err(ParseConstraintError::Address((*odd).to_owned()));
         }
-        Ok(Constraint {
-            key,
-            equal,
-            values: values.into_iter().map(str::to_owned).collect(),
-        })
+        Ok(Constraint { key, equal, values: values.into_iter().map(str::to_owned).collect() })
     }
 }
 
@@ -238,10 +227,7 @@ mod tests {
         ));
         for odd in ["node.ip==10.0.0.0/33", "node.ip in (10.0.0.1, n2)"] {
             let refused = odd.parse::<Constraint>();
-            assert!(
-                matches!(refused, Err(ParseConstraintError::Address(_))),
-                "{odd}"
-            );
+            assert!(matches!(refused, Err(ParseConstraintError::Address(_))), "{odd}");
         }
         // Each node has its own, so there is nothing to spread over.
         assert!("spread=node.ip".parse::<SpreadPreference>().is_err());
@@ -249,9 +235,6 @@ mod tests {
             "node.colour==red".parse::<Constraint>(),
             Err(ParseConstraintError::Key(_))
         ));
-        assert!(matches!(
-            "node.role!=".parse::<Constraint>(),
-            Err(ParseConstraintError::Value(_))
-        ));
+        assert!(matches!("node.role!=".parse::<Constraint>(), Err(ParseConstraintError::Value(_))));
     }
 }

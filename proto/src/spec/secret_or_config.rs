@@ -2,8 +2,7 @@
 
 use crate::id::SecretOrConfigId;
 use crate::spec::Labels;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
@@ -136,16 +135,7 @@ mod tests {
         for good in ["a", "db_password", "site.key", "A-1"] {
             assert!(good.parse::<SecretOrConfigName>().is_ok(), "{good}");
         }
-        for bad in [
-            "",
-            ".a",
-            "a.",
-            "..",
-            "a/b",
-            "a b",
-            "\u{e4}",
-            &"a".repeat(65),
-        ] {
+        for bad in ["", ".a", "a.", "..", "a/b", "a b", "\u{e4}", &"a".repeat(65)] {
             assert!(bad.parse::<SecretOrConfigName>().is_err(), "{bad:?}");
         }
     }

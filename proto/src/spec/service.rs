@@ -2,14 +2,9 @@
 
 use crate::name::Name;
 use crate::shared::Shared;
-use crate::spec::Labels;
-use crate::spec::Mode;
-use crate::spec::Schedule;
-use crate::spec::TaskSpec;
-use crate::spec::UpdateConfig;
+use crate::spec::{Labels, Mode, Schedule, TaskSpec, UpdateConfig};
 use ipnet::IpNet;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// A transport protocol of a published port.

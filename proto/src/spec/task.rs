@@ -2,22 +2,13 @@
 
 use crate::defaults;
 use crate::id::NetworkId;
-use crate::name::DnsName;
-use crate::name::PlainName;
-use crate::spec::Constraint;
-use crate::spec::ContainerOptions;
-use crate::spec::FileRef;
-use crate::spec::HealthCheck;
-use crate::spec::HostPort;
-use crate::spec::Hostname;
-use crate::spec::Image;
-use crate::spec::Labels;
-use crate::spec::Mount;
-use crate::spec::SpreadPreference;
-use serde::Deserialize;
-use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::name::{DnsName, PlainName};
+use crate::spec::{
+    Constraint, ContainerOptions, FileRef, HealthCheck, HostPort, Hostname, Image, Labels, Mount,
+    SpreadPreference,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::time::Duration;

@@ -1,7 +1,6 @@
 //! Defines the settings of rolling updates and rollbacks.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -145,17 +144,7 @@ mod tests {
             assert_eq!(ratio.thousandths(), thousandths, "{text}");
             assert_eq!(ratio.to_string(), shown);
         }
-        for text in [
-            "",
-            ".5",
-            "1.",
-            "1.001",
-            "-0.1",
-            "0.0001",
-            "50%",
-            "1e-1",
-            "99999999999",
-        ] {
+        for text in ["", ".5", "1.", "1.001", "-0.1", "0.0001", "50%", "1e-1", "99999999999"] {
             assert!(text.parse::<Ratio>().is_err(), "{text}");
         }
     }

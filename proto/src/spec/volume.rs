@@ -1,8 +1,7 @@
 //! Defines the spec of a volume, and tells drivers that keep data on one node from others.
 
 use crate::spec::Labels;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// Name, driver and labels of a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,17 +30,8 @@ impl VolumeSpec {
 const LOCAL: &str = "local";
 
 /// File systems that the driver `local` mounts over the network, as mount(8) names them.
-const REMOTE: &[&str] = &[
-    "nfs",
-    "nfs4",
-    "cifs",
-    "smb3",
-    "ceph",
-    "glusterfs",
-    "9p",
-    "lustre",
-    "beegfs",
-];
+const REMOTE: &[&str] =
+    &["nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs", "9p", "lustre", "beegfs"];
 
 /// Checks whether the data of a volume is on one node, so that its tasks have to stay there. That of a
 /// network file system and of a plugin is where all nodes reach it, and a file system in memory keeps
@@ -79,10 +69,7 @@ mod tests {
         };
         assert!(kept(None, &[]));
         assert!(kept(Some("local"), &[]));
-        assert!(kept(
-            None,
-            &[("type", "none"), ("o", "bind"), ("device", "/srv/db")]
-        ));
+        assert!(kept(None, &[("type", "none"), ("o", "bind"), ("device", "/srv/db")]));
         assert!(kept(None, &[("type", "ext4"), ("device", "/dev/sdb1")]));
         assert!(!kept(None, &[("type", "nfs"), ("o", "addr=192.0.2.1,rw")]));
         assert!(!kept(Some("local"), &[("o", "rw,addr=192.0.2.1")]));

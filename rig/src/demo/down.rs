@@ -7,8 +7,7 @@ use crate::error::RigError;
 use crate::layout::Layout;
 use crate::leftovers::leftovers;
 use crate::state::RigState;
-use crate::subnet;
-use crate::teardown;
+use crate::{subnet, teardown};
 
 /// Removes the demo, even if its start was interrupted, and checks that nothing is left. Returns
 /// whether there was anything to remove.

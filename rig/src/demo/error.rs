@@ -72,9 +72,5 @@ impl From<RigError> for DemoError {
 }
 
 fn logs_part(logs: &str) -> String {
-    if logs.is_empty() {
-        String::new()
-    } else {
-        format!("\n{logs}")
-    }
+    if logs.is_empty() { String::new() } else { format!("\n{logs}") }
 }

@@ -3,31 +3,21 @@
 use std::ffi::OsString;
 use std::io;
 use std::os::fd::AsFd;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::ExitStatus;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus};
 
 use nix::errno::Errno;
-use nix::poll::PollFd;
-use nix::poll::PollFlags;
-use nix::poll::poll;
-use nix::sys::signal::SigSet;
-use nix::sys::signal::Signal;
-use nix::sys::signal::kill;
-use nix::sys::signalfd::SfdFlags;
-use nix::sys::signalfd::SignalFd;
+use nix::poll::{PollFd, PollFlags, poll};
+use nix::sys::signal::{SigSet, Signal, kill};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::unistd::Pid;
 
-use crate::contract;
 use crate::demo::error::DemoError;
 use crate::error::RigError;
 use crate::host::Host;
 use crate::layout::Layout;
-use crate::nsenter;
 use crate::rig::Rig;
-use crate::task;
+use crate::{contract, nsenter, task};
 
 /// Interval of looks at the child. A signal tells its end at once, unless another thread gets that.
 const LOOK: u8 = 100; // ms
@@ -39,9 +29,7 @@ const LOOK: u8 = 100; // ms
 /// [`DemoError::NotUp`], [`DemoError::NoTarget`], or the program cannot be started.
 pub fn exec(layout: &Layout, target: &str, command: &[String]) -> Result<ExitStatus, DemoError> {
     let Some((program, args)) = command.split_first() else {
-        return Err(DemoError::NoCommand {
-            target: target.to_owned(),
-        });
+        return Err(DemoError::NoCommand { target: target.to_owned() });
     };
     let rig = match Rig::open(&layout.run) {
         Err(RigError::NotThere { .. }) => return Err(DemoError::NotUp),
@@ -50,11 +38,8 @@ pub fn exec(layout: &Layout, target: &str, command: &[String]) -> Result<ExitSta
     let mut command = Command::new(program);
     command.args(args);
     let hosts = rig.hosts();
-    let fail = |source| RigError::Spawn {
-        program: program.clone(),
-        host: target.to_owned(),
-        source,
-    };
+    let fail =
+        |source| RigError::Spawn { program: program.clone(), host: target.to_owned(), source };
     let signals = catch_signals().map_err(fail)?;
     let mut child = match hosts.iter().find(|host| host.name() == target) {
         Some(node) => {
@@ -70,14 +55,9 @@ pub fn exec(layout: &Layout, target: &str, command: &[String]) -> Result<ExitSta
 /// Receives by a descriptor that a child has ended, or that somebody wants to end this process. Interrupts
 /// from the terminal reach the child by themselves.
 fn catch_signals() -> io::Result<SignalFd> {
-    let mask: SigSet = [Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGHUP]
-        .into_iter()
-        .collect();
+    let mask: SigSet = [Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGHUP].into_iter().collect();
     mask.thread_block()?;
-    Ok(SignalFd::with_flags(
-        &mask,
-        SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK,
-    )?)
+    Ok(SignalFd::with_flags(&mask, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?)
 }
 
 /// Waits for a child, and passes signals on to it.
@@ -111,22 +91,14 @@ fn path_with_weft(weft: &Path) -> OsString {
 
 /// PID of the command of task `name` on this machine.
 fn task_process(hosts: &[Host], name: &str) -> Result<i32, DemoError> {
-    let no_target = || DemoError::NoTarget {
-        name: name.to_owned(),
-    };
+    let no_target = || DemoError::NoTarget { name: name.to_owned() };
     let (service, _) = name.split_once('.').ok_or_else(no_target)?;
     // Any manager will do: the first may have been killed in the demo.
-    let answer = hosts
-        .iter()
-        .find_map(|host| host.weft_json(&contract::service_ps(service)).ok());
-    let id = answer
-        .as_ref()
-        .and_then(|answer| contract::task_id(answer, name));
+    let answer = hosts.iter().find_map(|host| host.weft_json(&contract::service_ps(service)).ok());
+    let id = answer.as_ref().and_then(|answer| contract::task_id(answer, name));
     let id = id.ok_or_else(no_target)?;
-    let dirs: Vec<PathBuf> = hosts
-        .iter()
-        .flat_map(|host| [host.state_dir(), host.run_dir()])
-        .collect();
+    let dirs: Vec<PathBuf> =
+        hosts.iter().flat_map(|host| [host.state_dir(), host.run_dir()]).collect();
     task::process(&dirs, &id).ok_or_else(no_target)
 }
 

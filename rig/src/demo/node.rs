@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use crate::contract;
 use crate::demo::error::DemoError;
 use crate::error::RigError;
 use crate::host::Host;
 use crate::layout::Layout;
-use crate::poll;
 use crate::rig::Rig;
+use crate::{contract, poll};
 
 /// Longest time for the managers to hear of a daemon that is back.
 const SEEN: Duration = Duration::from_secs(10);
@@ -59,10 +58,5 @@ fn find(hosts: Vec<Host>, node: &str) -> Result<Host, DemoError> {
         name => Some(name.to_owned()),
     };
     let wanted = |host: &Host| Some(host.name()) == name.as_deref();
-    hosts
-        .into_iter()
-        .find(wanted)
-        .ok_or_else(|| DemoError::NoTarget {
-            name: node.to_owned(),
-        })
+    hosts.into_iter().find(wanted).ok_or_else(|| DemoError::NoTarget { name: node.to_owned() })
 }

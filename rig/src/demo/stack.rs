@@ -3,13 +3,8 @@
 use crate::contract::ServiceOrder;
 
 /// Nodes, in the order of their creation; the first three are managers.
-pub(crate) const NODES: [(&str, &str); 5] = [
-    ("n1", "manager"),
-    ("n2", "manager"),
-    ("n3", "manager"),
-    ("n4", "worker"),
-    ("n5", "worker"),
-];
+pub(crate) const NODES: [(&str, &str); 5] =
+    [("n1", "manager"), ("n2", "manager"), ("n3", "manager"), ("n4", "worker"), ("n5", "worker")];
 
 /// The overlay network all services join.
 pub(crate) const NETWORK: &str = "demo";

@@ -5,10 +5,8 @@ use std::net::Ipv4Addr;
 
 use crate::daemon::DaemonState;
 use crate::demo::error::DemoError;
-use crate::demo::probe;
-use crate::demo::stack;
-use crate::error::RigError;
-use crate::error::chain;
+use crate::demo::{probe, stack};
+use crate::error::{RigError, chain};
 use crate::layout::Layout;
 use crate::rig::Rig;
 
@@ -61,10 +59,7 @@ pub fn status(layout: &Layout) -> Result<Status, DemoError> {
             break;
         }
     }
-    Ok(Status {
-        nodes: hosts.iter().map(look).collect(),
-        cluster,
-    })
+    Ok(Status { nodes: hosts.iter().map(look).collect(), cluster })
 }
 
 impl fmt::Display for Status {

@@ -2,22 +2,18 @@
 
 use std::fmt;
 use std::net::Ipv4Addr;
-use std::path::Path;
-use std::path::PathBuf;
-use std::time::Duration;
-use std::time::Instant;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use crate::contract;
 use crate::demo::error::DemoError;
-use crate::demo::probe;
-use crate::demo::stack;
+use crate::demo::{probe, stack};
 use crate::error::RigError;
 use crate::host::Host;
 use crate::layout::Layout;
 use crate::process::ProcessId;
 use crate::rig::Rig;
 use crate::state::RigState;
-use crate::subnet;
+use crate::{contract, subnet};
 
 /// Timeout for a daemon to answer: it creates its databases and syncs them.
 pub(super) const DAEMON: Duration = Duration::from_secs(30);
@@ -100,20 +96,10 @@ impl Steps<'_> {
         let start = Instant::now();
         (self.progress)(Progress::Begin(step.to_owned()));
         let result = work().map_err(|source| {
-            let quoted = matches!(
-                &source,
-                RigError::TimedOut { .. } | RigError::DaemonEnded { .. }
-            );
-            let logs = rig
-                .filter(|_| !quoted)
-                .map(Rig::log_tails)
-                .unwrap_or_default();
-            DemoError::Step {
-                step: step.to_owned(),
-                source: Box::new(source),
-                logs,
-                hint,
-            }
+            let quoted =
+                matches!(&source, RigError::TimedOut { .. } | RigError::DaemonEnded { .. });
+            let logs = rig.filter(|_| !quoted).map(Rig::log_tails).unwrap_or_default();
+            DemoError::Step { step: step.to_owned(), source: Box::new(source), logs, hint }
         })?;
         (self.progress)(Progress::Done(start.elapsed()));
         Ok(result)
@@ -131,12 +117,9 @@ fn build(layout: &Layout, weft: &Path, steps: &mut Steps<'_>) -> Result<Rig, Dem
         if !interrupted {
             return Err(DemoError::AlreadyUp);
         }
-        steps.run(
-            None,
-            "clean up after an interrupted start",
-            HINT_MACHINE,
-            || crate::teardown::remove(&before, || {}),
-        )?;
+        steps.run(None, "clean up after an interrupted start", HINT_MACHINE, || {
+            crate::teardown::remove(&before, || {})
+        })?;
     }
     let routes = subnet::machine_routes().map_err(|source| RigError::File {
         op: "read",
@@ -165,10 +148,7 @@ fn build(layout: &Layout, weft: &Path, steps: &mut Steps<'_>) -> Result<Rig, Dem
 }
 
 fn nodes(rig: &Rig) -> Result<Vec<Host>, RigError> {
-    stack::NODES
-        .iter()
-        .map(|(name, _)| rig.host(name))
-        .collect()
+    stack::NODES.iter().map(|(name, _)| rig.host(name)).collect()
 }
 
 fn form_cluster(rig: &Rig, hosts: &[Host], steps: &mut Steps<'_>) -> Result<(), DemoError> {
@@ -183,9 +163,7 @@ fn form_cluster(rig: &Rig, hosts: &[Host], steps: &mut Steps<'_>) -> Result<(), 
     };
     let manager = first.addr().to_string();
     let step = format!("weft cluster init on {}", first.name());
-    steps.run(Some(rig), &step, HINT_WEFT, || {
-        first.weft_ok(&contract::init(&manager))
-    })?;
+    steps.run(Some(rig), &step, HINT_WEFT, || first.weft_ok(&contract::init(&manager)))?;
     for (host, (_, role)) in others.iter().zip(stack::NODES.iter().skip(1)) {
         let step = format!("weft cluster join on {} as {role}", host.name());
         steps.run(Some(rig), &step, HINT_WEFT, || {
@@ -194,17 +172,12 @@ fn form_cluster(rig: &Rig, hosts: &[Host], steps: &mut Steps<'_>) -> Result<(), 
             host.weft_ok(&join)
         })?;
     }
-    steps.run(
-        Some(rig),
-        "wait for all nodes to be ready",
-        HINT_SLOW,
-        || {
-            rig.wait_for("all five nodes are ready", READY, || {
-                let answer = first.weft_json(&contract::node_ls()).ok()?;
-                (contract::ready_nodes(&answer) == hosts.len()).then_some(())
-            })
-        },
-    )
+    steps.run(Some(rig), "wait for all nodes to be ready", HINT_SLOW, || {
+        rig.wait_for("all five nodes are ready", READY, || {
+            let answer = first.weft_json(&contract::node_ls()).ok()?;
+            (contract::ready_nodes(&answer) == hosts.len()).then_some(())
+        })
+    })
 }
 
 fn deploy(rig: &Rig, first: &Host, steps: &mut Steps<'_>) -> Result<(), DemoError> {
@@ -213,10 +186,7 @@ fn deploy(rig: &Rig, first: &Host, steps: &mut Steps<'_>) -> Result<(), DemoErro
         first.weft_ok(&contract::network_create(stack::NETWORK))
     })?;
     for order in stack::services() {
-        let step = format!(
-            "weft service create {} ({} replicas)",
-            order.name, order.replicas
-        );
+        let step = format!("weft service create {} ({} replicas)", order.name, order.replicas);
         steps.run(Some(rig), &step, HINT_WEFT, || {
             first.weft_ok_within(READY, &contract::service_create(&order))
         })?;
@@ -244,9 +214,7 @@ fn wait_for_answers(rig: &Rig, hosts: &[Host], steps: &mut Steps<'_>) -> Result<
         steps.run(Some(rig), &step, HINT_SLOW, || {
             hosts.iter().try_for_each(|host| {
                 let what = format!("http://{}:{port} answers", host.addr());
-                rig.wait_for(&what, READY, || {
-                    probe::answers(host.addr(), port).then_some(())
-                })
+                rig.wait_for(&what, READY, || probe::answers(host.addr(), port).then_some(()))
             })
         })?;
     }
@@ -255,14 +223,7 @@ fn wait_for_answers(rig: &Rig, hosts: &[Host], steps: &mut Steps<'_>) -> Result<
 
 /// Checks Debian's program directories, not `PATH`, since tasks get a fixed PATH too.
 fn is_installed(program: &str) -> bool {
-    let dirs = [
-        "/usr/local/sbin",
-        "/usr/local/bin",
-        "/usr/sbin",
-        "/usr/bin",
-        "/sbin",
-        "/bin",
-    ];
+    let dirs = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
     dirs.iter().any(|dir| Path::new(dir).join(program).exists())
 }
 
@@ -277,31 +238,21 @@ impl fmt::Display for Summary {
         writeln!(f, "\n{nodes}\n\n{services}\n")?;
         let weft = relative_path(&self.weft);
         let (web, whoami) = (stack::WEB, stack::WHOAMI);
-        let addrs: Vec<String> = self
-            .nodes
-            .iter()
-            .map(|(_, _, addr)| addr.to_string())
-            .collect();
+        let addrs: Vec<String> = self.nodes.iter().map(|(_, _, addr)| addr.to_string()).collect();
         writeln!(f, "Try:")?;
         writeln!(
             f,
             "  for ip in {}; do curl -s $ip:{whoami} | grep -e task: -e client:; done",
             addrs.join(" ")
         )?;
-        writeln!(
-            f,
-            "  {weft} demo exec whoami.1 -- dig +short whoami tasks.whoami redis"
-        )?;
+        writeln!(f, "  {weft} demo exec whoami.1 -- dig +short whoami tasks.whoami redis")?;
         writeln!(f, "  {weft} demo exec n1 -- weft service scale whoami=8")?;
         writeln!(
             f,
             "  {weft} demo kill leader; curl -sI {}:{web} | head -1; {weft} demo status",
             addrs.last().map_or("", String::as_str)
         )?;
-        writeln!(
-            f,
-            "  {weft} demo exec n2 -- weft service logs --tail 3 whoami"
-        )?;
+        writeln!(f, "  {weft} demo exec n2 -- weft service logs --tail 3 whoami")?;
         write!(
             f,
             "Restart a killed daemon with `{weft} demo start n1`, and remove the demo with \
@@ -314,8 +265,5 @@ impl fmt::Display for Summary {
 fn relative_path(weft: &Path) -> String {
     let here = std::env::current_dir().ok();
     let below = here.and_then(|here| weft.strip_prefix(here).ok().map(Path::to_owned));
-    below
-        .unwrap_or_else(|| weft.to_owned())
-        .display()
-        .to_string()
+    below.unwrap_or_else(|| weft.to_owned()).display().to_string()
 }

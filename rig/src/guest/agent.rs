@@ -2,37 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{File, OpenOptions};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Command;
-use std::process::Stdio;
-use std::thread;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::time::Duration;
+use std::{fs, io, thread};
 
 use nix::errno::Errno;
-use nix::sys::signal::Signal;
-use nix::sys::signal::kill;
-use nix::sys::signal::killpg;
-use nix::sys::wait::WaitPidFlag;
-use nix::sys::wait::WaitStatus;
-use nix::sys::wait::waitpid;
+use nix::sys::signal::{Signal, kill, killpg};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
 use super::protocol;
-use super::protocol::Exec;
-use super::protocol::Job;
-use super::protocol::JobResult;
-use super::protocol::SignalRequest;
-use super::protocol::suffix;
+use super::protocol::{Exec, Job, JobResult, SignalRequest, suffix};
 use crate::error::chain;
-use crate::nsenter;
-use crate::task;
+use crate::{nsenter, task};
 
 /// Polling interval of the shared directory, which does not support inotify. Short compared to
 /// starting a program, long compared to reading a directory.
@@ -115,9 +101,7 @@ impl GuestAgent {
             None => [suffix::OUT, suffix::ERR].map(|part| File::create(path.with_extension(part))),
         };
         let [out, err] = outputs;
-        command
-            .stdout(out.map_err(told)?)
-            .stderr(err.map_err(told)?);
+        command.stdout(out.map_err(told)?).stderr(err.map_err(told)?);
         let child = match &run.task {
             None => command.spawn().map_err(told)?,
             Some(id) => {
@@ -126,9 +110,7 @@ impl GuestAgent {
                 nsenter::spawn(pid, &mut command).map_err(|error| chain(&error))?
             }
         };
-        i32::try_from(child.id())
-            .map(Pid::from_raw)
-            .map_err(|error| error.to_string())
+        i32::try_from(child.id()).map(Pid::from_raw).map_err(|error| error.to_string())
     }
 
     fn signal(&self, path: &Path) -> io::Result<()> {
@@ -140,11 +122,7 @@ impl GuestAgent {
             return Ok(());
         };
         let signal = Signal::try_from(request.signal)?;
-        let sent = if request.group {
-            killpg(*pid, signal)
-        } else {
-            kill(*pid, signal)
-        };
+        let sent = if request.group { killpg(*pid, signal) } else { kill(*pid, signal) };
         match sent {
             Ok(()) | Err(Errno::ESRCH) => Ok(()),
             Err(errno) => Err(errno.into()),

@@ -1,25 +1,18 @@
 //! Submits jobs to a guest, from the machine's side.
 
 use std::ffi::OsStr;
-use std::fs;
-use std::io;
 use std::os::unix::process::ExitStatusExt;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Command;
-use std::process::ExitStatus;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+use std::{fs, io};
 
 use nix::sys::signal::Signal;
 
 use super::protocol;
-use super::protocol::Exec;
 pub(crate) use super::protocol::Job;
-use super::protocol::JobResult;
-use super::protocol::SignalRequest;
-use super::protocol::suffix;
+use super::protocol::{Exec, JobResult, SignalRequest, suffix};
 use crate::command::Output;
 use crate::error::RigError;
 use crate::host::Host;
@@ -40,9 +33,7 @@ pub(crate) struct JobHandle {
 impl JobHandle {
     /// Finds a job by its number, in a host's directory.
     pub(crate) fn at(host_dir: &Path, number: &str) -> Self {
-        Self {
-            base: protocol::dir(host_dir).join(number),
-        }
+        Self { base: protocol::dir(host_dir).join(number) }
     }
 
     /// Its number, for another process.
@@ -92,9 +83,7 @@ pub(crate) fn to_exec(command: &Command) -> Exec {
     let env = command.get_envs();
     Exec {
         words: words.map(text).collect(),
-        env: env
-            .map(|(name, value)| (text(name), value.map(text)))
-            .collect(),
+        env: env.map(|(name, value)| (text(name), value.map(text))).collect(),
         dir: command.get_current_dir().map(Path::to_owned),
         ..Exec::default()
     }
@@ -171,11 +160,7 @@ pub(crate) fn run(host: &Host, job: &Job, limit: Duration) -> Result<Output, Rig
             });
         }
     };
-    Ok(Output {
-        status,
-        stdout,
-        stderr,
-    })
+    Ok(Output { status, stdout, stderr })
 }
 
 #[cfg(test)]
@@ -189,10 +174,7 @@ mod tests {
         command.current_dir("/tmp");
         let job = to_exec(&command);
         assert_eq!(job.words, ["curl", "-s", "x y"]);
-        let env = [
-            ("A".to_owned(), Some("1".to_owned())),
-            ("B".to_owned(), None),
-        ];
+        let env = [("A".to_owned(), Some("1".to_owned())), ("B".to_owned(), None)];
         assert_eq!(job.env, env);
         assert_eq!(job.dir, Some(PathBuf::from("/tmp")));
     }

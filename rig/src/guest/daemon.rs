@@ -1,24 +1,18 @@
 //! Runs the `weft daemon` of a guest, as a job.
 
-use std::fs;
-use std::io;
 use std::path::PathBuf;
+use std::{fs, io};
 
 use nix::sys::signal::Signal;
 
-use super::client;
-use super::client::Job;
-use super::client::JobHandle;
-use super::protocol;
-use super::protocol::Exec;
-use super::protocol::JobResult;
-use crate::contract;
-use crate::daemon::DaemonState;
-use crate::daemon::STOP_TIMEOUT;
+use super::client::{Job, JobHandle};
+use super::protocol::{Exec, JobResult};
+use super::{client, protocol};
+use crate::daemon::{DaemonState, STOP_TIMEOUT};
 use crate::error::RigError;
 use crate::host::Host;
-use crate::poll;
 use crate::process::ProcessId;
+use crate::{contract, poll};
 
 impl Host {
     pub(crate) fn start_guest_daemon(&self, options: &[&str]) -> Result<ProcessId, RigError> {
@@ -31,10 +25,7 @@ impl Host {
             words,
             env: vec![
                 (contract::CGROUP_PARENT_ENV.to_owned(), Some(parent)),
-                (
-                    contract::ENGINE_ENV.0.to_owned(),
-                    Some(contract::ENGINE_ENV.1.to_owned()),
-                ),
+                (contract::ENGINE_ENV.0.to_owned(), Some(contract::ENGINE_ENV.1.to_owned())),
             ],
             log: Some(self.layout().log(self.name())),
             ..Exec::default()
@@ -70,13 +61,11 @@ impl Host {
             return Ok(());
         };
         let path = self.job_file();
-        handle
-            .signal(signal, false)
-            .map_err(|source| RigError::File {
-                op: "write",
-                path,
-                source,
-            })?;
+        handle.signal(signal, false).map_err(|source| RigError::File {
+            op: "write",
+            path,
+            source,
+        })?;
         let gone = || (handle.end().is_some() || !self.is_on()).then_some(());
         poll::until(STOP_TIMEOUT, gone).ok_or_else(|| RigError::StillRunning {
             what: format!("the daemon of guest {} (sent {signal})", self.name()),
@@ -89,11 +78,9 @@ impl Host {
     pub(crate) fn forget_job(&self) -> Result<(), RigError> {
         let path = self.job_file();
         match fs::remove_file(&path) {
-            Err(source) if source.kind() != io::ErrorKind::NotFound => Err(RigError::File {
-                op: "remove",
-                path,
-                source,
-            }),
+            Err(source) if source.kind() != io::ErrorKind::NotFound => {
+                Err(RigError::File { op: "remove", path, source })
+            }
             _ => Ok(()),
         }
     }

@@ -2,10 +2,8 @@
 
 use std::path::Path;
 
-use super::agent;
-use super::protocol;
 use super::protocol::BootConfig;
-use super::setup;
+use super::{agent, protocol, setup};
 
 /// Serves jobs in a guest whose system has its own first process. Returns only on errors.
 pub fn run_in_system(host_dir: &Path) -> std::io::Error {

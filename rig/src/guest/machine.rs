@@ -1,27 +1,21 @@
 //! Manages a guest's virtual machine: its disk, power and network interface.
 
-use std::fs;
 use std::fs::File;
-use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Command;
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::time::Duration;
+use std::{fs, io};
 
-use super::GuestConfig;
-use super::protocol;
 use super::protocol::BootConfig;
-use super::vm_command;
 use super::vm_command::VmOptions;
+use super::{GuestConfig, protocol, vm_command};
 use crate::error::RigError;
 use crate::host::Host;
-use crate::link;
 use crate::netns::Netns;
-use crate::poll;
 use crate::process::ProcessId;
 use crate::rig::HOST_LINK;
+use crate::{link, poll};
 
 /// TAP device of a guest.
 pub(super) const TAP: &str = "tap0";
@@ -76,10 +70,7 @@ impl Host {
         if up == Some(true) {
             return Ok(());
         }
-        Err(RigError::Boot {
-            host: self.name().to_owned(),
-            console: self.console_tail(),
-        })
+        Err(RigError::Boot { host: self.name().to_owned(), console: self.console_tail() })
     }
 
     /// Simulates a power failure: everything in the guest is lost, except for what was synced to
@@ -114,10 +105,7 @@ impl Host {
 
     /// Creates the error for operations on a guest that is off.
     pub(crate) fn off(&self) -> RigError {
-        RigError::GuestOff {
-            host: self.name().to_owned(),
-            console: self.console_tail(),
-        }
+        RigError::GuestOff { host: self.name().to_owned(), console: self.console_tail() }
     }
 
     fn machine_file(&self) -> PathBuf {

@@ -20,12 +20,10 @@ mod vm_command;
 
 pub(crate) use machine::wire;
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::error::RigError;
 
@@ -92,25 +90,14 @@ impl GuestConfig {
     /// As [`GuestConfig::built`].
     pub fn of_debian(init: &Path) -> Result<Self, RigError> {
         let guest = Self::built(init)?;
-        Ok(Self {
-            system: Some(cached("build-debian-guest.sh")?),
-            ..guest
-        })
+        Ok(Self { system: Some(cached("build-debian-guest.sh")?), ..guest })
     }
 
     fn of(kernel: Kernel, init: &Path) -> Result<Self, RigError> {
         if !init.exists() {
-            return Err(RigError::NoInit {
-                init: init.to_owned(),
-            });
+            return Err(RigError::NoInit { init: init.to_owned() });
         }
-        Ok(Self {
-            kernel,
-            init: init.to_owned(),
-            memory: MEMORY,
-            words: Vec::new(),
-            system: None,
-        })
+        Ok(Self { kernel, init: init.to_owned(), memory: MEMORY, words: Vec::new(), system: None })
     }
 }
 
@@ -128,7 +115,5 @@ fn cached(script: &str) -> Result<PathBuf, RigError> {
     if asked.status.success() {
         return Ok(said(&asked.stdout).into());
     }
-    Err(RigError::NoKernel {
-        said: said(&asked.stderr),
-    })
+    Err(RigError::NoKernel { said: said(&asked.stderr) })
 }

@@ -4,15 +4,12 @@
 //! meanwhile, its output grows in two more files. This supports concurrent callers, and survives
 //! network partitions and crashes of either side.
 
-use std::fs;
-use std::io;
 use std::net::Ipv4Addr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use serde::Deserialize;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 /// Configuration that a guest reads at boot.
 #[derive(Debug, Clone, Serialize, Deserialize)]

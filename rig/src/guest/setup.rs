@@ -1,20 +1,16 @@
 //! Sets up a guest at boot: file systems, host name, network.
 
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 use nix::mount::MsFlags;
-use nix::sys::resource::Resource;
-use nix::sys::resource::setrlimit;
+use nix::sys::resource::{Resource, setrlimit};
 
 use super::protocol;
-use super::protocol::BootConfig;
-use super::protocol::Hardware;
+use super::protocol::{BootConfig, Hardware};
 use crate::error::chain;
-use crate::link;
-use crate::poll;
 use crate::rig::HOST_LINK;
+use crate::{link, poll};
 
 /// Directory of kernel modules.
 const MODULES: &str = "/lib/modules";
@@ -62,13 +58,7 @@ impl Hardware {
 pub(super) fn machine(host_dir: &Path, boot: &BootConfig) -> io::Result<()> {
     kernel_file_systems()?;
     for dir in WRITTEN {
-        mount(
-            "tmpfs",
-            "tmpfs",
-            Path::new(dir),
-            MsFlags::empty(),
-            "mode=0755",
-        )?;
+        mount("tmpfs", "tmpfs", Path::new(dir), MsFlags::empty(), "mode=0755")?;
     }
     let hardware = &boot.hardware;
     for (index, dir) in boot.shown.iter().enumerate() {
@@ -104,11 +94,7 @@ fn kernel_file_systems() -> io::Result<()> {
         mount(kind, kind, Path::new(at), flags, "")?;
     }
     for (kind, at, data) in [
-        (
-            "devpts",
-            "/dev/pts",
-            "newinstance,ptmxmode=0666,mode=620,gid=5",
-        ),
+        ("devpts", "/dev/pts", "newinstance,ptmxmode=0666,mode=620,gid=5"),
         ("tmpfs", "/dev/shm", "mode=1777"),
     ] {
         fs::create_dir_all(at)?;
@@ -135,9 +121,6 @@ pub(super) fn network(boot: &BootConfig) -> io::Result<()> {
 fn mount(source: &str, kind: &str, at: &Path, flags: MsFlags, data: &str) -> io::Result<()> {
     nix::mount::mount(Some(source), at, Some(kind), flags, Some(data)).map_err(|errno| {
         let cause = io::Error::from(errno);
-        io::Error::new(
-            cause.kind(),
-            format!("mount {kind} on {}: {cause}", at.display()),
-        )
+        io::Error::new(cause.kind(), format!("mount {kind} on {}: {cause}", at.display()))
     })
 }

@@ -1,17 +1,12 @@
 //! Builds the command line of a guest's virtual machine, for each kind of kernel.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::GuestConfig;
-use super::Kernel;
 use super::machine::TAP;
-use super::protocol::BootConfig;
-use super::protocol::HOST_TAG;
-use super::protocol::Hardware;
-use super::protocol::shown_tag;
+use super::protocol::{BootConfig, HOST_TAG, Hardware, shown_tag};
+use super::{GuestConfig, Kernel};
 
 /// tmpfs for the memory of user-mode guests, which would be slow on a disk.
 const MEMORY_FILES: &str = "/dev/shm";
@@ -44,9 +39,7 @@ fn changes(dir: &Path) -> PathBuf {
 pub(super) fn hardware(kernel: &Kernel) -> Hardware {
     match kernel {
         Kernel::UserMode(_) => Hardware::UserMode,
-        Kernel::Distribution(dir) => Hardware::Virtio {
-            modules: dir.join("modules"),
-        },
+        Kernel::Distribution(dir) => Hardware::Virtio { modules: dir.join("modules") },
     }
 }
 
@@ -65,10 +58,7 @@ fn user_mode(program: &Path, vm: &VmOptions<'_>) -> Command {
         format!("mem={}M", vm.guest.memory),
         format!("umid={}", vm.boot.name),
         format!("uml_dir={}/", vm.dir.join("uml").display()),
-        format!(
-            "vec0:transport=tap,ifname={TAP},depth=128,gro=1,mac={}",
-            mac(vm.boot.addr)
-        ),
+        format!("vec0:transport=tap,ifname={TAP},depth=128,gro=1,mac={}", mac(vm.boot.addr)),
         "con=null con0=null,fd:1 quiet".to_owned(),
         // System calls of trusted programs take half the time so.
         "seccomp=on".to_owned(),

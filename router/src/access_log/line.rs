@@ -112,10 +112,7 @@ mod tests {
         let begin =
             r#"{"time":"now","client":"127.0.0.1","method":"GET","scheme":"http","host":"a.test","#;
         let rest = r#""target":"/\"\\\u0007ü","version":"HTTP/1.1","status":200,"sent":5,"duration_ms":1.500"#;
-        assert_eq!(
-            line(&exchange),
-            format!("{begin}{rest},\"request_id\":\"r1\"}}\n")
-        );
+        assert_eq!(line(&exchange), format!("{begin}{rest},\"request_id\":\"r1\"}}\n"));
         let more = Exchange {
             task_duration: Some(Duration::from_micros(12_034)),
             service: Some("web"),

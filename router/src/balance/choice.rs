@@ -86,9 +86,7 @@ mod tests {
     #[test]
     fn a_key_keeps_its_task_when_others_come_and_go() {
         let task = |at: usize| hash(format!("task {at}").as_bytes());
-        let keys: Vec<u64> = (0..10_000_u32)
-            .map(|key| hash(&key.to_be_bytes()))
-            .collect();
+        let keys: Vec<u64> = (0..10_000_u32).map(|key| hash(&key.to_be_bytes())).collect();
         let choose = |key: &u64, without: usize| by_key(4, *key, task, |at| at != without).unwrap();
         let mut parts = [0_u32; 4];
         for key in &keys {
@@ -98,10 +96,7 @@ mod tests {
                 assert_eq!(choose(key, 2), all);
             }
         }
-        assert!(
-            parts.iter().all(|part| (2_300..2_700).contains(part)),
-            "{parts:?}"
-        );
+        assert!(parts.iter().all(|part| (2_300..2_700).contains(part)), "{parts:?}");
     }
 
     #[test]

@@ -1,9 +1,7 @@
 //! Reads and writes the cookies that keep clients with their tasks.
 
-use http::HeaderMap;
-use http::HeaderValue;
-use http::header::COOKIE;
-use http::header::SET_COOKIE;
+use http::header::{COOKIE, SET_COOKIE};
+use http::{HeaderMap, HeaderValue};
 use weft_routes::StickyCookie;
 
 /// Returns the value of a cookie that the client has sent.
@@ -33,12 +31,7 @@ pub(crate) fn pin(headers: &HeaderMap, name: &str) -> Option<u64> {
 
 /// Writes the cookie that names a task.
 pub(crate) fn pin_value(cookie: &StickyCookie, task: u64) -> Option<HeaderValue> {
-    let StickyCookie {
-        name,
-        secure,
-        http_only,
-        same_site,
-    } = cookie;
+    let StickyCookie { name, secure, http_only, same_site } = cookie;
     let mut text = format!("{name}={task:016x}; Path=/");
     if *http_only {
         text.push_str("; HttpOnly");
@@ -72,21 +65,14 @@ mod tests {
 
     #[test]
     fn the_cookie_of_a_task_says_what_its_labels_ask_for() {
-        let mut cookie = StickyCookie {
-            name: "lb".into(),
-            secure: false,
-            http_only: false,
-            same_site: None,
-        };
+        let mut cookie =
+            StickyCookie { name: "lb".into(), secure: false, http_only: false, same_site: None };
         let plain = pin_value(&cookie, 255).unwrap();
         assert_eq!(plain, "lb=00000000000000ff; Path=/");
         cookie.secure = true;
         cookie.http_only = true;
         cookie.same_site = Some("Lax".into());
         let full = pin_value(&cookie, 1).unwrap();
-        assert_eq!(
-            full,
-            "lb=0000000000000001; Path=/; HttpOnly; Secure; SameSite=Lax"
-        );
+        assert_eq!(full, "lb=0000000000000001; Path=/; HttpOnly; Secure; SameSite=Lax");
     }
 }

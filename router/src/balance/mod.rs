@@ -4,13 +4,6 @@ mod choice;
 mod cookie;
 mod shares;
 
-pub(crate) use choice::by_key;
-pub(crate) use choice::hash;
-pub(crate) use choice::in_turn;
-pub(crate) use choice::score;
-pub(crate) use choice::two_by_chance;
-pub(crate) use cookie::cookie;
-pub(crate) use cookie::pin;
-pub(crate) use cookie::pin_value;
-pub(crate) use cookie::sets_cookie;
+pub(crate) use choice::{by_key, hash, in_turn, score, two_by_chance};
+pub(crate) use cookie::{cookie, pin, pin_value, sets_cookie};
 pub(crate) use shares::Shares;

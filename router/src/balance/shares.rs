@@ -19,10 +19,7 @@ impl Shares {
             i128::from(offset.checked_rem(total).unwrap_or(0))
         };
         let owed = (0..weights.len()).map(begin).collect();
-        Self {
-            weights,
-            owed: RefCell::new(owed),
-        }
+        Self { weights, owed: RefCell::new(owed) }
     }
 
     /// Returns whose turn it is; `None` if nobody has a share.

@@ -3,17 +3,12 @@
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use http::HeaderMap;
-use http::HeaderValue;
-use http::StatusCode;
-use http::header;
-use http_body::Body;
-use http_body::Frame;
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http_body::{Body, Frame};
 use std::error::Error;
 use std::io::Write;
 use std::pin::Pin;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 
 /// Smallest body that is compressed, in bytes: less does not pay.
 const SIZE_MIN: u64 = 1_000;
@@ -125,9 +120,7 @@ pub(crate) fn compresses(
     headers.remove(header::CONTENT_LENGTH);
     headers.remove(header::ACCEPT_RANGES);
     // The bytes are others now.
-    let strong = headers
-        .get(header::ETAG)
-        .filter(|tag| tag.as_bytes().starts_with(b"\""));
+    let strong = headers.get(header::ETAG).filter(|tag| tag.as_bytes().starts_with(b"\""));
     let weak = strong.map(|tag| HeaderValue::from_bytes(&[b"W/", tag.as_bytes()].concat()));
     if let Some(Ok(weak)) = weak {
         headers.insert(header::ETAG, weak);
@@ -188,10 +181,7 @@ mod tests {
 
     #[test]
     fn text_is_compressed_for_those_who_take_it() {
-        let answer = [
-            ("content-type", "text/html; charset=utf-8"),
-            ("etag", "\"a\""),
-        ];
+        let answer = [("content-type", "text/html; charset=utf-8"), ("etag", "\"a\"")];
         let (compressed, headers) = decide("br, gzip;q=0.8", &answer, Some(5_000));
         assert!(compressed);
         assert_eq!(headers["content-encoding"], "gzip");

@@ -1,8 +1,6 @@
 //! Changes headers as a route asks for it.
 
-use http::HeaderMap;
-use http::HeaderName;
-use http::HeaderValue;
+use http::{HeaderMap, HeaderName, HeaderValue};
 use weft_routes::HeaderChange;
 
 /// A change of a header, read once and not for each request.
@@ -17,14 +15,12 @@ impl Change {
     /// Reads the changes of a route. Labels with other names and values are refused.
     pub(crate) fn read(changes: &[HeaderChange]) -> Vec<Self> {
         let read = |change: &HeaderChange| match change {
-            HeaderChange::Set(name, value) => Some(Self::Set(
-                name.parse().ok()?,
-                HeaderValue::from_str(value).ok()?,
-            )),
-            HeaderChange::Add(name, value) => Some(Self::Add(
-                name.parse().ok()?,
-                HeaderValue::from_str(value).ok()?,
-            )),
+            HeaderChange::Set(name, value) => {
+                Some(Self::Set(name.parse().ok()?, HeaderValue::from_str(value).ok()?))
+            }
+            HeaderChange::Add(name, value) => {
+                Some(Self::Add(name.parse().ok()?, HeaderValue::from_str(value).ok()?))
+            }
             HeaderChange::Remove(name) => Some(Self::Remove(name.parse().ok()?)),
         };
         changes.iter().filter_map(read).collect()

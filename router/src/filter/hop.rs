@@ -1,15 +1,8 @@
 //! Removes headers that are for the next connection only (RFC 9110, 7.6.1).
 
-use http::HeaderMap;
-use http::HeaderName;
-use http::HeaderValue;
-use http::Version;
-use http::header::CONNECTION;
-use http::header::CONTENT_LENGTH;
-use http::header::COOKIE;
-use http::header::TRANSFER_ENCODING;
-use http::header::UPGRADE;
+use http::header::{CONNECTION, CONTENT_LENGTH, COOKIE, TRANSFER_ENCODING, UPGRADE};
 use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Version};
 
 /// Returns what a request wants its connection to become, as in `websocket`. HTTP/2 is no such thing: who
 /// lets a task change to it, lets requests pass that nobody has looked at.
@@ -32,9 +25,7 @@ fn names(headers: &HeaderMap) -> impl Iterator<Item = &str> {
 /// in any case.
 fn is_option(name: &str) -> bool {
     let options = ["keep-alive", "close", "upgrade", "te"];
-    options
-        .iter()
-        .any(|option| name.eq_ignore_ascii_case(option))
+    options.iter().any(|option| name.eq_ignore_ascii_case(option))
 }
 
 /// Returns true for headers that no connection passes on.
@@ -107,9 +98,7 @@ pub(crate) fn strip_response(headers: &mut HeaderMap) {
     }
     if lengths > 1 {
         // HTTP/1 lets a task repeat it (RFC 9110, 8.6). Clients of HTTP/2 refuse that.
-        let first = headers
-            .get(CONTENT_LENGTH)
-            .and_then(|line| list(line).next());
+        let first = headers.get(CONTENT_LENGTH).and_then(|line| list(line).next());
         if let Some(Ok(first)) = first.map(HeaderValue::from_bytes) {
             headers.insert(CONTENT_LENGTH, first);
         }
@@ -185,9 +174,7 @@ mod tests {
     fn a_connection_becomes_a_websocket_but_never_http2() {
         let wants = |upgrade: &str, connection: &str, version| {
             let request = Request::get("/").version(version);
-            let request = request
-                .header(UPGRADE, upgrade)
-                .header(CONNECTION, connection);
+            let request = request.header(UPGRADE, upgrade).header(CONNECTION, connection);
             let (head, ()) = request.body(()).unwrap().into_parts();
             super::upgrade(&head).is_some()
         };

@@ -4,13 +4,8 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use md5::Digest;
-use md5::Md5;
-use sha_crypt::ROUNDS_DEFAULT;
-use sha_crypt::Sha256Params;
-use sha_crypt::Sha512Params;
-use sha_crypt::sha256_crypt_b64;
-use sha_crypt::sha512_crypt_b64;
+use md5::{Digest, Md5};
+use sha_crypt::{ROUNDS_DEFAULT, Sha256Params, Sha512Params, sha256_crypt_b64, sha512_crypt_b64};
 
 /// Digits of the old `crypt`.
 const DIGITS: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
@@ -129,10 +124,7 @@ mod tests {
             assert!(is_right(hash, "correct horse"), "{hash}");
             assert!(!is_right(hash, "correct horsf"), "{hash}");
         }
-        assert!(
-            !is_right("correct horse", "correct horse"),
-            "no hash at all"
-        );
+        assert!(!is_right("correct horse", "correct horse"), "no hash at all");
         assert!(!is_right("", "") && !is_right("$9$x$y", ""));
     }
 }

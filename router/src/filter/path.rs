@@ -56,10 +56,7 @@ mod tests {
         let rewrites = [
             Rewrite::StripPrefix(vec!["/a".into()]),
             Rewrite::AddPrefix("/b/".into()),
-            Rewrite::ReplaceText {
-                from: "x".into(),
-                to: "y".into(),
-            },
+            Rewrite::ReplaceText { from: "x".into(), to: "y".into() },
         ];
         assert_eq!(rewritten(&rewrites, "/a/xx"), "/b/yx");
         let replace = [Rewrite::Replace("index.html".into())];

@@ -2,8 +2,7 @@
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 use tokio::time::Instant;
 use weft_routes::RateLimit;
@@ -44,10 +43,7 @@ impl Dues {
 
 impl Default for Rates {
     fn default() -> Self {
-        Self {
-            began: Instant::now(),
-            shards: Default::default(),
-        }
+        Self { began: Instant::now(), shards: Default::default() }
     }
 }
 
@@ -105,11 +101,7 @@ mod tests {
 
     #[test]
     fn a_burst_is_taken_and_then_the_average() {
-        let limit = RateLimit {
-            average: 10,
-            period: Duration::from_secs(1),
-            burst: 5,
-        };
+        let limit = RateLimit { average: 10, period: Duration::from_secs(1), burst: 5 };
         let mut due = 0;
         let mut taken = |now| match next(due, now, &limit) {
             Ok(next) => {
@@ -126,11 +118,7 @@ mod tests {
     #[test]
     fn clients_do_not_share_a_limit_but_a_network_of_ipv6_does() {
         let rates = Rates::default();
-        let limit = RateLimit {
-            average: 1,
-            period: Duration::from_secs(3600),
-            burst: 1,
-        };
+        let limit = RateLimit { average: 1, period: Duration::from_secs(3600), burst: 1 };
         let admit = |route, client: &str| rates.admit(route, client.parse().unwrap(), &limit);
         assert_eq!(admit(1, "192.0.2.1"), Ok(()));
         assert!(matches!(admit(1, "192.0.2.1"), Err(3500..=3600)));

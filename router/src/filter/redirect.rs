@@ -1,7 +1,6 @@
 //! Writes the addresses of redirects.
 
-use weft_routes::Redirect;
-use weft_routes::Scheme;
+use weft_routes::{Redirect, Scheme};
 
 /// Port that the scheme needs no word for.
 fn usual(scheme: Scheme) -> u16 {
@@ -53,12 +52,7 @@ mod tests {
     use super::*;
 
     fn redirect(scheme: Option<Scheme>, host: Option<&str>, path: Option<&str>) -> Redirect {
-        Redirect {
-            status: 302,
-            scheme,
-            host: host.map(String::from),
-            path: path.map(String::from),
-        }
+        Redirect { status: 302, scheme, host: host.map(String::from), path: path.map(String::from) }
     }
 
     #[test]

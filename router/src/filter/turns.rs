@@ -23,10 +23,7 @@ pub(crate) struct Place(Turns);
 impl Turns {
     /// Makes places.
     pub(crate) fn new(places: usize) -> Self {
-        Self(Arc::new(Mutex::new(Queue {
-            free: places,
-            routes: VecDeque::new(),
-        })))
+        Self(Arc::new(Mutex::new(Queue { free: places, routes: VecDeque::new() })))
     }
 
     /// Waits for a place. `None` cannot happen while there are any.

@@ -6,12 +6,10 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http::HeaderMap;
-use http::HeaderValue;
 use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
-use std::collections::HashMap;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
@@ -120,9 +118,7 @@ impl Users {
         Self {
             challenge: HeaderValue::try_from(challenge)
                 .unwrap_or_else(|_| HeaderValue::from_static("Basic realm=\"weft\"")),
-            entries: entries
-                .map(|(name, hash)| (String::from(name), String::from(hash)))
-                .collect(),
+            entries: entries.map(|(name, hash)| (String::from(name), String::from(hash))).collect(),
             plain: users.plain,
         }
     }
@@ -215,9 +211,6 @@ mod tests {
         let checked = Checked::default();
         let refused = users.admit(1, &HeaderMap::new(), &checked).await;
         assert_eq!(refused, Err(Refusal::Unknown));
-        assert_eq!(
-            users.challenge,
-            "Basic realm=\"shop '1'\", charset=\"UTF-8\""
-        );
+        assert_eq!(users.challenge, "Basic realm=\"shop '1'\", charset=\"UTF-8\"");
     }
 }

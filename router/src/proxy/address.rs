@@ -1,11 +1,9 @@
 //! Reads whom a request is for, and refuses requests that two servers could read in two ways.
 
 use crate::proxy::problem::Problem;
-use http::Method;
-use http::Version;
-use http::header::HOST;
-use http::header::TRANSFER_ENCODING;
+use http::header::{HOST, TRANSFER_ENCODING};
 use http::request::Parts;
+use http::{Method, Version};
 use hyper::ext::Protocol;
 use std::borrow::Cow;
 use weft_routes::normalize;
@@ -52,9 +50,9 @@ fn check_encoding(head: &Parts) -> Result<(), Problem> {
         .is_none_or(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"chunked"));
     match chunked && encodings.next().is_none() {
         true => Ok(()),
-        false => Err(Problem::Malformed(
-            "The only Transfer-Encoding that is taken is chunked, once.",
-        )),
+        false => {
+            Err(Problem::Malformed("The only Transfer-Encoding that is taken is chunked, once."))
+        }
     }
 }
 
@@ -69,9 +67,9 @@ fn host(head: &Parts) -> Result<&str, Problem> {
     let header = header.transpose();
     let header = header.map_err(|_| Problem::Malformed("The Host header is no host name."))?;
     match (head.uri.authority(), header) {
-        (Some(target), Some(header)) if !target.as_str().eq_ignore_ascii_case(header) => Err(
-            Problem::Malformed("The address and the Host header name different hosts."),
-        ),
+        (Some(target), Some(header)) if !target.as_str().eq_ignore_ascii_case(header) => {
+            Err(Problem::Malformed("The address and the Host header name different hosts."))
+        }
         (Some(target), _) => Ok(target.as_str()),
         (None, Some(header)) => Ok(header),
         // Old clients, and probes of load balancers.

@@ -3,18 +3,14 @@
 use crate::filter::Gzip;
 use crate::proxy::Alarm;
 use crate::proxy::flow::Flow;
-use crate::upstream::Reply;
-use crate::upstream::Transfer;
+use crate::upstream::{Reply, Transfer};
 use bytes::Bytes;
-use http_body::Body;
-use http_body::Frame;
-use http_body::SizeHint;
+use http_body::{Body, Frame, SizeHint};
 use std::error::Error;
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// Where the body of an answer comes from.
@@ -51,13 +47,7 @@ pub(crate) struct Answer {
 impl Answer {
     /// Sends a body. `None`: the request is followed elsewhere.
     pub(crate) fn new(payload: Payload, flow: Option<Box<Flow>>) -> Self {
-        Self {
-            payload,
-            flow,
-            alarm: None,
-            waits_for_client: false,
-            ended: false,
-        }
+        Self { payload, flow, alarm: None, waits_for_client: false, ended: false }
     }
 
     /// A part goes to the client.

@@ -1,16 +1,13 @@
 //! Watches over a client's connection: how long it may be silent, and when it ends.
 
-use crate::proxy::Connection;
-use crate::proxy::Worker;
 use crate::proxy::limits::Limits;
 use crate::proxy::watch::millis;
 use crate::proxy::wire::Traffic;
+use crate::proxy::{Connection, Worker};
 use http::HeaderValue;
-use std::cell::Cell;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::IpAddr;
-use std::pin::Pin;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
@@ -184,14 +181,7 @@ struct Pulse {
 
 impl Pulse {
     fn begin(now: u64) -> Self {
-        Self {
-            since: now,
-            read: 0,
-            fresh: true,
-            head_since: None,
-            written: 0,
-            written_since: now,
-        }
+        Self { since: now, read: 0, fresh: true, head_since: None, written: 0, written_since: now }
     }
 
     fn check(mut self, seen: &Seen, limits: &Limits) -> (Self, Verdict) {
@@ -262,20 +252,14 @@ mod tests {
         let silent = ended(Pulse::begin(0), |_| SEEN);
         assert_eq!(silent, Some((30, Verdict::Close)));
         // One byte a second.
-        let slow = |now| Seen {
-            read: 1 + now / 1000,
-            ..SEEN
-        };
+        let slow = |now| Seen { read: 1 + now / 1000, ..SEEN };
         let slow = ended(Pulse::begin(0), slow);
         assert_eq!(slow, Some((30, Verdict::Close)));
     }
 
     #[test]
     fn a_client_may_wait_between_requests_and_while_one_is_open() {
-        let used = Pulse {
-            fresh: false,
-            ..Pulse::begin(0)
-        };
+        let used = Pulse { fresh: false, ..Pulse::begin(0) };
         assert_eq!(ended(used, |_| SEEN), Some((75, Verdict::Finish)));
         let open = |_| Seen { open: true, ..SEEN };
         assert_eq!(ended(used, open), None);
@@ -283,17 +267,10 @@ mod tests {
 
     #[test]
     fn a_client_that_takes_nothing_of_its_answer_is_cut_off() {
-        let stalled = |_| Seen {
-            open: true,
-            blocked: true,
-            ..SEEN
-        };
+        let stalled = |_| Seen { open: true, blocked: true, ..SEEN };
         let closed = Some((60, Verdict::Close));
         assert_eq!(ended(Pulse::begin(0), stalled), closed);
-        let slow = |now| Seen {
-            written: now,
-            ..stalled(now)
-        };
+        let slow = |now| Seen { written: now, ..stalled(now) };
         assert_eq!(ended(Pulse::begin(0), slow), None);
     }
 }

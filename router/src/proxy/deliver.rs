@@ -2,22 +2,14 @@
 
 use crate::proxy::Alarm;
 use crate::proxy::flow::Flow;
-use crate::proxy::outgoing::Parcel;
-use crate::proxy::outgoing::Upgrade;
+use crate::proxy::outgoing::{Parcel, Upgrade};
 use crate::proxy::problem::Problem;
-use crate::proxy::retry::Failure;
-use crate::proxy::retry::Known;
-use crate::upstream::Lost;
-use crate::upstream::Party;
-use crate::upstream::Reply;
-use crate::upstream::Target;
-use crate::upstream::Transfer;
-use crate::upstream::Wants;
+use crate::proxy::retry::{Failure, Known};
+use crate::upstream::{Lost, Party, Reply, Target, Transfer, Wants};
 use http::Response;
 use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// Sends a request to a task, and returns its answer.
@@ -26,19 +18,9 @@ pub(crate) async fn deliver(
     parcel: &Parcel<'_>,
     target: &Rc<Target>,
 ) -> Result<Response<Box<Reply>>, Failure> {
-    let Parcel {
-        delivery,
-        upgrade,
-        transfer,
-        again,
-        ..
-    } = *parcel;
+    let Parcel { delivery, upgrade, transfer, again, .. } = *parcel;
     let client = flow.client.clone();
-    let unsent = |problem| Failure {
-        problem,
-        known: Known::Nothing,
-        reused: false,
-    };
+    let unsent = |problem| Failure { problem, known: Known::Nothing, reused: false };
     let connected = {
         let wants = Wants {
             watch: &client.worker.watch,
@@ -55,17 +37,10 @@ pub(crate) async fn deliver(
     };
     let lease = connected.map_err(|_| unsent(Problem::Unreachable))?;
     let reused = lease.reused;
-    let last = |problem| Failure {
-        problem,
-        known: Known::Final,
-        reused,
-    };
+    let last = |problem| Failure { problem, known: Known::Final, reused };
     let mut reply = lease.send(&(&*flow, parcel)).map_err(last)?;
     flow.ask();
-    let mut deadline = Deadline {
-        asked: client.worker.watch.now(),
-        alarm: None,
-    };
+    let mut deadline = Deadline { asked: client.worker.watch.now(), alarm: None };
     let head = poll_fn(|cx| match reply.poll_head(cx) {
         Poll::Ready(head) => Poll::Ready(head.map_err(|lost| failure(&lost, transfer, reused))),
         Poll::Pending => deadline.poll(flow, parcel, cx).map(last).map(Err),
@@ -95,11 +70,7 @@ fn failure(lost: &Lost, transfer: Option<&Rc<Transfer>>, reused: bool) -> Failur
         Problem::Unreachable
     };
     tracing::debug!(error = ?lost.error, ?known, "a request was lost");
-    Failure {
-        problem,
-        known,
-        reused,
-    }
+    Failure { problem, known, reused }
 }
 
 /// The time limit for an answer. It counts from the end of the request; before, whoever keeps it from going on has a

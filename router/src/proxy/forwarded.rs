@@ -2,13 +2,10 @@
 
 use crate::filter::one_line;
 use crate::proxy::client::Client;
-use http::HeaderMap;
-use http::HeaderName;
-use http::HeaderValue;
 use http::header::FORWARDED;
+use http::{HeaderMap, HeaderName, HeaderValue};
 use ipnet::IpNet;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use weft_routes::Scheme;
 
 static FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -36,11 +33,7 @@ impl Origin {
             false => Scheme::Http,
         };
         if !is_trusted(peer) {
-            return Self {
-                client: peer,
-                scheme,
-                trusted: false,
-            };
+            return Self { client: peer, scheme, trusted: false };
         }
         let lines = headers.get_all(&FOR).iter().rev();
         let names = lines.flat_map(|line| line.to_str().unwrap_or_default().rsplit(','));
@@ -57,11 +50,7 @@ impl Origin {
             Some(proto) if proto.eq_ignore_ascii_case(b"http") => Scheme::Http,
             Some(_) | None => scheme,
         };
-        Self {
-            client,
-            scheme,
-            trusted: true,
-        }
+        Self { client, scheme, trusted: true }
     }
 
     /// Returns true for headers of a client that do not reach tasks as they are: those that the router writes, and

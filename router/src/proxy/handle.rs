@@ -1,47 +1,28 @@
 //! Answers requests: lets a task do it, or does it itself.
 
-use crate::balance::pin;
-use crate::balance::pin_value;
-use crate::balance::sets_cookie;
+use crate::balance::{pin, pin_value, sets_cookie};
 use crate::filter;
-use crate::filter::Change;
-use crate::filter::Gzip;
-use crate::filter::Refusal;
-use crate::proxy::answer::Answer;
-use crate::proxy::answer::Download;
-use crate::proxy::answer::Payload;
+use crate::filter::{Change, Gzip, Refusal};
+use crate::proxy::answer::{Answer, Download, Payload};
 use crate::proxy::client::Client;
 use crate::proxy::deliver::deliver;
-use crate::proxy::flow::Flow;
-use crate::proxy::flow::REQUEST_ID;
-use crate::proxy::member::Delivery;
-use crate::proxy::member::Member;
-use crate::proxy::member::Plan;
-use crate::proxy::outgoing::Parcel;
-use crate::proxy::outgoing::Upgrade;
-use crate::proxy::page::page;
-use crate::proxy::page::text_response;
+use crate::proxy::flow::{Flow, REQUEST_ID};
+use crate::proxy::member::{Delivery, Member, Plan};
+use crate::proxy::outgoing::{Parcel, Upgrade};
+use crate::proxy::page::{page, text_response};
 use crate::proxy::problem::Problem;
 use crate::proxy::retry::Tried;
 use crate::proxy::tunnel::tunnel;
-use crate::upstream::Reply;
-use crate::upstream::Transfer;
-use http::HeaderValue;
-use http::Request;
-use http::Response;
-use http::StatusCode;
-use http::Version;
-use http::header::EXPECT;
-use http::header::LOCATION;
-use http::header::SET_COOKIE;
+use crate::upstream::{Reply, Transfer};
+use http::header::{EXPECT, LOCATION, SET_COOKIE};
+use http::{HeaderValue, Request, Response, StatusCode, Version};
 use http_body::Body;
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
-use weft_routes::Balance;
-use weft_routes::Scheme;
+use weft_routes::{Balance, Scheme};
 
 /// Where a certificate authority looks for proofs.
 const CHALLENGES: &str = "/.well-known/acme-challenge/";
@@ -126,13 +107,7 @@ async fn answer(flow: &mut Flow, transfer: Option<&Rc<Transfer>>) -> Result<Answ
         }
         let path = found.path.as_deref();
         let upgrade = Upgrade::of(&flow.head, delivery, path.unwrap_or(flow.head.uri.path()))?;
-        let parcel = Parcel {
-            delivery,
-            path,
-            upgrade: &upgrade,
-            transfer,
-            again: tried.any(),
-        };
+        let parcel = Parcel { delivery, path, upgrade: &upgrade, transfer, again: tried.any() };
         match deliver(flow, &parcel, target).await {
             Ok(response) => return passed_on(flow, &parcel, response, target.token),
             Err(failure) => {
@@ -245,10 +220,7 @@ fn passed_on(
     Change::apply(&delivery.response_headers, headers);
     match parcel.upgrade {
         Upgrade::Header(to) if switched => {
-            headers.insert(
-                http::header::CONNECTION,
-                HeaderValue::from_static("upgrade"),
-            );
+            headers.insert(http::header::CONNECTION, HeaderValue::from_static("upgrade"));
             headers.insert(http::header::UPGRADE, to.clone());
         }
         Upgrade::Stream if switched => {

@@ -1,7 +1,6 @@
 //! States the limits for clients. All are far above what people bring.
 
-use hyper::server::conn::http1;
-use hyper::server::conn::http2;
+use hyper::server::conn::{http1, http2};
 use std::time::Duration;
 
 /// Largest head of a request, in bytes: request line and headers. Browsers send a few thousand; nginx takes
@@ -53,8 +52,7 @@ impl Limits {
 /// cost every request an allocation.
 pub(crate) fn http1() -> http1::Builder {
     let mut http = http1::Builder::new();
-    http.max_header_size(usize::from(HEAD_MAX))
-        .max_buf_size(BUFFER_MAX);
+    http.max_header_size(usize::from(HEAD_MAX)).max_buf_size(BUFFER_MAX);
     http
 }
 

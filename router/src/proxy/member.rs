@@ -2,27 +2,16 @@
 
 use crate::balance;
 use crate::balance::pin;
-use crate::filter::Change;
-use crate::filter::Users;
+use crate::filter::{Change, Users};
 use crate::proxy::Worker;
 use crate::state::RoutedService;
-use crate::upstream::Target;
-use crate::upstream::Way;
-use http::HeaderMap;
-use http::HeaderValue;
-use http::StatusCode;
+use crate::upstream::{Target, Way};
+use http::{HeaderMap, HeaderValue, StatusCode};
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use weft_routes::Action;
-use weft_routes::Balance;
-use weft_routes::Entry;
-use weft_routes::Forward;
-use weft_routes::HostPattern;
-use weft_routes::Redirect;
-use weft_routes::Route;
-use weft_routes::StickyCookie;
+use weft_routes::{Action, Balance, Entry, Forward, HostPattern, Redirect, Route, StickyCookie};
 
 /// A service that takes part in a route.
 #[derive(Debug)]
@@ -125,9 +114,7 @@ impl Delivery {
         let way = Way::new(forward.port, forward.protocol, name, forward.proxy_protocol);
         let way = Rc::new(way);
         let backends = service.backends.iter();
-        let targets: Vec<_> = backends
-            .map(|task| worker.pool.target(task, &way))
-            .collect();
+        let targets: Vec<_> = backends.map(|task| worker.pool.target(task, &way)).collect();
         let secret = |name: &String| service.secrets.get(name).map(|secret| secret.bytes());
         let turn = usize::try_from(worker.chance() >> 33).unwrap_or(0);
         Self {
@@ -168,11 +155,7 @@ impl Delivery {
     /// Chooses a task.
     pub(crate) fn choose(&self, asking: &Asking<'_>) -> Option<&Rc<Target>> {
         let targets = &self.targets;
-        let usable = |at: usize| {
-            targets
-                .get(at)
-                .is_some_and(|target| (asking.usable)(target))
-        };
+        let usable = |at: usize| targets.get(at).is_some_and(|target| (asking.usable)(target));
         let token = |at: usize| targets.get(at).map_or(0, |target| target.token);
         let open = |at: usize| targets.get(at).map_or(0, |target| target.open_requests());
         let count = targets.len();

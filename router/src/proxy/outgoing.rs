@@ -3,32 +3,16 @@
 use crate::filter;
 use crate::filter::Change;
 use crate::proxy::address::is_websocket;
-use crate::proxy::flow::Flow;
-use crate::proxy::flow::REQUEST_ID;
+use crate::proxy::flow::{Flow, REQUEST_ID};
 use crate::proxy::member::Delivery;
 use crate::proxy::problem::Problem;
-use crate::upstream::Direct;
-use crate::upstream::Question;
-use crate::upstream::Transfer;
-use crate::upstream::Upload;
+use crate::upstream::{Direct, Question, Transfer, Upload};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http::HeaderMap;
-use http::HeaderName;
-use http::HeaderValue;
-use http::Method;
-use http::Request;
-use http::Uri;
-use http::Version;
-use http::header::CONNECTION;
-use http::header::HOST;
-use http::header::SEC_WEBSOCKET_KEY;
-use http::header::TRANSFER_ENCODING;
-use http::header::UPGRADE;
+use http::header::{CONNECTION, HOST, SEC_WEBSOCKET_KEY, TRANSFER_ENCODING, UPGRADE};
 use http::request::Parts;
-use http::uri::Authority;
-use http::uri::PathAndQuery;
-use http::uri::Scheme;
+use http::uri::{Authority, PathAndQuery, Scheme};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, Version};
 use http_body::Body;
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -127,11 +111,7 @@ impl Question for (&Flow, &Parcel<'_>) {
         *request.method_mut() = method;
         *request.uri_mut() = uri;
         *request.headers_mut() = headers;
-        *request.version_mut() = if http2 {
-            Version::HTTP_2
-        } else {
-            Version::HTTP_11
-        };
+        *request.version_mut() = if http2 { Version::HTTP_2 } else { Version::HTTP_11 };
         Ok(request)
     }
 }
@@ -178,9 +158,7 @@ fn become_websocket(headers: &mut HeaderMap, flow: &Flow) {
     headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
     headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
     let version = HeaderName::from_static("sec-websocket-version");
-    headers
-        .entry(version)
-        .or_insert(HeaderValue::from_static("13"));
+    headers.entry(version).or_insert(HeaderValue::from_static("13"));
 }
 
 /// Returns path and query for the task.

@@ -4,13 +4,8 @@ use crate::proxy::answer::Payload;
 use crate::proxy::flow::Flow;
 use crate::proxy::problem::Problem;
 use bytes::Bytes;
-use http::HeaderName;
-use http::HeaderValue;
-use http::Method;
-use http::Response;
-use http::StatusCode;
-use http::header;
 use http::request::Parts;
+use http::{HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use weft_routes::normalize;
 
 /// Seconds after which a client may ask for a service again that was not ready.
@@ -43,10 +38,7 @@ pub(crate) fn page(problem: &Problem, flow: &Flow) -> Response<Payload> {
             "text/html; charset=utf-8",
             html(status, &escaped(&headline), &escaped(&text), &escaped(id)),
         ),
-        Form::Json => (
-            "application/problem+json",
-            json(status, &headline, &text, id),
-        ),
+        Form::Json => ("application/problem+json", json(status, &headline, &text, id)),
         Form::Grpc => ("application/grpc", String::new()),
     };
     let mut response = text_response(status, &flow.head, kind, body);
@@ -165,9 +157,7 @@ fn quoted(text: &str) -> String {
 }
 
 fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('"', "&quot;")
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
 }
 
 #[cfg(test)]

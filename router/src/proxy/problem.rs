@@ -1,7 +1,6 @@
 //! Names the reasons why the router answers a request itself.
 
-use http::HeaderValue;
-use http::StatusCode;
+use http::{HeaderValue, StatusCode};
 
 /// Why a task does not answer a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,14 +91,12 @@ impl Problem {
                 "Nothing is served here",
                 format!("No service has a route for this address at {host}."),
             ),
-            Problem::Denied(_) => (
-                "The request is refused",
-                format!("The service {service} does not take it."),
-            ),
-            Problem::Unauthorized(_) => (
-                "Please sign in",
-                format!("The service {service} needs a name and a password."),
-            ),
+            Problem::Denied(_) => {
+                ("The request is refused", format!("The service {service} does not take it."))
+            }
+            Problem::Unauthorized(_) => {
+                ("Please sign in", format!("The service {service} needs a name and a password."))
+            }
             Problem::TooMany(seconds) => (
                 "Too many requests",
                 format!("The service {service} takes your next one in {seconds} s."),
@@ -112,10 +109,9 @@ impl Problem {
                 "The request did not arrive in time",
                 String::from("Its body stopped on the way. Send it again."),
             ),
-            Problem::Busy => (
-                "Too many people sign in right now",
-                String::from("Try again in a moment."),
-            ),
+            Problem::Busy => {
+                ("Too many people sign in right now", String::from("Try again in a moment."))
+            }
             Problem::NoTask => (
                 "The service is not ready",
                 format!("No task of {service} takes requests right now. Try again in a moment."),
@@ -128,10 +124,9 @@ impl Problem {
                 "The service answered wrongly",
                 format!("What {service} sent is not valid HTTP. Is its port the right one?"),
             ),
-            Problem::TimedOut => (
-                "The service took too long",
-                format!("{service} did not answer in time."),
-            ),
+            Problem::TimedOut => {
+                ("The service took too long", format!("{service} did not answer in time."))
+            }
         };
         (String::from(headline), text)
     }

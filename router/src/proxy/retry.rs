@@ -24,10 +24,7 @@ pub(crate) struct Budget {
 
 impl Default for Budget {
     fn default() -> Self {
-        Self {
-            saved: Cell::new(SAVED_MAX),
-            at: Cell::new(0),
-        }
+        Self { saved: Cell::new(SAVED_MAX), at: Cell::new(0) }
     }
 }
 
@@ -110,11 +107,7 @@ impl Tried {
         budget: &Budget,
         now: u64,
     ) -> Result<(), Problem> {
-        let Failure {
-            problem,
-            known,
-            reused,
-        } = failure;
+        let Failure { problem, known, reused } = failure;
         self.times += 1;
         // A request that ends its task must not end them all.
         let deadly = known == Known::All && !reused;

@@ -2,16 +2,12 @@
 
 use crate::balance::Shares;
 use crate::proxy::Worker;
-use crate::proxy::address::Address;
-use crate::proxy::address::is_websocket;
+use crate::proxy::address::{Address, is_websocket};
 use crate::proxy::flow::Flow;
-use crate::proxy::member::Asking;
-use crate::proxy::member::Member;
-use crate::proxy::member::Usable;
+use crate::proxy::member::{Asking, Member, Usable};
 use crate::proxy::problem::Problem;
 use crate::proxy::retry::Tried;
-use crate::state::RoutedService;
-use crate::state::State;
+use crate::state::{RoutedService, State};
 use crate::upstream::Target;
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -20,8 +16,7 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 use weft_proto::assignment::HttpRouterRecord;
-use weft_routes::Entry;
-use weft_routes::Request;
+use weft_routes::{Entry, Request};
 
 /// One state of the routes, with what this thread has prepared for them.
 pub(crate) struct Routes {
@@ -49,10 +44,7 @@ pub(crate) struct Found {
 impl Routes {
     /// Looks at a state.
     pub(crate) fn new(state: Arc<State>) -> Self {
-        Self {
-            state,
-            groups: RefCell::default(),
-        }
+        Self { state, groups: RefCell::default() }
     }
 
     /// Returns true if it is a view of this state.
@@ -71,11 +63,7 @@ impl Routes {
         let worker = &flow.client.worker;
         let server_name = flow.client.connection.server_name.as_deref();
         let Address { host, path } = Address::read(head, server_name)?;
-        let method = if is_websocket(head) {
-            "GET"
-        } else {
-            head.method.as_str()
-        };
+        let method = if is_websocket(head) { "GET" } else { head.method.as_str() };
         let group = self.group(
             &Request {
                 scheme: flow.origin.scheme,
@@ -92,12 +80,7 @@ impl Routes {
             Cow::Borrowed(_) => None,
             Cow::Owned(path) => Some(path),
         };
-        Ok(Found {
-            routes: self,
-            member,
-            target,
-            path,
-        })
+        Ok(Found { routes: self, member, target, path })
     }
 
     fn group(&self, request: &Request<'_>, worker: &Worker) -> Option<Rc<Group>> {
@@ -105,34 +88,23 @@ impl Routes {
         let place = std::ptr::from_ref(entries.first()?).addr();
         let mut groups = self.groups.borrow_mut();
         let group = groups.entry((place, entries.len()));
-        Some(
-            group
-                .or_insert_with(|| Rc::new(Group::new(entries, worker)))
-                .clone(),
-        )
+        Some(group.or_insert_with(|| Rc::new(Group::new(entries, worker))).clone())
     }
 }
 
 impl fmt::Debug for Routes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let State { revision, .. } = &*self.state;
-        f.debug_struct("Routes")
-            .field("revision", revision)
-            .finish_non_exhaustive()
+        f.debug_struct("Routes").field("revision", revision).finish_non_exhaustive()
     }
 }
 
 impl Group {
     fn new(entries: &[Entry<Arc<RoutedService>>], worker: &Worker) -> Self {
-        let members = entries
-            .iter()
-            .map(|entry| Rc::new(Member::new(entry, worker)));
+        let members = entries.iter().map(|entry| Rc::new(Member::new(entry, worker)));
         let members: Vec<Rc<Member>> = members.collect();
         let weights = members.iter().map(|member| member.weight()).collect();
-        Self {
-            members,
-            shares: Shares::new(weights, worker.chance()),
-        }
+        Self { members, shares: Shares::new(weights, worker.chance()) }
     }
 
     fn choose(
@@ -149,12 +121,8 @@ impl Group {
         let usable: [Usable<'_>; 2] = [&rested, &left];
         let mut chosen = None;
         for usable in usable {
-            let asking = Asking {
-                client: flow.origin.client,
-                headers: &flow.head.headers,
-                chance,
-                usable,
-            };
+            let asking =
+                Asking { client: flow.origin.client, headers: &flow.head.headers, chance, usable };
             let (member, target) = self.choose_of(&asking).ok_or(Problem::NoRoute)?;
             let done = target.is_some() || member.delivery().is_none();
             chosen = Some((member, target));
@@ -168,9 +136,7 @@ impl Group {
     fn choose_of(&self, asking: &Asking<'_>) -> Option<(Rc<Member>, Option<Rc<Target>>)> {
         let first = self.members.first()?;
         for member in &self.members {
-            let pinned = member
-                .delivery()
-                .and_then(|delivery| delivery.pinned(asking));
+            let pinned = member.delivery().and_then(|delivery| delivery.pinned(asking));
             if let Some(target) = pinned {
                 return Some((member.clone(), Some(target.clone())));
             }
@@ -178,9 +144,7 @@ impl Group {
         let member = match self.members.len() {
             1 => first,
             _ => {
-                let key = first
-                    .delivery()
-                    .and_then(|delivery| delivery.key_of(asking));
+                let key = first.delivery().and_then(|delivery| delivery.key_of(asking));
                 let turn = key.map_or_else(|| self.shares.next(), |key| self.shares.by_key(key));
                 turn.and_then(|at| self.members.get(at)).unwrap_or(first)
             }

@@ -6,13 +6,11 @@
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use hyper::rt::Executor;
-use std::cell::Cell;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Context;
-use std::task::Poll;
+use std::task::{Context, Poll};
 
 /// A stream, or the connection itself.
 type Part = Pin<Box<dyn Future<Output = ()>>>;
@@ -45,12 +43,7 @@ impl<C: Future + 'static> WithStreams<C> {
             poll_fn(|cx| driven.borrow_mut().as_mut().poll(cx).map(drop)).await;
             end.set(true);
         });
-        Self {
-            connection,
-            ended,
-            opened,
-            parts: FuturesUnordered::from_iter([drive]),
-        }
+        Self { connection, ended, opened, parts: FuturesUnordered::from_iter([drive]) }
     }
 
     /// Tells the connection something.
@@ -98,11 +91,7 @@ mod tests {
                 ran.set(ran.get() + 1);
                 inner.execute(async move { ran.set(ran.get() + 1) });
             });
-            if left == 0 {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
+            if left == 0 { Poll::Ready(()) } else { Poll::Pending }
         })
     }
 

@@ -1,12 +1,9 @@
 //! Wakes tasks whose time is over, with one timer for all connections and requests of a thread.
 
-use std::cell::Cell;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::Context;
-use std::task::Poll;
-use std::task::Waker;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -73,12 +70,7 @@ impl Watch {
     }
 
     fn enter(&self, limit: Duration, at_shutdown: bool) -> Alarm {
-        let entry = Entry {
-            due: self.due(limit),
-            waker: None,
-            flag: None,
-            at_shutdown,
-        };
+        let entry = Entry { due: self.due(limit), waker: None, flag: None, at_shutdown };
         let mut alarms = self.0.alarms.borrow_mut();
         let Alarms { entries, free } = &mut *alarms;
         let slot = match free.pop() {
@@ -93,10 +85,7 @@ impl Watch {
                 entries.len() - 1
             }
         };
-        Alarm {
-            watch: self.clone(),
-            slot,
-        }
+        Alarm { watch: self.clone(), slot }
     }
 
     fn due(&self, limit: Duration) -> u64 {

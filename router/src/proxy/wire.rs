@@ -1,21 +1,14 @@
 //! Counts what goes through a client's connection, and recognizes HTTP/2 by its first bytes.
 
-use bytes::Bytes;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use std::io;
 use std::io::IoSlice;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::task::Context;
-use std::task::Poll;
-use std::task::ready;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWrite;
-use tokio::io::ReadBuf;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 /// What an HTTP/2 client begins with (RFC 9113, 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -73,11 +66,7 @@ pub(crate) struct Wire<I> {
 impl<I> Wire<I> {
     /// Wraps a connection.
     pub(crate) fn new(io: I) -> Self {
-        Self {
-            io,
-            first: Bytes::new(),
-            traffic: Arc::default(),
-        }
+        Self { io, first: Bytes::new(), traffic: Arc::default() }
     }
 
     /// What goes through it.
@@ -168,12 +157,7 @@ mod tests {
     async fn http2_is_recognized_and_no_byte_is_lost() {
         let http2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\nframes";
         assert_eq!(recognized(http2).await, (true, http2.to_vec()));
-        for other in [
-            &b"PRI * HTTP/1.1\r\n\r\n"[..],
-            b"P",
-            b"",
-            b"GET / HTTP/1.1\r\n",
-        ] {
+        for other in [&b"PRI * HTTP/1.1\r\n\r\n"[..], b"P", b"", b"GET / HTTP/1.1\r\n"] {
             assert_eq!(recognized(other).await, (false, other.to_vec()));
         }
     }

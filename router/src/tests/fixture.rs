@@ -1,35 +1,22 @@
 //! Makes a router with its daemon, tasks and clients.
 
 use crate::control::read_frame;
-use crate::router::Router;
-use crate::router::RouterError;
+use crate::router::{Router, RouterError};
 use crate::tls::fixture::now;
 use prost::Message;
-use std::io;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::process;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+use std::{io, process};
 use tempfile::TempDir;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWrite;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
-use tokio::net::UnixStream;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Assignments;
-use weft_proto::assignment::HttpRouterRecord;
+use weft_proto::assignment::{Assignment, AssignmentKey, Assignments, HttpRouterRecord};
 use weft_proto::wire;
 
 /// Most connections of a router in tests.

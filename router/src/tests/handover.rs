@@ -1,14 +1,9 @@
 //! A new process takes over from an earlier one.
 
-use super::fixture::TestRouter;
-use super::fixture::get;
-use super::fixture::task;
-use super::fixture::until;
+use super::fixture::{TestRouter, get, task, until};
 use crate::fixture::service;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use weft_proto::assignment::Assignment;
 
 #[tokio::test]
@@ -20,10 +15,7 @@ async fn no_connection_is_refused_or_reset_while_a_new_process_takes_over() {
     earlier.reset(routes()).await;
 
     let http = earlier.settings.port;
-    let (answered, done) = (
-        Arc::new(AtomicUsize::new(0)),
-        Arc::new(AtomicBool::new(false)),
-    );
+    let (answered, done) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
     let client = || {
         let (answered, done) = (Arc::clone(&answered), Arc::clone(&done));
         tokio::spawn(async move {

@@ -1,40 +1,21 @@
 //! Clients get certificates, or reach tasks that have their own.
 
-use super::fixture::CEILING;
-use super::fixture::TestRouter;
-use super::fixture::answer;
-use super::fixture::get;
-use super::fixture::get_over;
-use super::fixture::task;
-use crate::fixture::named;
-use crate::fixture::secret;
-use crate::fixture::service;
-use crate::tls::fixture::Made;
-use crate::tls::fixture::make;
-use rustls::ALL_VERSIONS;
-use rustls::ClientConfig;
-use rustls::RootCertStore;
-use rustls::ServerConfig;
-use rustls::SupportedProtocolVersion;
+use super::fixture::{CEILING, TestRouter, answer, get, get_over, task};
+use crate::fixture::{named, secret, service};
+use crate::tls::fixture::{Made, make};
 use rustls::crypto::aws_lc_rs::default_provider;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::version::TLS12;
+use rustls::{ALL_VERSIONS, ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::io::DuplexStream;
-use tokio::io::copy_bidirectional;
-use tokio::io::duplex;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, copy_bidirectional, duplex};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 use weft_proto::assignment::Assignment;
 
 /// What a client of some years ago knows.
@@ -64,9 +45,7 @@ impl Client<'_> {
         let (here, mut there) = duplex(50);
         tokio::spawn(async move { copy_bidirectional(&mut there, &mut stream).await });
         let name = host.to_owned().try_into().unwrap();
-        TlsConnector::from(Arc::new(config))
-            .connect(name, here)
-            .await
+        TlsConnector::from(Arc::new(config)).connect(name, here).await
     }
 }
 
@@ -88,50 +67,25 @@ async fn each_host_has_its_certificate_and_a_new_one_breaks_no_connection() {
     let mut router = TestRouter::start().await;
     let port = task("one").await;
     let (one, two) = (make(&["a.test"], 0), make(&["*.b.test"], 0));
-    let both = [
-        shop(1, "a.test", port, 1, &one),
-        shop(2, "*.b.test", port, 1, &two),
-    ];
+    let both = [shop(1, "a.test", port, 1, &one), shop(2, "*.b.test", port, 1, &two)];
     let report = router.reset(both.concat()).await;
     assert_eq!(report.problems, []);
-    let client = |trusts| Client {
-        port: router.settings.tls_port,
-        trusts,
-        versions: ALL_VERSIONS,
-    };
+    let client = |trusts| Client { port: router.settings.tls_port, trusts, versions: ALL_VERSIONS };
     let first = client(&one).connect("a.test").await.unwrap();
     assert_eq!(first.get_ref().1.alpn_protocol(), Some(&b"http/1.1"[..]));
-    let old = Client {
-        versions: &OLD_VERSIONS,
-        ..client(&two)
-    };
+    let old = Client { versions: &OLD_VERSIONS, ..client(&two) };
     let second = old.connect("x.b.test").await.unwrap();
-    assert!(
-        get_over(second, "x.b.test")
-            .await
-            .unwrap()
-            .contains(" 200 ")
-    );
+    assert!(get_over(second, "x.b.test").await.unwrap().contains(" 200 "));
     let unknown = client(&one).connect("c.test").await.unwrap_err();
-    assert!(
-        unknown.to_string().contains("UnrecognisedName"),
-        "{unknown}"
-    );
+    assert!(unknown.to_string().contains("UnrecognisedName"), "{unknown}");
     let plain = get(router.settings.tls_port, "a.test").await.unwrap();
-    assert!(
-        plain.starts_with("HTTP/1.1 400 ") && plain.contains("HTTPS"),
-        "{plain}"
-    );
+    assert!(plain.starts_with("HTTP/1.1 400 ") && plain.contains("HTTPS"), "{plain}");
 
     let (new, rest) = (make(&["a.test"], 0), make(&["c.test"], 0));
     let (tls_port, changes) = (router.settings.tls_port, shop(1, "a.test", port, 2, &new));
     let with_default = [changes, shop(3, "", port, 1, &rest)].concat();
     router.change(with_default, vec![]).await;
-    let client = |trusts| Client {
-        port: tls_port,
-        trusts,
-        versions: ALL_VERSIONS,
-    };
+    let client = |trusts| Client { port: tls_port, trusts, versions: ALL_VERSIONS };
     assert!(client(&one).connect("a.test").await.is_err());
     assert!(client(&new).connect("a.test").await.is_ok());
     assert!(client(&rest).connect("c.test").await.is_ok());
@@ -158,10 +112,7 @@ async fn task_with_tls(made: &Made) -> u16 {
             header.push(char::from(stream.read_u8().await.unwrap()));
         }
         assert!(header.starts_with("PROXY TCP4 127.0.0.1 "), "{header}");
-        let mut stream = TlsAcceptor::from(Arc::new(config))
-            .accept(stream)
-            .await
-            .unwrap();
+        let mut stream = TlsAcceptor::from(Arc::new(config)).accept(stream).await.unwrap();
         drop(answer(&mut stream, "own").await);
         drop(stream.shutdown().await);
     });
@@ -181,11 +132,7 @@ async fn a_task_may_end_tls_itself() {
     ];
     let record = service(1, &labels, &[1]);
     router.reset(vec![Assignment::HttpService(record)]).await;
-    let client = Client {
-        port: router.settings.tls_port,
-        trusts: &made,
-        versions: ALL_VERSIONS,
-    };
+    let client = Client { port: router.settings.tls_port, trusts: &made, versions: ALL_VERSIONS };
     let mut stream = client.connect("a.test").await.unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
     stream.flush().await.unwrap();

@@ -1,15 +1,11 @@
 //! A certificate authority gets the proof of host names, whatever their routes do with others.
 
-use super::fixture::TestRouter;
-use super::fixture::answer_to;
-use crate::fixture::named;
-use crate::fixture::secret;
-use crate::fixture::service;
+use super::fixture::{TestRouter, answer_to};
+use crate::fixture::{named, secret, service};
 use crate::tls::ACME_TLS;
 use crate::tls::fixture::make;
-use rustls::ClientConfig;
-use rustls::RootCertStore;
 use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::{ClientConfig, RootCertStore};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use tokio::net::TcpStream;
@@ -47,9 +43,7 @@ async fn proofs_come_before_redirects_and_passwords() {
         token: "abc".to_owned(),
         answer: "abc.thumbprint".to_owned(),
     }];
-    let report = router
-        .reset(vec![Assignment::HttpService(record.clone())])
-        .await;
+    let report = router.reset(vec![Assignment::HttpService(record.clone())]).await;
     let problems = report.problems.iter().map(|problem| &*problem.message);
     let problems: Vec<&str> = problems.collect();
     assert_eq!(problems, ["there is no certificate for a.test"]);

@@ -1,23 +1,14 @@
 //! The daemon says what is routed, and hears what became of it.
 
-use super::fixture::CEILING;
-use super::fixture::TestRouter;
-use super::fixture::get;
-use super::fixture::get_over;
-use super::fixture::task;
-use super::fixture::until;
+use super::fixture::{CEILING, TestRouter, get, get_over, task, until};
 use crate::fixture::service;
-use std::net::Ipv4Addr;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
-use tokio::net::UnixStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 use weft_proto::ServiceId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
+use weft_proto::assignment::{Assignment, AssignmentKey};
 
 /// A service with one task on a port of this machine.
 fn web(host: &str, port: u16) -> Assignment {
@@ -40,16 +31,8 @@ async fn an_answered_update_is_in_force_and_outlives_the_daemon() {
     assert!(get(http, "b.test").await.unwrap().contains(" 200 "));
 
     // Whoever sends nonsense is disconnected, and so is a daemon that another one replaces.
-    let mode = |name| {
-        std::fs::metadata(router.dir().join(name))
-            .unwrap()
-            .permissions()
-            .mode()
-    };
-    assert_eq!(
-        (mode("") & 0o777, mode("control.sock") & 0o777),
-        (0o700, 0o600)
-    );
+    let mode = |name| std::fs::metadata(router.dir().join(name)).unwrap().permissions().mode();
+    assert_eq!((mode("") & 0o777, mode("control.sock") & 0o777), (0o700, 0o600));
     let mut earlier = router.connect_again().await;
     let mut rest = Vec::new();
     let end = timeout(CEILING, earlier.read_to_end(&mut rest)).await;
@@ -70,47 +53,31 @@ async fn a_port_in_use_is_named_and_tried_again_while_the_other_one_works() {
     let (http, https) = (router.settings.port, router.settings.tls_port);
     let other = TcpListener::bind((Ipv4Addr::UNSPECIFIED, https)).unwrap();
     let port = task("one").await.to_string();
-    let labels = [
-        ("weft.http.host", "a.test"),
-        ("weft.http.port", &port),
-        ("weft.http.tls", "shop"),
-    ];
+    let labels =
+        [("weft.http.host", "a.test"), ("weft.http.port", &port), ("weft.http.tls", "shop")];
     let mut record = service(1, &labels, &[1]);
     record.secrets.push(crate::fixture::named("shop", 1));
     let report = router.reset(vec![Assignment::HttpService(record)]).await;
     let error = |port: u16| {
         let mut ports = report.ports.iter();
-        ports
-            .find(|one| one.port == u32::from(port))
-            .unwrap()
-            .error
-            .clone()
+        ports.find(|one| one.port == u32::from(port)).unwrap().error.clone()
     };
     assert_eq!(error(http), "");
-    assert_eq!(
-        error(https),
-        format!("port {https} is in use by another program")
-    );
+    assert_eq!(error(https), format!("port {https} is in use by another program"));
     assert!(get(http, "a.test").await.unwrap().contains(" 200 "));
     drop(other);
     let open = |report: &weft_proto::wire::RouterReport| {
         report.ports.iter().all(|one| one.error.is_empty())
     };
     router.report_with(open).await;
-    assert!(
-        TcpStream::connect((Ipv4Addr::LOCALHOST, https))
-            .await
-            .is_ok()
-    );
+    assert!(TcpStream::connect((Ipv4Addr::LOCALHOST, https)).await.is_ok());
     router.end().await;
 }
 
 #[tokio::test]
 async fn a_revision_is_drained_once_the_requests_to_its_gone_tasks_have_ended() {
     let mut router = TestRouter::start().await;
-    let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
-        .await
-        .unwrap();
+    let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let slow = listener.local_addr().unwrap().port();
     router.reset(vec![web("a.test", slow)]).await;
     let http = router.settings.port;
@@ -123,9 +90,7 @@ async fn a_revision_is_drained_once_the_requests_to_its_gone_tasks_have_ended() 
     assert_eq!((report.revision, report.drained_revision), (2, 1));
     tokio::spawn(super::fixture::answer(stream, "slow"));
     assert!(client.await.unwrap().contains("slow"));
-    router
-        .report_with(|report| report.drained_revision == 2)
-        .await;
+    router.report_with(|report| report.drained_revision == 2).await;
     router.end().await;
 }
 
@@ -136,9 +101,7 @@ async fn only_trusted_proxies_name_the_client() {
     router.reset(vec![web("a.test", port)]).await;
     let http = router.settings.port;
     let through_proxy = async || {
-        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, http))
-            .await
-            .unwrap();
+        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, http)).await.unwrap();
         let header = b"PROXY TCP4 192.0.2.7 192.0.2.1 5000 80\r\n";
         stream.write_all(header).await.unwrap();
         get_over(stream, "a.test").await.unwrap_or_default()

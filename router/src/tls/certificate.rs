@@ -2,17 +2,12 @@
 
 use rustls::client::verify_server_name;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::ServerName;
-use rustls::pki_types::SubjectPublicKeyInfoDer;
-use rustls::pki_types::pem;
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, SubjectPublicKeyInfoDer, pem};
 use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
 use std::sync::Arc;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 use weft_routes::HostPattern;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
@@ -85,10 +80,7 @@ impl Certificate {
         let leaf = parse(leaf)?;
         let validity = leaf.validity();
         Ok(Self {
-            valid: (
-                validity.not_before.timestamp(),
-                validity.not_after.timestamp(),
-            ),
+            valid: (validity.not_before.timestamp(), validity.not_after.timestamp()),
             names: names(&leaf),
             key: Arc::new(CertifiedKey::new(chain.clone(), key)),
         })
@@ -122,9 +114,8 @@ impl Certificate {
         let leaf = self.key.end_entity_cert();
         let leaf = leaf.and_then(ParsedCertificate::try_from).ok();
         let name = ServerName::try_from(host).ok();
-        let fits = leaf
-            .zip(name)
-            .is_some_and(|(leaf, name)| verify_server_name(&leaf, &name).is_ok());
+        let fits =
+            leaf.zip(name).is_some_and(|(leaf, name)| verify_server_name(&leaf, &name).is_ok());
         (!fits).then(|| {
             Flaw::OtherNames(match self.names.is_empty() {
                 true => "a common name, which clients do not look at,".to_owned(),
@@ -173,9 +164,7 @@ fn in_order(
 
 fn names(certificate: &X509Certificate<'_>) -> Vec<String> {
     let names = certificate.subject_alternative_name().ok().flatten();
-    let names = names
-        .into_iter()
-        .flat_map(|names| &names.value.general_names);
+    let names = names.into_iter().flat_map(|names| &names.value.general_names);
     let mut found = Vec::new();
     for name in names {
         if let GeneralName::DNSName(name) = name {

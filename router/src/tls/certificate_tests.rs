@@ -1,9 +1,6 @@
 use super::*;
-use crate::tls::fixture::make;
-use crate::tls::fixture::make_with;
-use crate::tls::fixture::now;
-use rcgen::KeyPair;
-use rcgen::PKCS_RSA_SHA256;
+use crate::tls::fixture::{make, make_with, now};
+use rcgen::{KeyPair, PKCS_RSA_SHA256};
 use std::time::Duration;
 
 fn read(text: &str) -> Result<Certificate, CertificateError> {
@@ -65,15 +62,9 @@ fn what_cannot_be_used_says_why() {
     let (own, key) = (&made.certificate, &made.key);
     assert_eq!(why(key.clone()), CertificateError::NoCertificate);
     assert_eq!(why(own.clone()), CertificateError::NoKey);
-    assert_eq!(
-        why(format!("{own}{}", other.key)),
-        CertificateError::OtherKey
-    );
+    assert_eq!(why(format!("{own}{}", other.key)), CertificateError::OtherKey);
     let encrypted = key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
-    assert_eq!(
-        why(format!("{own}{encrypted}")),
-        CertificateError::EncryptedKey
-    );
+    assert_eq!(why(format!("{own}{encrypted}")), CertificateError::EncryptedKey);
     let damaged = own.replace("MII", "???");
     assert_eq!(why(format!("{damaged}{key}")), CertificateError::Damaged);
     assert_eq!(why("hello".to_owned()), CertificateError::NoCertificate);

@@ -2,17 +2,13 @@
 
 use super::certificate::Certificate;
 use super::in_force::InForce;
-use super::names::Names;
-use super::names::Scope;
-use super::names::show;
+use super::names::{Names, Scope, show};
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
-use rustls::server::ClientHello;
-use rustls::server::ResolvesServerCert;
+use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::SystemTime;
 use weft_routes::HostPattern;
@@ -38,19 +34,13 @@ impl Certificates {
         proofs: HashMap<String, Arc<CertifiedKey>>,
         now: SystemTime,
     ) -> Self {
-        let mut all = Self {
-            proofs,
-            ..Self::default()
-        };
+        let mut all = Self { proofs, ..Self::default() };
         let rank = |one: &Certificate| (one.flaw_of_time(now).is_none(), one.expires());
         for (scope, certificate) in services.flat_map(|used| &used.certificates) {
             let expires = all.expiry.entry(show(scope)).or_insert(i64::MIN);
             *expires = certificate.expires().max(*expires);
             let new = rank(certificate);
-            all.names
-                .insert(scope.clone(), Arc::clone(certificate), |old| {
-                    rank(old) >= new
-                });
+            all.names.insert(scope.clone(), Arc::clone(certificate), |old| rank(old) >= new);
         }
         all
     }
@@ -102,9 +92,7 @@ pub(crate) fn server_config(
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(Resolver(Arc::clone(certificates))));
-    config.alpn_protocols = [b"h2", &b"http/1.1"[..], ACME_TLS]
-        .map(<[u8]>::to_vec)
-        .into();
+    config.alpn_protocols = [b"h2", &b"http/1.1"[..], ACME_TLS].map(<[u8]>::to_vec).into();
     config.ticketer = aws_lc_rs::Ticketer::new()?;
     Ok(Arc::new(config))
 }

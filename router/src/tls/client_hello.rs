@@ -111,10 +111,8 @@ fn host_name(bytes: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rustls::ClientConfig;
-    use rustls::ClientConnection;
-    use rustls::RootCertStore;
     use rustls::crypto::aws_lc_rs::default_provider;
+    use rustls::{ClientConfig, ClientConnection, RootCertStore};
     use std::sync::Arc;
 
     /// The first bytes of a real client.

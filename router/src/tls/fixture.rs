@@ -1,15 +1,8 @@
 //! Makes certificates for tests.
 
-use rcgen::BasicConstraints;
-use rcgen::CertificateParams;
-use rcgen::CertifiedIssuer;
-use rcgen::DnType;
-use rcgen::IsCa;
-use rcgen::KeyPair;
-use std::time::Duration;
-use std::time::SystemTime;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use std::time::{Duration, SystemTime};
+use weft_proto::time::{Clock, SystemClock};
 
 /// A certificate of its own issuer, with that one's certificate, and the key. PEM.
 pub(crate) struct Made {
@@ -38,9 +31,7 @@ pub(crate) fn make(hosts: &[&str], from_day: i64) -> Made {
 pub(crate) fn make_with(hosts: &[&str], from_day: i64, key: &KeyPair) -> Made {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params
-        .distinguished_name
-        .push(DnType::CommonName, "Issuer of tests");
+    params.distinguished_name.push(DnType::CommonName, "Issuer of tests");
     let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
     let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
     let mut params = CertificateParams::new(hosts).unwrap();

@@ -1,19 +1,12 @@
 //! Decides which certificates the routes of a service use.
 
-use super::certificate::Certificate;
-use super::certificate::CertificateError;
-use super::names::Scope;
-use super::names::show;
-use super::secrets::SecretVersion;
-use super::secrets::Secrets;
+use super::certificate::{Certificate, CertificateError};
+use super::names::{Scope, show};
+use super::secrets::{SecretVersion, Secrets};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
-use weft_routes::Certificate as Source;
-use weft_routes::HostPattern;
-use weft_routes::Route;
-use weft_routes::ordered_hosts;
-use weft_routes::ordered_name;
+use weft_routes::{Certificate as Source, HostPattern, Route, ordered_hosts, ordered_name};
 
 /// The certificates of a service, by the names that they are for.
 #[derive(Debug, Default)]
@@ -70,9 +63,7 @@ impl InForce {
 
     /// Returns true if the same certificates were in force before. `None`: there were none.
     pub(crate) fn are_those_of(&self, earlier: Option<&InForce>) -> bool {
-        let earlier = earlier
-            .into_iter()
-            .flat_map(|earlier| &earlier.certificates);
+        let earlier = earlier.into_iter().flat_map(|earlier| &earlier.certificates);
         let by_identity = |(scope, used)| (scope, Arc::as_ptr(used));
         let now = self.certificates.iter().map(by_identity);
         now.eq(earlier.map(by_identity))
@@ -109,16 +100,13 @@ fn choose(
     let flaw = match &new {
         None => Some("the secret has not arrived yet".to_owned()),
         Some(Err(error)) => Some(error.to_string()),
-        Some(Ok(new)) => flaw_of_name(new)
-            .or_else(|| new.flaw_of_time(now))
-            .map(|flaw| flaw.to_string()),
+        Some(Ok(new)) => {
+            flaw_of_name(new).or_else(|| new.flaw_of_time(now)).map(|flaw| flaw.to_string())
+        }
     };
     let new = new.and_then(Result::ok);
     let Some(flaw) = flaw else {
-        return Chosen {
-            certificate: new,
-            problem: None,
-        };
+        return Chosen { certificate: new, problem: None };
     };
     let sound =
         |one: &&Arc<Certificate>| flaw_of_name(one).is_none() && one.flaw_of_time(now).is_none();
@@ -129,10 +117,7 @@ fn choose(
             let outdated = flaw_of_name(&new).is_none();
             // Its time is looked at again and again.
             let problem = (!outdated).then_some(flaw);
-            return Chosen {
-                certificate: Some(new),
-                problem,
-            };
+            return Chosen { certificate: Some(new), problem };
         }
         (None, None) => (earlier.cloned(), earlier.is_some()),
     };
@@ -140,10 +125,7 @@ fn choose(
         true => format!("{flaw}; the earlier one stays in use"),
         false => flaw,
     };
-    Chosen {
-        certificate,
-        problem: Some(problem),
-    }
+    Chosen { certificate, problem: Some(problem) }
 }
 
 #[cfg(test)]

@@ -1,15 +1,9 @@
 use super::*;
-use crate::tls::fixture::make;
-use crate::tls::fixture::now;
+use crate::tls::fixture::{make, now};
 use std::time::Duration;
 use weft_proto::SecretOrConfigId;
 use weft_proto::object::Data;
-use weft_routes::Action;
-use weft_routes::Dialect;
-use weft_routes::Forward;
-use weft_routes::HostPattern;
-use weft_routes::Matches;
-use weft_routes::Tls;
+use weft_routes::{Action, Dialect, Forward, HostPattern, Matches, Tls};
 
 /// A service with one HTTPS route, whose secret changes.
 struct Service {
@@ -20,11 +14,7 @@ struct Service {
 
 impl Service {
     fn new() -> Self {
-        Self {
-            secrets: Secrets::default(),
-            version: 0,
-            used: InForce::default(),
-        }
+        Self { secrets: Secrets::default(), version: 0, used: InForce::default() }
     }
 
     /// Sets another certificate, and returns the problems.
@@ -44,10 +34,7 @@ impl Service {
     }
 
     fn expires(&self) -> Option<i64> {
-        self.used
-            .certificates
-            .get(&scope())
-            .map(|one| one.expires())
+        self.used.certificates.get(&scope()).map(|one| one.expires())
     }
 }
 
@@ -60,15 +47,9 @@ fn route() -> Route {
         name: String::new(),
         dialect: Dialect::Weft,
         service_cluster: None,
-        matches: Matches {
-            hosts: scope().into_iter().collect(),
-            ..Matches::default()
-        },
+        matches: Matches { hosts: scope().into_iter().collect(), ..Matches::default() },
         tls: Some(Tls {
-            certificate: Source::Secret {
-                certificate: "shop".to_owned(),
-                key: None,
-            },
+            certificate: Source::Secret { certificate: "shop".to_owned(), key: None },
             redirect: None,
         }),
         action: Action::Forward(Box::new(Forward::to(80))),
@@ -98,10 +79,7 @@ fn a_certificate_that_is_no_good_leaves_the_earlier_one_in_use() {
         assert_eq!(service.expires(), Some(first));
     }
     // What is not valid yet takes over when its time has come.
-    assert_eq!(
-        service.update(make(&["a.test"], 1).bundle(), now()).len(),
-        1
-    );
+    assert_eq!(service.update(make(&["a.test"], 1).bundle(), now()).len(), 1);
     let tomorrow = now() + Duration::from_secs(25 * 3600);
     assert_eq!(service.read(tomorrow), [] as [&str; 0]);
     assert!(service.expires().unwrap() > first);
@@ -120,11 +98,7 @@ fn a_bad_certificate_is_better_than_none_and_named_as_a_problem() {
 #[test]
 fn a_certificate_that_expires_in_use_becomes_a_problem() {
     let mut service = Service::new();
-    assert!(
-        service
-            .update(make(&["a.test"], 0).bundle(), now())
-            .is_empty()
-    );
+    assert!(service.update(make(&["a.test"], 0).bundle(), now()).is_empty());
     let late = now() + Duration::from_secs(48 * 3600);
     let problems: Vec<String> = service.used.problems(late).collect();
     assert!(problems[0].starts_with("certificate for a.test: it expired on "));

@@ -10,14 +10,10 @@ mod names;
 mod proof;
 mod secrets;
 
-pub(crate) use certificates::ACME_TLS;
-pub(crate) use certificates::Certificates;
-pub(crate) use certificates::server_config;
-pub(crate) use client_hello::Hello;
-pub(crate) use client_hello::read_hello;
+pub(crate) use certificates::{ACME_TLS, Certificates, server_config};
+pub(crate) use client_hello::{Hello, read_hello};
 pub(crate) use in_force::InForce;
-pub(crate) use names::Scope;
-pub(crate) use names::show;
+pub(crate) use names::{Scope, show};
 pub(crate) use proof::proofs;
 pub(crate) use secrets::Secrets;
 

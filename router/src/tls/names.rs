@@ -63,9 +63,7 @@ impl<T> Names<T> {
             let suffix = |at| self.suffixes.get(name.get(at..)?);
             let prefix = |at: usize| self.prefixes.get(name.get(..=at)?);
             let exact = self.exact.get(name);
-            exact
-                .or_else(|| dots().find_map(suffix))
-                .or_else(|| dots().rev().find_map(prefix))
+            exact.or_else(|| dots().find_map(suffix)).or_else(|| dots().rev().find_map(prefix))
         });
         named.or(self.rest.as_ref())
     }

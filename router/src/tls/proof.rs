@@ -1,10 +1,7 @@
 //! Makes the certificates that prove host names to a certificate authority (TLS-ALPN-01, RFC 8737).
 
-use aws_lc_rs::digest::SHA256;
-use aws_lc_rs::digest::digest;
-use rcgen::CertificateParams;
-use rcgen::CustomExtension;
-use rcgen::KeyPair;
+use aws_lc_rs::digest::{SHA256, digest};
+use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::CertifiedKey;

@@ -1,10 +1,8 @@
 //! Keeps the secrets that routes name, and the certificates that were read from them.
 
-use super::certificate::Certificate;
-use super::certificate::CertificateError;
+use super::certificate::{Certificate, CertificateError};
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use weft_proto::SecretOrConfigId;
 use weft_proto::object::Data;
 
@@ -31,8 +29,7 @@ impl Secrets {
     /// Forgets all secrets, and the certificates that nobody uses.
     pub(crate) fn clear(&mut self) {
         self.data.clear();
-        self.certificates
-            .retain(|_, certificate| certificate.strong_count() > 0);
+        self.certificates.retain(|_, certificate| certificate.strong_count() > 0);
     }
 
     pub(crate) fn get(&self, secret: SecretVersion) -> Option<&Data> {
@@ -51,8 +48,7 @@ impl Secrets {
         let texts: Option<Vec<&[u8]>> = texts.map(|data| Some(data?.bytes())).collect();
         let read = Certificate::read(&texts?).map(Arc::new);
         if let Ok(read) = &read {
-            self.certificates
-                .insert(secrets.to_vec(), Arc::downgrade(read));
+            self.certificates.insert(secrets.to_vec(), Arc::downgrade(read));
         }
         Some(read)
     }

@@ -1,10 +1,7 @@
 //! Reads bodies in chunks (RFC 9112, 7.1).
 
-use bytes::Buf;
-use bytes::Bytes;
-use http::HeaderMap;
-use http::HeaderName;
-use http::HeaderValue;
+use bytes::{Buf, Bytes};
+use http::{HeaderMap, HeaderName, HeaderValue};
 
 /// Longest line with the size of a chunk, in bytes; it may have extensions.
 const SIZE_LINE_MAX: usize = 4 << 10;
@@ -46,10 +43,7 @@ pub(crate) enum Part {
 
 impl Default for Chunks {
     fn default() -> Self {
-        Self {
-            place: Place::Size,
-            text: Vec::new(),
-        }
+        Self { place: Place::Size, text: Vec::new() }
     }
 }
 
@@ -115,8 +109,7 @@ impl Chunks {
         if self.text.len() + length > most {
             return Err(Damaged);
         }
-        self.text
-            .extend_from_slice(received.get(..length).unwrap_or_default());
+        self.text.extend_from_slice(received.get(..length).unwrap_or_default());
         received.advance(length);
         Ok(end.is_some())
     }
@@ -128,8 +121,7 @@ fn size(line: &[u8]) -> Result<u64, Damaged> {
     let digits = digits.trim_ascii_end();
     let plain = digits.iter().all(u8::is_ascii_hexdigit);
     let text = std::str::from_utf8(digits).ok().filter(|_| plain);
-    text.and_then(|text| u64::from_str_radix(text, 16).ok())
-        .ok_or(Damaged)
+    text.and_then(|text| u64::from_str_radix(text, 16).ok()).ok_or(Damaged)
 }
 
 fn trailers(text: &[u8]) -> Result<HeaderMap, Damaged> {
@@ -178,10 +170,7 @@ mod tests {
             let (body, trailers, ended) = read(text, piece).unwrap();
             assert_eq!((body.as_str(), ended), ("hello, 10 bytes", true));
             let trailers = trailers.unwrap();
-            assert_eq!(
-                (trailers.len(), &trailers["grpc-status"]),
-                (2, &HeaderValue::from(0))
-            );
+            assert_eq!((trailers.len(), &trailers["grpc-status"]), (2, &HeaderValue::from(0)));
         }
         assert_eq!(read("0\r\n\r\n", 9).unwrap(), (String::new(), None, true));
         assert!(!read("5\r\nhello\r\n", 9).unwrap().2);

@@ -1,22 +1,18 @@
 //! Makes connections to tasks.
 
 use crate::upstream::direct::Direct;
-use crate::upstream::pool::Kind;
-use crate::upstream::pool::Way;
+use crate::upstream::pool::{Kind, Way};
 use crate::upstream::target::Wants;
 use crate::upstream::tls;
 use crate::upstream::upload::Upload;
-use hyper::client::conn::http1;
-use hyper::client::conn::http2;
+use hyper::client::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
 use proxy_protocol_rs::HeaderBuilder;
 use rustls::pki_types::ServerName;
 use std::error::Error;
 use std::fmt;
 use std::net::SocketAddr;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 

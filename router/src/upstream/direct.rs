@@ -6,27 +6,18 @@
 use crate::outbox::Batched;
 use crate::upstream::chunks::Part;
 use crate::upstream::lease::Lost;
-use crate::upstream::response::Head;
-use crate::upstream::response::Rest;
-use bytes::Bytes;
-use bytes::BytesMut;
-use http::HeaderName;
-use http::HeaderValue;
-use http::Method;
-use http::Response;
+use crate::upstream::response::{Head, Rest};
+use bytes::{Bytes, BytesMut};
 use http::header::CONTENT_LENGTH;
 use http::uri::PathAndQuery;
+use http::{HeaderName, HeaderValue, Method, Response};
 use http_body::Frame;
 use std::error::Error;
 use std::io;
 use std::mem::MaybeUninit;
 use std::pin::Pin;
-use std::task::Context;
-use std::task::Poll;
-use std::task::ready;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
-use tokio::io::ReadBuf;
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::io::poll_read_buf;
 
 /// Bytes that are read at once: most answers fit. Twice as many after each read that was full, up to the second

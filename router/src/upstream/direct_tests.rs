@@ -1,10 +1,8 @@
 use super::*;
 use crate::outbox::Outbox;
 use std::future::poll_fn;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 
 /// An answer as it was read.
 #[derive(Debug, PartialEq, Eq)]
@@ -17,9 +15,7 @@ struct Read {
 
 async fn pair() -> (Direct, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let io = TcpStream::connect(listener.local_addr().unwrap())
-        .await
-        .unwrap();
+    let io = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let io = Outbox::default().attach(io);
     (Direct::new(io), listener.accept().await.unwrap().0)
 }
@@ -50,9 +46,7 @@ async fn ask(method: &str, answer: &'static str) -> Result<Read, Box<dyn Error +
     };
     let reading = async {
         begin(&mut connection, method, ("host", "a.io"));
-        let response = poll_fn(|cx| connection.poll_answer(cx))
-            .await
-            .map_err(|lost| lost.error)?;
+        let response = poll_fn(|cx| connection.poll_answer(cx)).await.map_err(|lost| lost.error)?;
         let mut body = Vec::new();
         while let Some(frame) = poll_fn(|cx| connection.poll_body(cx)).await {
             body.extend(frame?.into_data().unwrap_or_default());
@@ -75,21 +69,9 @@ async fn answers_end_where_their_heads_say() {
     let long = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello";
     for (method, answer, status, body, again) in [
         ("GET", long, 200, "hello", true),
-        (
-            "HEAD",
-            "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n",
-            200,
-            "",
-            true,
-        ),
+        ("HEAD", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n", 200, "", true),
         ("GET", "HTTP/1.1 204 No Content\r\n\r\n", 204, "", true),
-        (
-            "GET",
-            "HTTP/1.1 304 Not Modified\r\ncontent-length: 5\r\n\r\n",
-            304,
-            "",
-            true,
-        ),
+        ("GET", "HTTP/1.1 304 Not Modified\r\ncontent-length: 5\r\n\r\n", 304, "", true),
         (
             "GET",
             "HTTP/1.1 103 Early Hints\r\nlink: x\r\n\r\nHTTP/1.1 200 OK\r\ncontent-length: 2, 2\r\n\r\nok",
@@ -104,13 +86,7 @@ async fn answers_end_where_their_heads_say() {
             "ok",
             true,
         ),
-        (
-            "GET",
-            "HTTP/1.1 200 OK\r\n\r\nall of it<end>",
-            200,
-            "all of it",
-            false,
-        ),
+        ("GET", "HTTP/1.1 200 OK\r\n\r\nall of it<end>", 200, "all of it", false),
         (
             "GET",
             "HTTP/1.1 200 OK\r\nconnection: x, Close\r\ncontent-length: 2\r\n\r\nok",
@@ -118,13 +94,7 @@ async fn answers_end_where_their_heads_say() {
             "ok",
             false,
         ),
-        (
-            "GET",
-            "HTTP/1.0 200 OK\r\ncontent-length: 2\r\n\r\nok",
-            200,
-            "ok",
-            false,
-        ),
+        ("GET", "HTTP/1.0 200 OK\r\ncontent-length: 2\r\n\r\nok", 200, "ok", false),
         (
             "GET",
             "HTTP/1.0 200 OK\r\ncontent-length: 2\r\nconnection: keep-alive\r\n\r\nok",
@@ -133,11 +103,7 @@ async fn answers_end_where_their_heads_say() {
             true,
         ),
     ] {
-        let expected = Read {
-            status,
-            body: body.to_owned(),
-            again,
-        };
+        let expected = Read { status, body: body.to_owned(), again };
         assert_eq!(ask(method, answer).await.unwrap(), expected, "{answer}");
     }
 }

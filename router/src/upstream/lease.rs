@@ -2,32 +2,21 @@
 
 use crate::upstream::connect::begin_http1;
 use crate::upstream::direct::Direct;
-use crate::upstream::response::Malformed;
-use crate::upstream::response::Rest;
-use crate::upstream::target::Free;
-use crate::upstream::target::Target;
-use crate::upstream::target::Unreachable;
+use crate::upstream::response::{Malformed, Rest};
+use crate::upstream::target::{Free, Target, Unreachable};
 use crate::upstream::upload::Upload;
 use bytes::Bytes;
-use http::Request;
-use http::Response;
-use http_body::Body;
-use http_body::Frame;
-use http_body::SizeHint;
+use http::{Request, Response};
+use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
-use hyper::client::conn::TrySendError;
-use hyper::client::conn::http1;
-use hyper::client::conn::http2;
+use hyper::client::conn::{TrySendError, http1, http2};
 use std::cell::Cell;
 use std::error::Error;
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Context;
-use std::task::Poll;
-use std::task::ready;
+use std::task::{Context, Poll, ready};
+use std::{fmt, io};
 
 /// A connection to a task, for one request.
 pub(crate) struct Lease {
@@ -99,31 +88,19 @@ pub(crate) struct Lost {
 impl Lost {
     /// The connection has ended.
     pub(crate) fn broken(error: io::Error, unsent: bool) -> Self {
-        Self {
-            error: error.into(),
-            unsent,
-            malformed: false,
-        }
+        Self { error: error.into(), unsent, malformed: false }
     }
 
     /// What came is no answer.
     pub(crate) fn malformed(error: Malformed) -> Self {
-        Self {
-            error: error.into(),
-            unsent: false,
-            malformed: true,
-        }
+        Self { error: error.into(), unsent: false, malformed: true }
     }
 
     fn of(mut lost: TrySendError<Request<Upload>>) -> Self {
         // Drops the request, whose body goes back to its transfer.
         let unsent = lost.take_message().is_some();
         let error = lost.into_error();
-        Self {
-            unsent,
-            malformed: error.is_parse(),
-            error: error.into(),
-        }
+        Self { unsent, malformed: error.is_parse(), error: error.into() }
     }
 }
 

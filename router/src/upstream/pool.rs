@@ -2,15 +2,13 @@
 
 use crate::state::Backend;
 use crate::upstream::target::Target;
-use std::cell::Cell;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use weft_proto::TaskId;
-use weft_routes::Protocol;
-use weft_routes::ProxyVersion;
+use weft_routes::{Protocol, ProxyVersion};
 
 /// Milliseconds between two looks at the connections. A task that got its last request is free of idle
 /// connections after twice that time, so that it can end at once.
@@ -50,10 +48,7 @@ impl Way {
             kind: match protocol {
                 Protocol::Http => Kind::Http1,
                 Protocol::Http2 => Kind::Http2,
-                Protocol::Https { verify } => Kind::Https {
-                    name: name.into(),
-                    verify,
-                },
+                Protocol::Https { verify } => Kind::Https { name: name.into(), verify },
             },
             proxy_protocol: proxy_protocol.map(|version| match version {
                 ProxyVersion::V1 => 1,

@@ -1,15 +1,8 @@
 //! Reads a task's answer in HTTP/1: its head, and where its body ends (RFC 9112, 6.3).
 
-use super::chunks::Chunks;
-use super::chunks::Damaged;
-use super::chunks::Part;
-use bytes::Buf;
-use bytes::Bytes;
-use http::HeaderMap;
-use http::HeaderName;
-use http::HeaderValue;
-use http::Response;
-use http::StatusCode;
+use super::chunks::{Chunks, Damaged, Part};
+use bytes::{Buf, Bytes};
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use std::mem::MaybeUninit;
 
 /// Largest head of an answer, in bytes.
@@ -121,10 +114,7 @@ fn read_headers(
     headers.reserve(lines.len() + 1);
     for line in lines {
         let name = HeaderName::from_bytes(line.name.as_bytes()).map_err(|_| unreadable)?;
-        let mut items = line
-            .value
-            .split(|byte| *byte == b',')
-            .map(<[u8]>::trim_ascii);
+        let mut items = line.value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
         match name.as_str() {
             "content-length" => items.for_each(|text| framing.add_length(text)),
             "transfer-encoding" => {

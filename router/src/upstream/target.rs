@@ -4,18 +4,13 @@ use crate::balance;
 use crate::outbox::Outbox;
 use crate::proxy::Watch;
 use crate::state::Backend;
-use crate::upstream::connect::Dialed;
-use crate::upstream::connect::dial;
+use crate::upstream::connect::{Dialed, dial};
 use crate::upstream::direct::Direct;
-use crate::upstream::lease::Lease;
-use crate::upstream::lease::Sender;
-use crate::upstream::lease::Stream;
+use crate::upstream::lease::{Lease, Sender, Stream};
 use crate::upstream::pool::Way;
 use crate::upstream::upload::Upload;
-use hyper::client::conn::http1;
-use hyper::client::conn::http2;
-use std::cell::Cell;
-use std::cell::RefCell;
+use hyper::client::conn::{http1, http2};
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -154,10 +149,7 @@ impl Target {
     /// Counts a request as open.
     pub(crate) fn open(self: &Rc<Self>) -> Open {
         self.backend.open.fetch_add(1, Ordering::SeqCst);
-        Open {
-            target: self.clone(),
-            counts: true,
-        }
+        Open { target: self.clone(), counts: true }
     }
 
     /// Returns a connection, an idle one if there is.
@@ -229,12 +221,7 @@ impl Target {
                 Sender::Http2(sender, stream)
             }
         };
-        Ok(Lease {
-            target: self.clone(),
-            sender,
-            reused: false,
-            owner,
-        })
+        Ok(Lease { target: self.clone(), sender, reused: false, owner })
     }
 
     fn reuse(self: &Rc<Self>, wants: &Wants<'_>) -> Option<Lease> {
@@ -249,12 +236,7 @@ impl Target {
             let age = if wants.repeatable { IDLE_MS } else { YOUNG_MS };
             self.take(owner, now.saturating_sub(age), wants.direct())
         })?;
-        Some(Lease {
-            target: self.clone(),
-            sender,
-            reused: true,
-            owner,
-        })
+        Some(Lease { target: self.clone(), sender, reused: true, owner })
     }
 
     /// Joins a shared connection that has room.
@@ -288,11 +270,7 @@ impl Target {
     pub(crate) fn keep(&self, free: Free, owner: Option<SocketAddr>) {
         let mut idle = self.idle.borrow_mut();
         if idle.len() < IDLE_MAX {
-            idle.push(Idle {
-                free,
-                owner,
-                since: self.now.get(),
-            });
+            idle.push(Idle { free, owner, since: self.now.get() });
         }
     }
 
@@ -314,9 +292,7 @@ impl Target {
 impl fmt::Debug for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Backend { name, .. } = &*self.backend;
-        f.debug_struct("Target")
-            .field("task", name)
-            .finish_non_exhaustive()
+        f.debug_struct("Target").field("task", name).finish_non_exhaustive()
     }
 }
 

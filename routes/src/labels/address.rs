@@ -3,8 +3,7 @@
 use super::values;
 use super::values::Parsed;
 use crate::normalize;
-use crate::route::Redirect;
-use crate::route::Scheme;
+use crate::route::{Redirect, Scheme};
 
 /// An address, or a part of one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

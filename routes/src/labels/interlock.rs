@@ -1,27 +1,12 @@
 //! Reads the labels of Interlock, `com.docker.lb.*`.
 
-use super::Address;
-use super::Labels;
-use super::Reading;
-use super::keys::Keys;
-use super::keys::Label;
-use super::keys::Report;
-use super::values;
+use super::keys::{Keys, Label, Report};
 use super::values::Parsed;
-use crate::route::Action;
-use crate::route::Balance;
-use crate::route::Certificate;
-use crate::route::Dialect;
-use crate::route::Forward;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::Passthrough;
-use crate::route::PathPattern;
-use crate::route::Protocol;
-use crate::route::Rewrite;
-use crate::route::Route;
-use crate::route::Scheme;
-use crate::route::Tls;
+use super::{Address, Labels, Reading, values};
+use crate::route::{
+    Action, Balance, Certificate, Dialect, Forward, HostPattern, Matches, Passthrough, PathPattern,
+    Protocol, Rewrite, Route, Scheme, Tls,
+};
 
 pub(crate) const PREFIX: &str = "com.docker.lb.";
 
@@ -67,10 +52,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
 fn routes(keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
     let default = keys.flag("default_backend");
     if !default && !keys.has("hosts") {
-        keys.refuse(
-            "hosts",
-            "missing: write com.docker.lb.hosts=app.example.com",
-        );
+        keys.refuse("hosts", "missing: write com.docker.lb.hosts=app.example.com");
     }
     let passthrough = keys.flag("ssl_passthrough");
     let context = keys.read("context_root", values::path);
@@ -98,10 +80,7 @@ fn routes(keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
     let redirects = keys.read("redirects", redirects).unwrap_or_default();
     let mut routes: Vec<Route> = redirects
         .into_iter()
-        .map(|(matches, action)| Route {
-            matches,
-            ..route.instead(action)
-        })
+        .map(|(matches, action)| Route { matches, ..route.instead(action) })
         .collect();
     match default {
         true => routes.extend(route.with_default()),
@@ -112,26 +91,15 @@ fn routes(keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
 
 fn whole_connections(keys: &Keys<'_>, ports: &[u16]) -> Passthrough {
     keys.refuse_all(
-        &[
-            "context_root",
-            "redirects",
-            "sticky_session_cookie",
-            "ssl_only",
-        ],
+        &["context_root", "redirects", "sticky_session_cookie", "ssl_only"],
         "does not go with ssl_passthrough: the router sees nothing but the host name then",
     );
-    Passthrough {
-        port: keys.port("port", ports),
-        balance: balance(keys),
-        proxy_protocol: None,
-    }
+    Passthrough { port: keys.port("port", ports), balance: balance(keys), proxy_protocol: None }
 }
 
 fn forward(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Forward {
     let context = matches.paths.iter().map(|path| path.text().to_owned());
-    let context: Vec<String> = context
-        .filter(|_| keys.flag("context_root_rewrite"))
-        .collect();
+    let context: Vec<String> = context.filter(|_| keys.flag("context_root_rewrite")).collect();
     let rewrite = Some(context).filter(|context| !context.is_empty());
     let upgrades = keys.read("websocket_endpoints", values::paths);
     Forward {
@@ -200,10 +168,7 @@ fn tls(keys: &Keys<'_>) -> Tls {
 
 /// `http://old.example.com,http://new.example.com;...`: pairs of source and target.
 fn redirects(text: &str) -> Parsed<Vec<(Matches, Action)>> {
-    let pairs = text
-        .split(';')
-        .map(str::trim)
-        .filter(|pair| !pair.is_empty());
+    let pairs = text.split(';').map(str::trim).filter(|pair| !pair.is_empty());
     let read = |pair: &str| {
         let Some((source, target)) = pair.split_once(',') else {
             let text =

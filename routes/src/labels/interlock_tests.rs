@@ -1,7 +1,5 @@
 use super::*;
-use crate::fixture::forward;
-use crate::fixture::routes;
-use crate::fixture::*;
+use crate::fixture::{forward, routes, *};
 use crate::route::Redirect;
 
 const HOSTS: (&str, &str) = ("com.docker.lb.hosts", "app.example.com");
@@ -17,14 +15,8 @@ fn hosts_and_port_make_a_route_without_a_published_port() {
     let labels = [("com.docker.lb.hosts", "example.com,test.com"), PORT];
     let reading = read_with(&labels, &[]);
     assert_eq!(reading.problems, []);
-    assert_eq!(
-        reading.routes[0].matches.hosts,
-        [host("example.com"), host("test.com")]
-    );
-    assert_eq!(
-        reading.routes[0].action,
-        Action::Forward(Box::new(Forward::to(8080)))
-    );
+    assert_eq!(reading.routes[0].matches.hosts, [host("example.com"), host("test.com")]);
+    assert_eq!(reading.routes[0].action, Action::Forward(Box::new(Forward::to(8080))));
 }
 
 #[test]
@@ -67,10 +59,7 @@ fn ssl_cert_and_ssl_key_name_secrets() {
 #[test]
 fn ssl_passthrough_leaves_tls_to_the_tasks() {
     let labels = [HOSTS, PORT, ("com.docker.lb.ssl_passthrough", "true")];
-    assert_eq!(
-        lines(&labels),
-        ["https://app.example.com -> web:8080, TLS passed through"]
-    );
+    assert_eq!(lines(&labels), ["https://app.example.com -> web:8080, TLS passed through"]);
     for (key, value) in [("redirects", "http://a,http://b"), ("context_root", "/app")] {
         let key = format!("com.docker.lb.{key}");
         let mut labels = labels.to_vec();
@@ -88,20 +77,14 @@ fn ssl_only_redirects_to_https() {
 
 #[test]
 fn ssl_backend_speaks_tls_with_the_tasks() {
-    assert_eq!(
-        with("ssl_backend", "true").protocol,
-        Protocol::Https { verify: true }
-    );
+    assert_eq!(with("ssl_backend", "true").protocol, Protocol::Https { verify: true });
     let unverified = [
         HOSTS,
         PORT,
         ("com.docker.lb.ssl_backend", "true"),
         ("com.docker.lb.ssl_backend_tls_verify", "none"),
     ];
-    assert_eq!(
-        forward(&unverified).protocol,
-        Protocol::Https { verify: false }
-    );
+    assert_eq!(forward(&unverified).protocol, Protocol::Https { verify: false });
 }
 
 #[test]
@@ -151,16 +134,8 @@ fn redirects_send_old_names_to_new_ones() {
     assert_eq!(upgrade[0].matches.scheme, Some(Scheme::Http));
     let pair = [HOSTS, PORT, ("com.docker.lb.redirects", "http://old.local")];
     refused(&pair, "com.docker.lb.redirects", "expected SOURCE,TARGET");
-    let circle = [
-        HOSTS,
-        PORT,
-        ("com.docker.lb.redirects", "http://a,http://a"),
-    ];
-    refused(
-        &circle,
-        "com.docker.lb.redirects",
-        "differs from the source",
-    );
+    let circle = [HOSTS, PORT, ("com.docker.lb.redirects", "http://a,http://a")];
+    refused(&circle, "com.docker.lb.redirects", "differs from the source");
 }
 
 #[test]
@@ -191,15 +166,7 @@ fn default_backend_takes_unknown_names() {
 fn what_is_missing_or_misspelt_is_named() {
     refused(&[PORT], "com.docker.lb.hosts", "missing");
     let misspelt = [HOSTS, PORT, ("com.docker.lb.context_rot", "/app")];
-    refused(
-        &misspelt,
-        "com.docker.lb.context_rot",
-        "did you mean com.docker.lb.context_root?",
-    );
+    refused(&misspelt, "com.docker.lb.context_rot", "did you mean com.docker.lb.context_root?");
     let reading = read_with(&[HOSTS], &[]);
-    assert!(
-        reading.problems[0]
-            .to_string()
-            .contains("com.docker.lb.port=8080")
-    );
+    assert!(reading.problems[0].to_string().contains("com.docker.lb.port=8080"));
 }

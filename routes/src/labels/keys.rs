@@ -1,11 +1,8 @@
 //! Takes labels by key, and collects what is wrong with them.
 
-use super::Problem;
-use super::Reading;
-use super::values;
 use super::values::Parsed;
-use crate::route::Dialect;
-use crate::route::Route;
+use super::{Problem, Reading, values};
+use crate::route::{Dialect, Route};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -22,19 +19,12 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn new(dialect: Dialect) -> Self {
-        Self {
-            fatal: dialect.refuses(),
-            problems: RefCell::default(),
-        }
+        Self { fatal: dialect.refuses(), problems: RefCell::default() }
     }
 
     /// Records a problem.
     pub(crate) fn refuse(&self, label: impl Into<String>, message: impl Into<String>) {
-        let problem = Problem {
-            label: label.into(),
-            message: message.into(),
-            fatal: self.fatal,
-        };
+        let problem = Problem { label: label.into(), message: message.into(), fatal: self.fatal };
         let mut problems = self.problems.borrow_mut();
         if !problems.contains(&problem) {
             problems.push(problem);
@@ -84,13 +74,7 @@ impl<'a> Keys<'a> {
         known: &'static [&'static str],
         report: &'a Report,
     ) -> Self {
-        let mut keys = Self {
-            prefix,
-            labels: BTreeMap::new(),
-            known,
-            whole: None,
-            report,
-        };
+        let mut keys = Self { prefix, labels: BTreeMap::new(), known, whole: None, report };
         for (key, label) in labels {
             if !keys.knows(key) {
                 report.refuse(label.name, keys.unknown(key));
@@ -119,11 +103,8 @@ impl<'a> Keys<'a> {
     }
 
     fn unknown(&self, key: &str) -> String {
-        let known: Vec<&str> = self
-            .known
-            .iter()
-            .map(|known| known.trim_end_matches(['.', '*']))
-            .collect();
+        let known: Vec<&str> =
+            self.known.iter().map(|known| known.trim_end_matches(['.', '*'])).collect();
         match nearest(key, &known) {
             Some(near) => format!("unknown label: did you mean {}{near}?", self.prefix),
             None => format!("unknown label: expected one of {}", known.join(", ")),
@@ -197,10 +178,8 @@ impl<'a> Keys<'a> {
         parse: impl FnOnce(&str) -> Parsed<T>,
     ) -> Option<T> {
         let label = self.get(key)?;
-        let refuse = |expected| {
-            self.report
-                .refuse(label.name, format!("invalid value: {expected}"))
-        };
+        let refuse =
+            |expected| self.report.refuse(label.name, format!("invalid value: {expected}"));
         parse(label.value.trim()).map_err(refuse).ok()
     }
 
@@ -225,10 +204,7 @@ impl<'a> Keys<'a> {
                 true => {
                     format!("missing: write the port that the tasks listen on, as in {name}=8080")
                 }
-                false => format!(
-                    "missing: choose one of the published ports {}",
-                    ports.join(", ")
-                ),
+                false => format!("missing: choose one of the published ports {}", ports.join(", ")),
             },
         );
         0
@@ -238,12 +214,7 @@ impl<'a> Keys<'a> {
 /// Finds the name that is most similar to `name`.
 pub(crate) fn nearest<'n>(name: &str, known: &[&'n str]) -> Option<&'n str> {
     let name = name.to_ascii_lowercase();
-    let rate = |known: &'n str| {
-        (
-            strsim::jaro_winkler(&name, &known.to_ascii_lowercase()),
-            known,
-        )
-    };
+    let rate = |known: &'n str| (strsim::jaro_winkler(&name, &known.to_ascii_lowercase()), known);
     let rated = known.iter().map(|known| rate(known));
     rated
         .filter(|(similarity, _)| *similarity >= SIMILAR)

@@ -1,7 +1,6 @@
 //! Limits of what one service may ask of the routers, far above what people bring.
 
-use super::Problem;
-use super::Reading;
+use super::{Problem, Reading};
 
 /// Host names of one route.
 pub(crate) const HOSTS: usize = 1000;

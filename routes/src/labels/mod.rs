@@ -14,11 +14,8 @@ mod weft;
 
 pub(crate) use address::Address;
 
-use crate::route::Action;
-use crate::route::Certificate;
-use crate::route::Route;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::route::{Action, Certificate, Route};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The routes of a service, and what was wrong with its labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

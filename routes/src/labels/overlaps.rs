@@ -1,10 +1,8 @@
 //! Settles what happens when a service says several things about the same requests.
 
-use super::Problem;
-use super::Reading;
+use super::{Problem, Reading};
 use crate::claims::Claims;
-use crate::route::HostPattern;
-use crate::route::Route;
+use crate::route::{HostPattern, Route};
 use std::collections::BTreeSet;
 
 /// Drops routes that say the same as an earlier one. Where labels for several proxies name the same host,

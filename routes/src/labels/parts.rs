@@ -1,13 +1,6 @@
 //! Makes parts of routes that several dialects have.
 
-use crate::route::Action;
-use crate::route::Certificate;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::Route;
-use crate::route::StickyCookie;
-use crate::route::Tls;
-use crate::route::Users;
+use crate::route::{Action, Certificate, HostPattern, Matches, Route, StickyCookie, Tls, Users};
 
 impl Route {
     /// Returns the route and, if it names hosts, another one for all names without a route.
@@ -17,10 +10,8 @@ impl Route {
         }
         let mut default = self.clone();
         default.matches.hosts.clear();
-        if let Some(tls) = default
-            .tls
-            .as_mut()
-            .filter(|tls| tls.certificate == Certificate::Automatic)
+        if let Some(tls) =
+            default.tls.as_mut().filter(|tls| tls.certificate == Certificate::Automatic)
         {
             tls.certificate = Certificate::OfHost;
         }
@@ -29,10 +20,7 @@ impl Route {
 
     /// Returns a route that takes the same requests and does something else with them, on both ports.
     pub(crate) fn instead(&self, action: Action) -> Self {
-        let mut route = Self {
-            action,
-            ..self.clone()
-        };
+        let mut route = Self { action, ..self.clone() };
         if let Some(tls) = &mut route.tls {
             tls.redirect = None;
         }
@@ -43,10 +31,7 @@ impl Route {
 impl Tls {
     /// Takes part in HTTPS if another route of the host has a certificate.
     pub(crate) fn of_host() -> Self {
-        Self {
-            certificate: Certificate::OfHost,
-            redirect: None,
-        }
+        Self { certificate: Certificate::OfHost, redirect: None }
     }
 }
 
@@ -63,11 +48,7 @@ impl StickyCookie {
         let paths = matches.paths.iter().map(|path| path.text());
         let headers = matches.headers.iter().map(|header| header.name.as_str());
         let cookies = matches.cookies.iter().map(|(name, _)| name.as_str());
-        let texts = hosts
-            .chain(["/"])
-            .chain(paths)
-            .chain(headers)
-            .chain(cookies);
+        let texts = hosts.chain(["/"]).chain(paths).chain(headers).chain(cookies);
         Self {
             name: format!("weft_{:08x}", hash(texts)),
             secure,
@@ -80,7 +61,5 @@ impl StickyCookie {
 /// FNV-1a. All nodes must come to the same name, also those of another version.
 fn hash<'a>(texts: impl Iterator<Item = &'a str>) -> u32 {
     let bytes = texts.flat_map(|text| text.bytes().chain([0]));
-    bytes.fold(0x811c_9dc5, |hash, byte| {
-        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
-    })
+    bytes.fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }

@@ -1,36 +1,19 @@
 //! Reads the labels of UCP's HTTP routing mesh (HRM), `com.docker.ucp.mesh.http*`.
 
-use super::Address;
-use super::Labels;
-use super::Reading;
 use super::interlock::redirect;
-use super::keys::Keys;
-use super::keys::Label;
-use super::keys::Report;
-use super::values;
-use crate::route::Action;
-use crate::route::Balance;
-use crate::route::Dialect;
-use crate::route::Forward;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::Passthrough;
-use crate::route::PathPattern;
-use crate::route::Route;
-use crate::route::Scheme;
-use crate::route::Tls;
+use super::keys::{Keys, Label, Report};
+use super::{Address, Labels, Reading, values};
+use crate::route::{
+    Action, Balance, Dialect, Forward, HostPattern, Matches, Passthrough, PathPattern, Route,
+    Scheme, Tls,
+};
 
 /// The label of a service with one route.
 pub(crate) const ONLY: &str = "com.docker.ucp.mesh.http";
 pub(crate) const PREFIX: &str = "com.docker.ucp.mesh.http.";
 
-const KEYS: &[&str] = &[
-    "external_route",
-    "internal_port",
-    "sticky_sessions",
-    "redirect",
-    "include_forwarded_for",
-];
+const KEYS: &[&str] =
+    &["external_route", "internal_port", "sticky_sessions", "redirect", "include_forwarded_for"];
 
 pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
     for (name, value) in labels {
@@ -47,9 +30,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
             Some((key, value)) => vec![(key.trim(), value.trim())],
             None => vec![(pair, "")],
         });
-        let pairs = pairs
-            .flatten()
-            .map(|(key, value)| (key, Label { name, value }));
+        let pairs = pairs.flatten().map(|(key, value)| (key, Label { name, value }));
         let keys = Keys::new(String::new(), pairs, KEYS, &report).within(name);
         let route = route(number, &keys, ports);
         report.finish(route.into_iter().collect(), reading);
@@ -107,10 +88,7 @@ fn route(number: &str, keys: &Keys<'_>, ports: &[u16]) -> Option<Route> {
     if keys.has("redirect") {
         let (matches, action) = keys.read("redirect", |to| redirect(external, to, 301))?;
         // Alone on its host, so it needs no priority over others.
-        let matches = Matches {
-            priority: 0,
-            ..matches
-        };
+        let matches = Matches { priority: 0, ..matches };
         let tls = matches.scheme != Some(Scheme::Http);
         return Some(route(matches, tls.then(Tls::of_host), action));
     }

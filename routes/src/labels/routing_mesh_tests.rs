@@ -5,29 +5,17 @@ const LABEL: &str = "com.docker.ucp.mesh.http";
 
 #[test]
 fn external_route_names_the_host() {
-    let route = [(
-        LABEL,
-        "external_route=http://wordpress.example.com,internal_port=8000",
-    )];
+    let route = [(LABEL, "external_route=http://wordpress.example.com,internal_port=8000")];
     assert_eq!(lines(&route), ["http://wordpress.example.com -> web:8000"]);
-    assert_eq!(
-        lines(&[(LABEL, "external_route=http://")]),
-        ["http://* -> web:8080"]
-    );
+    assert_eq!(lines(&[(LABEL, "external_route=http://")]), ["http://* -> web:8080"]);
     let old = [(LABEL, "80=http://wordpress.example.com")];
     assert_eq!(lines(&old), ["http://wordpress.example.com -> web:80"]);
 }
 
 #[test]
 fn sni_passes_tls_through() {
-    let route = [(
-        LABEL,
-        "external_route=sni://db.example.com,internal_port=8443",
-    )];
-    assert_eq!(
-        lines(&route),
-        ["https://db.example.com -> web:8443, TLS passed through"]
-    );
+    let route = [(LABEL, "external_route=sni://db.example.com,internal_port=8443")];
+    assert_eq!(lines(&route), ["https://db.example.com -> web:8443, TLS passed through"]);
     assert_eq!(
         lines(&[(LABEL, "external_route=sni://")]),
         ["https://* -> web:8080, TLS passed through"]
@@ -36,20 +24,14 @@ fn sni_passes_tls_through() {
 
 #[test]
 fn sticky_sessions_follow_a_cookie_of_the_application() {
-    let route = [(
-        LABEL,
-        "external_route=http://a.example,sticky_sessions=JSESSIONID",
-    )];
+    let route = [(LABEL, "external_route=http://a.example,sticky_sessions=JSESSIONID")];
     let cookie = Balance::ApplicationCookie("JSESSIONID".to_owned());
     assert_eq!(forward(&route).balance, cookie);
 }
 
 #[test]
 fn include_forwarded_for_needs_nothing() {
-    let route = [(
-        LABEL,
-        "external_route=http://a.example,include_forwarded_for=true",
-    )];
+    let route = [(LABEL, "external_route=http://a.example,include_forwarded_for=true")];
     assert_eq!(forward(&route), Forward::to(8080));
 }
 
@@ -60,10 +42,7 @@ fn several_numbered_routes_redirect_to_each_other() {
             "com.docker.ucp.mesh.http.1",
             "external_route=http://old.example.com,redirect=http://new.example.com",
         ),
-        (
-            "com.docker.ucp.mesh.http.2",
-            "external_route=http://new.example.com",
-        ),
+        ("com.docker.ucp.mesh.http.2", "external_route=http://new.example.com"),
     ]);
     let expected = [
         "http://old.example.com -> redirect to http://new.example.com",
@@ -76,10 +55,7 @@ fn several_numbered_routes_redirect_to_each_other() {
             "com.docker.ucp.mesh.http.1",
             "external_route=http://example.com,redirect=https://example.com",
         ),
-        (
-            "com.docker.ucp.mesh.http.2",
-            "external_route=sni://example.com",
-        ),
+        ("com.docker.ucp.mesh.http.2", "external_route=sni://example.com"),
     ]);
     assert_eq!(upgraded[0].matches.scheme, Some(Scheme::Http));
     assert!(matches!(&upgraded[0].action, Action::Redirect(redirect) if redirect.status == 301));
@@ -94,34 +70,16 @@ fn what_cannot_be_honoured_is_refused_at_its_label() {
         ("external_route=https://a.example", "sni://app.example.com"),
         ("external_route=http://a b", "expected a host name"),
         ("external_route=http://a,internal_port=x", "expected a port"),
-        (
-            "external_route=http://a,internal_prot=80",
-            "did you mean internal_port?",
-        ),
-        (
-            "external_route=sni://a,sticky_sessions=x",
-            "does not go with sni://",
-        ),
-        (
-            "external_route=sni://a,redirect=http://b",
-            "does not go with sni://",
-        ),
-        (
-            "external_route=http://a,redirect=http://a",
-            "differs from the source",
-        ),
+        ("external_route=http://a,internal_prot=80", "did you mean internal_port?"),
+        ("external_route=sni://a,sticky_sessions=x", "does not go with sni://"),
+        ("external_route=sni://a,redirect=http://b", "does not go with sni://"),
+        ("external_route=http://a,redirect=http://a", "differs from the source"),
     ];
     for (value, text) in cases {
         refused(&[(LABEL, value)], LABEL, text);
     }
-    let reading = read_with(
-        &[("com.docker.ucp.mesh.http.x", "external_route=http://a")],
-        &[],
-    );
+    let reading = read_with(&[("com.docker.ucp.mesh.http.x", "external_route=http://a")], &[]);
     let told = reading.problems[0].to_string();
-    assert!(
-        told.starts_with("label com.docker.ucp.mesh.http.x: missing"),
-        "{told}"
-    );
+    assert!(told.starts_with("label com.docker.ucp.mesh.http.x: missing"), "{told}");
     assert!(told.ends_with("as in internal_port=8080"), "{told}");
 }

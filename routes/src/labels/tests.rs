@@ -1,7 +1,6 @@
 use super::*;
 use crate::fixture;
-use crate::fixture::lines;
-use crate::fixture::routes;
+use crate::fixture::{lines, routes};
 use proptest::prelude::*;
 
 #[test]
@@ -15,17 +14,10 @@ fn only_labels_of_known_proxies_describe_routes() {
         "traefik.enable",
     ];
     assert!(known.into_iter().all(is_route_label));
-    let others = [
-        "weft.stack",
-        "com.docker.stack.namespace",
-        "com.docker.ucp.mesh.https",
-        "traefikx",
-    ];
+    let others =
+        ["weft.stack", "com.docker.stack.namespace", "com.docker.ucp.mesh.https", "traefikx"];
     assert!(!others.into_iter().any(is_route_label));
-    assert_eq!(
-        routes(&[("com.docker.stack.namespace", "shop"), ("app", "web")]),
-        []
-    );
+    assert_eq!(routes(&[("com.docker.stack.namespace", "shop"), ("app", "web")]), []);
 }
 
 #[test]
@@ -37,10 +29,7 @@ fn the_first_dialect_counts_where_several_name_a_host() {
         ("com.docker.lb.hosts", "a.example"),
         ("com.docker.lb.port", "9000"),
     ]);
-    assert_eq!(
-        found,
-        ["http://a.example -> web:9000", "http://b.example -> web:80"]
-    );
+    assert_eq!(found, ["http://a.example -> web:9000", "http://b.example -> web:80"]);
 }
 
 #[test]
@@ -50,10 +39,7 @@ fn a_service_may_say_the_same_twice_but_not_contradict_itself() {
     assert_eq!(lines(&same).len(), 1);
     let reading = fixture::read(&[same[0], same[1], ("weft.http.b.port", "9000")]);
     let text = "label weft.http.*: the route a and the route b take the same requests";
-    assert!(
-        reading.problems[0].to_string().starts_with(text),
-        "{reading:?}"
-    );
+    assert!(reading.problems[0].to_string().starts_with(text), "{reading:?}");
     assert!(reading.problems[0].fatal);
     assert_eq!(reading.routes, [], "neither is served");
 }
@@ -82,31 +68,17 @@ fn secrets_and_ports_of_all_routes_are_listed() {
 
 #[test]
 fn a_service_has_limits() {
-    let names: Vec<String> = (0..=limits::ROUTES)
-        .map(|n| format!("weft.http.r{n}.host"))
-        .collect();
-    let hosts: Vec<String> = (0..=limits::ROUTES)
-        .map(|n| format!("h{n}.example"))
-        .collect();
-    let labels: Vec<(&str, &str)> = names
-        .iter()
-        .zip(&hosts)
-        .map(|(n, h)| (n.as_str(), h.as_str()))
-        .collect();
+    let names: Vec<String> = (0..=limits::ROUTES).map(|n| format!("weft.http.r{n}.host")).collect();
+    let hosts: Vec<String> = (0..=limits::ROUTES).map(|n| format!("h{n}.example")).collect();
+    let labels: Vec<(&str, &str)> =
+        names.iter().zip(&hosts).map(|(n, h)| (n.as_str(), h.as_str())).collect();
     assert_eq!(fixture::read(&labels[1..]).routes.len(), limits::ROUTES);
     let reading = fixture::read(&labels);
     assert!(reading.routes.is_empty() && reading.problems[0].fatal);
-    let hosts = (0..limits::HOSTS)
-        .map(|n| format!("h{n}.example"))
-        .collect::<Vec<_>>()
-        .join(",");
+    let hosts = (0..limits::HOSTS).map(|n| format!("h{n}.example")).collect::<Vec<_>>().join(",");
     let paths = "/a,/b,/c,/d,/e,/f";
     let reading = fixture::read(&[("weft.http.host", &hosts), ("weft.http.path", paths)]);
-    assert!(
-        reading.problems[0]
-            .message
-            .contains("pairs of host name and path")
-    );
+    assert!(reading.problems[0].message.contains("pairs of host name and path"));
 }
 
 /// Labels, and the lines of their routes.
@@ -135,10 +107,7 @@ fn labels_of_known_stacks_give_the_expected_routes() {
             &["https://app.example.org -> web:8080"],
         ),
         (
-            &[
-                ("com.docker.lb.default_backend", "true"),
-                ("com.docker.lb.port", "80"),
-            ],
+            &[("com.docker.lb.default_backend", "true"), ("com.docker.lb.port", "80")],
             &["http://* -> web:80"],
         ),
         (
@@ -161,18 +130,9 @@ fn labels_of_known_stacks_give_the_expected_routes() {
         (
             &[
                 ("traefik.enable", "true"),
-                (
-                    "traefik.http.routers.harbor_proxy.rule",
-                    "Host(`reg.example.com`)",
-                ),
-                (
-                    "traefik.http.routers.harbor_proxy.middlewares",
-                    "harbor_proxy_sslheaders",
-                ),
-                (
-                    "traefik.http.services.harbor_proxy.loadbalancer.server.port",
-                    "8080",
-                ),
+                ("traefik.http.routers.harbor_proxy.rule", "Host(`reg.example.com`)"),
+                ("traefik.http.routers.harbor_proxy.middlewares", "harbor_proxy_sslheaders"),
+                ("traefik.http.services.harbor_proxy.loadbalancer.server.port", "8080"),
                 (
                     "traefik.http.middlewares.harbor_proxy_sslheaders.headers.sslProxyHeaders.X-Forwarded-Proto",
                     "https",
@@ -182,20 +142,14 @@ fn labels_of_known_stacks_give_the_expected_routes() {
         ),
         (
             &[
-                (
-                    "traefik.http.services.graylog.loadbalancer.server.port",
-                    "9000",
-                ),
+                ("traefik.http.services.graylog.loadbalancer.server.port", "9000"),
                 (
                     "traefik.http.routers.graylog.rule",
                     "Host(`m.example`) && PathPrefix(`/graylog`)",
                 ),
                 ("traefik.http.routers.graylog.entrypoints", "https"),
                 ("traefik.http.routers.graylog.tls", "true"),
-                (
-                    "traefik.http.routers.graylog.middlewares",
-                    "graylog_replace_regex",
-                ),
+                ("traefik.http.routers.graylog.middlewares", "graylog_replace_regex"),
                 (
                     "traefik.http.middlewares.graylog_replace_regex.replacepathregex.regex",
                     "^/graylog/?(.*)$",
@@ -254,11 +208,7 @@ fn any_value() -> impl Strategy<Value = String> {
         "Host(`a`)",
         "http://a,http://b",
     ]);
-    prop_oneof![
-        known.prop_map(str::to_owned),
-        ".{0,40}",
-        "[,;:=/*.$(){}`a-c0-9]{0,20}"
-    ]
+    prop_oneof![known.prop_map(str::to_owned), ".{0,40}", "[,;:=/*.$(){}`a-c0-9]{0,20}"]
 }
 
 proptest! {

@@ -2,13 +2,8 @@
 
 use super::limits;
 use crate::normalize;
-use crate::route::HeaderChange;
-use crate::route::HeaderPattern;
-use crate::route::HostPattern;
-use crate::route::PathPattern;
-use crate::route::RateLimit;
-use http::HeaderName;
-use http::HeaderValue;
+use crate::route::{HeaderChange, HeaderPattern, HostPattern, PathPattern, RateLimit};
+use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -28,9 +23,7 @@ pub(crate) fn quote(text: &str) -> String {
 
 /// Cuts a list at its commas.
 pub(crate) fn list(text: &str) -> impl Iterator<Item = &str> {
-    text.split(',')
-        .map(str::trim)
-        .filter(|item| !item.is_empty())
+    text.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 pub(crate) fn flag(text: &str) -> Parsed<bool> {
@@ -47,8 +40,7 @@ pub(crate) fn port(text: &str) -> Parsed<u16> {
 }
 
 pub(crate) fn number<T: std::str::FromStr>(text: &str) -> Parsed<T> {
-    text.parse()
-        .map_err(|_| "expected a whole number".to_owned())
+    text.parse().map_err(|_| "expected a whole number".to_owned())
 }
 
 /// Status of a redirect.
@@ -104,10 +96,7 @@ pub(crate) fn paths(text: &str) -> Parsed<Vec<PathPattern>> {
     };
     let paths = list(text).map(read).collect::<Parsed<Vec<_>>>()?;
     if paths.is_empty() || paths.len() > limits::PATHS {
-        return Err(format!(
-            "expected 1 to {} paths, as in /app,/api",
-            limits::PATHS
-        ));
+        return Err(format!("expected 1 to {} paths, as in /app,/api", limits::PATHS));
     }
     Ok(paths)
 }
@@ -115,10 +104,7 @@ pub(crate) fn paths(text: &str) -> Parsed<Vec<PathPattern>> {
 /// A path, normalized as those of requests are. An empty one is the root.
 pub(crate) fn path(text: &str) -> Parsed<String> {
     if text.len() > limits::PATH_LENGTH {
-        return Err(format!(
-            "expected a path of at most {} bytes",
-            limits::PATH_LENGTH
-        ));
+        return Err(format!("expected a path of at most {} bytes", limits::PATH_LENGTH));
     }
     if text.is_empty() {
         return Ok("/".to_owned());
@@ -191,11 +177,7 @@ pub(crate) fn header_pattern(text: &str) -> Parsed<HeaderPattern> {
         Some((name, value)) => (name, Some(value.to_owned())),
         None => (text, None),
     };
-    Ok(HeaderPattern {
-        name: header_name(name)?,
-        value,
-        part: false,
-    })
+    Ok(HeaderPattern { name: header_name(name)?, value, part: false })
 }
 
 /// The name of a header that may be changed. Those that say where a message ends, or how a connection
@@ -214,9 +196,7 @@ pub(crate) fn changed_header(text: &str) -> Parsed<String> {
     ];
     let name = header_name(text)?;
     match KEPT.contains(&name.as_str()) {
-        true => Err(format!(
-            "expected another header: the router itself sets {name}"
-        )),
+        true => Err(format!("expected another header: the router itself sets {name}")),
         false => Ok(name),
     }
 }
@@ -247,9 +227,7 @@ pub(crate) fn duration(text: &str) -> Parsed<Duration> {
     let mut total = Duration::ZERO;
     let mut rest = text;
     while !rest.is_empty() {
-        let digits = rest
-            .find(|c: char| !c.is_ascii_digit())
-            .ok_or_else(expected)?;
+        let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(expected)?;
         let (number, tail) = rest.split_at(digits);
         let letters = tail.find(|c: char| c.is_ascii_digit());
         let (unit, tail) = tail.split_at(letters.unwrap_or(tail.len()));
@@ -260,13 +238,8 @@ pub(crate) fn duration(text: &str) -> Parsed<Duration> {
             "h" => Duration::from_secs(3600),
             _ => return Err(expected()),
         };
-        let part = number
-            .parse()
-            .ok()
-            .and_then(|number| unit.checked_mul(number));
-        total = part
-            .and_then(|part| total.checked_add(part))
-            .ok_or_else(expected)?;
+        let part = number.parse().ok().and_then(|number| unit.checked_mul(number));
+        total = part.and_then(|part| total.checked_add(part)).ok_or_else(expected)?;
         rest = tail;
     }
     match text.is_empty() {
@@ -287,9 +260,7 @@ pub(crate) fn time_limit(text: &str) -> Parsed<Duration> {
 /// A size in bytes, as in `10M`; units are powers of 1024, as for memory.
 pub(crate) fn size(text: &str) -> Parsed<u64> {
     let lower = text.to_ascii_lowercase();
-    let digits = lower
-        .find(|c: char| !c.is_ascii_digit())
-        .unwrap_or(lower.len());
+    let digits = lower.find(|c: char| !c.is_ascii_digit()).unwrap_or(lower.len());
     let (number, unit) = lower.split_at(digits);
     let shift = match unit.trim() {
         "" | "b" => Some(0),
@@ -299,11 +270,8 @@ pub(crate) fn size(text: &str) -> Parsed<u64> {
         _ => None,
     };
     let number: Option<u64> = number.parse().ok();
-    let size = number
-        .zip(shift)
-        .and_then(|(number, shift)| number.checked_mul(1 << shift));
-    size.filter(|size| *size > 0)
-        .ok_or_else(|| "expected a size above 0, as in 10M".to_owned())
+    let size = number.zip(shift).and_then(|(number, shift)| number.checked_mul(1 << shift));
+    size.filter(|size| *size > 0).ok_or_else(|| "expected a size above 0, as in 10M".to_owned())
 }
 
 /// Requests in a time, as in `100/s`.

@@ -2,36 +2,19 @@ use super::*;
 
 #[test]
 fn times_and_sizes_have_the_units_that_people_write() {
-    let times = [
-        ("30", 30_000),
-        ("30s", 30_000),
-        ("500ms", 500),
-        ("1h2m3s", 3_723_000),
-    ];
+    let times = [("30", 30_000), ("30s", 30_000), ("500ms", 500), ("1h2m3s", 3_723_000)];
     for (text, millis) in times {
         assert_eq!(duration(text), Ok(Duration::from_millis(millis)), "{text}");
     }
     for text in ["", "s", "5x", "1m5", "-1s", "99999999999999999999h"] {
         assert!(duration(text).is_err(), "{text}");
     }
-    let sizes = [
-        ("100", 100),
-        ("1k", 1024),
-        ("10M", 10 << 20),
-        ("1 GiB", 1 << 30),
-        ("5MB", 5 << 20),
-    ];
+    let sizes =
+        [("100", 100), ("1k", 1024), ("10M", 10 << 20), ("1 GiB", 1 << 30), ("5MB", 5 << 20)];
     for (text, bytes) in sizes {
         assert_eq!(size(text), Ok(bytes), "{text}");
     }
-    for text in [
-        "",
-        "M",
-        "0",
-        "-1",
-        "99999999999999999999",
-        "18446744073709551615k",
-    ] {
+    for text in ["", "M", "0", "-1", "99999999999999999999", "18446744073709551615k"] {
         assert!(size(text).is_err(), "{text}");
     }
 }
@@ -39,10 +22,7 @@ fn times_and_sizes_have_the_units_that_people_write() {
 #[test]
 fn long_values_are_shortened_in_problems() {
     assert_eq!(quote("a"), "\"a\"");
-    assert_eq!(
-        quote(&"é".repeat(100)),
-        format!("\"{}\"...", "é".repeat(60))
-    );
+    assert_eq!(quote(&"é".repeat(100)), format!("\"{}\"...", "é".repeat(60)));
 }
 
 #[test]

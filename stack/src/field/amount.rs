@@ -90,9 +90,7 @@ pub(crate) fn mode(text: &str) -> Result<u32, String> {
         // `docker stack config` writes them in decimal: 288 for 0440. Those with a digit that no
         // permissions of a file have are no mistake.
         None if text.len() == 3 && text.bytes().all(|b| b"04567".contains(&b)) => {
-            return Err(format!(
-                "without a zero in front this is a decimal number: write 0{text}"
-            ));
+            return Err(format!("without a zero in front this is a decimal number: write 0{text}"));
         }
         None => text.parse().map_err(|_| wrong())?,
     };
@@ -110,11 +108,7 @@ fn number(text: &str) -> Option<(f64, &str)> {
 }
 
 /// Rounds to a whole number, as long as doubles are exact.
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "checked right before"
-)]
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "checked right before")]
 fn whole(number: f64) -> Option<u64> {
     (0.0..9e15).contains(&number).then(|| number.round() as u64)
 }
@@ -162,13 +156,9 @@ mod tests {
 
     #[test]
     fn permissions_are_octal_and_never_440_decimal() {
-        for (text, expected) in [
-            ("0440", 0o440),
-            ("0o440", 0o440),
-            ("0", 0),
-            ("288", 0o440),
-            ("420", 0o644),
-        ] {
+        for (text, expected) in
+            [("0440", 0o440), ("0o440", 0o440), ("0", 0), ("288", 0o440), ("420", 0o644)]
+        {
             assert_eq!(mode(text), Ok(expected), "{text}");
         }
         assert!(mode("440").unwrap_err().contains("write 0440"));

@@ -4,9 +4,7 @@
 pub(crate) mod amount;
 
 use crate::report::Report;
-use crate::yaml::Content;
-use crate::yaml::Entry;
-use crate::yaml::Node;
+use crate::yaml::{Content, Entry, Node};
 use std::fmt::Display;
 
 /// Similarity of two names, from 0 to 1, from which one is proposed for the other.
@@ -46,10 +44,7 @@ impl<'a> Field<'a> {
         let text = self.node.text();
         if text.is_none() {
             let noun = self.node.noun();
-            self.refuse(format!(
-                "invalid {}: expected a single value, not {noun}",
-                self.name
-            ));
+            self.refuse(format!("invalid {}: expected a single value, not {noun}", self.name));
         }
         text
     }
@@ -108,9 +103,7 @@ impl<'a> Field<'a> {
     /// Texts of a list, or of a single value.
     pub(crate) fn texts(self) -> Vec<String> {
         let items = self.one_or_more();
-        { items.into_iter().filter_map(Field::text) }
-            .map(str::to_owned)
-            .collect()
+        { items.into_iter().filter_map(Field::text) }.map(str::to_owned).collect()
     }
 
     /// Pairs of a map or of a list; a later one replaces one of the same name.
@@ -121,20 +114,13 @@ impl<'a> Field<'a> {
             pairs.push(pair);
         };
         if let Content::Map(entries) = &self.node.content {
-            for Entry {
-                key, value: node, ..
-            } in entries
-            {
+            for Entry { key, value: node, .. } in entries {
                 let field = Field::new(key, node, self.report);
                 let value = match node.content {
                     Content::Null => None,
                     Content::Text { .. } | Content::List(_) | Content::Map(_) => field.text(),
                 };
-                put(Pair {
-                    name: key,
-                    value,
-                    node,
-                });
+                put(Pair { name: key, value, node });
             }
             return pairs;
         }
@@ -149,11 +135,7 @@ impl<'a> Field<'a> {
                 item.refuse(text);
                 continue;
             }
-            put(Pair {
-                name,
-                value,
-                node: item.node,
-            });
+            put(Pair { name, value, node: item.node });
         }
         pairs
     }
@@ -162,9 +144,7 @@ impl<'a> Field<'a> {
     pub(crate) fn fields_of_names(self) -> Vec<Field<'a>> {
         self.fields();
         let entries = self.node.entries().iter();
-        entries
-            .map(|entry| Field::new(&entry.key, &entry.value, self.report))
-            .collect()
+        entries.map(|entry| Field::new(&entry.key, &entry.value, self.report)).collect()
     }
 
     /// Starts to read a map.
@@ -174,10 +154,7 @@ impl<'a> Field<'a> {
             let text = format!("invalid {}: expected a map, not {noun}", self.name);
             self.refuse(text);
         }
-        Fields {
-            map: self,
-            known: Vec::new(),
-        }
+        Fields { map: self, known: Vec::new() }
     }
 }
 

@@ -1,14 +1,10 @@
 //! Gives services what they take from the ones that they extend.
 
-use crate::field::Field;
-use crate::field::nearest;
-use crate::load::Context;
-use crate::load::Loader;
+use crate::field::{Field, nearest};
+use crate::load::{Context, Loader};
 use crate::merge::merge_service;
-use crate::yaml::Content;
-use crate::yaml::Node;
-use std::path::Path;
-use std::path::PathBuf;
+use crate::yaml::{Content, Node};
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 /// Most services that extend each other in a row: people have two or three.
@@ -29,9 +25,7 @@ pub(super) fn apply(
     context: &mut Context<'_>,
 ) {
     let services = tree.get("services").map(Node::entries).unwrap_or_default();
-    let extending = services
-        .iter()
-        .filter(|entry| entry.value.get("extends").is_some());
+    let extending = services.iter().filter(|entry| entry.value.get("extends").is_some());
     let extending: Vec<String> = extending.map(|entry| entry.key.clone()).collect();
     let mut whole = Vec::new();
     for name in extending {
@@ -96,10 +90,7 @@ fn service(
     }
     let base = service(loader, from, base.name, &inner, context, chain)?;
     let place = own.place.clone();
-    Some(Node {
-        place,
-        ..merge_service(name, base, own, report)
-    })
+    Some(Node { place, ..merge_service(name, base, own, report) })
 }
 
 fn base(field: Field<'_>) -> Option<Base<'_>> {

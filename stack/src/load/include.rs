@@ -1,17 +1,12 @@
 //! Puts what other files declare in the place of `include`.
 
 use crate::field::Field;
-use crate::load::Context;
-use crate::load::Loader;
+use crate::load::{Context, Loader};
 use crate::merge::merge;
 use crate::report::Report;
 use crate::variables::Variables;
-use crate::yaml::Content;
-use crate::yaml::Entry;
-use crate::yaml::Node;
-use crate::yaml::to_json;
-use std::path::Path;
-use std::path::PathBuf;
+use crate::yaml::{Content, Entry, Node, to_json};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Most files that may be included in all, also through others: a few lines could name millions.
@@ -50,11 +45,7 @@ pub(super) fn apply(
 fn item(field: Field<'_>) -> Option<Item<'_>> {
     if !matches!(field.node.content, Content::Map(_)) {
         field.text()?;
-        return Some(Item {
-            paths: vec![field],
-            folder: None,
-            env_files: Vec::new(),
-        });
+        return Some(Item { paths: vec![field], folder: None, env_files: Vec::new() });
     }
     let mut fields = field.fields();
     let mut many = |key| fields.get(key).map(Field::one_or_more).unwrap_or_default();
@@ -65,11 +56,7 @@ fn item(field: Field<'_>) -> Option<Item<'_>> {
         field.refuse("include names no file: add path: FILE");
         return None;
     }
-    Some(Item {
-        paths,
-        folder,
-        env_files,
-    })
+    Some(Item { paths, folder, env_files })
 }
 
 fn load(
@@ -112,9 +99,8 @@ fn load(
         chain.push(name);
         if circle {
             let text = chain.join(", which includes ");
-            field.refuse(format!(
-                "files cannot include each other in a circle: {text}; remove one"
-            ));
+            field
+                .refuse(format!("files cannot include each other in a circle: {text}; remove one"));
             return None;
         }
         loader.included += 1;

@@ -4,22 +4,16 @@
 mod extends;
 mod include;
 
-use crate::Sources;
-use crate::paths;
 use crate::paths::Roots;
 use crate::project::SourceFile;
-use crate::report::Place;
-use crate::report::Report;
-use crate::source;
+use crate::report::{Place, Report};
 use crate::values::Defaults;
 use crate::variables::Variables;
-use crate::yaml;
 use crate::yaml::Node;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::{Sources, paths, source, yaml};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -57,11 +51,7 @@ impl<'c> Context<'c> {
     /// `outer` are the defaults of the project that includes this one, which win.
     fn new(variables: &'c Variables<'c>, outer: &BTreeMap<String, String>) -> Self {
         let mut defaults = variables.defaults().clone();
-        defaults.extend(
-            outer
-                .iter()
-                .map(|(name, value)| (name.clone(), value.clone())),
-        );
+        defaults.extend(outer.iter().map(|(name, value)| (name.clone(), value.clone())));
         Context {
             variables,
             defaults: Arc::new(defaults),
@@ -125,11 +115,7 @@ impl<'a> Loader<'a> {
 
     /// Returns what was found out.
     pub(crate) fn finish(self) -> Loaded {
-        Loaded {
-            relative: self.relative,
-            defaults: self.defaults,
-            unset: self.unset,
-        }
+        Loaded { relative: self.relative, defaults: self.defaults, unset: self.unset }
     }
 
     /// Loads a file with everything that it extends and includes.
@@ -152,11 +138,7 @@ impl<'a> Loader<'a> {
         let text = match source::decode(&file.bytes) {
             Ok(text) => text,
             Err(error) => {
-                let place = Place {
-                    file: name,
-                    line: error.line,
-                    column: error.column,
-                };
+                let place = Place { file: name, line: error.line, column: error.column };
                 self.report.refuse(&place, format!("this {}", error.reason));
                 return None;
             }
@@ -168,10 +150,7 @@ impl<'a> Loader<'a> {
     }
 
     fn roots<'r>(&'r self, project: &'r Path) -> Roots<'r> {
-        Roots {
-            project,
-            home: self.home.as_deref(),
-        }
+        Roots { project, home: self.home.as_deref() }
     }
 
     /// Reads a file that another one names at `node`.
@@ -224,11 +203,7 @@ impl<'a> Loader<'a> {
     }
 
     fn line(&self, path: &Path, line: usize) -> Place {
-        Place {
-            file: self.shown(path).into(),
-            line,
-            column: 1,
-        }
+        Place { file: self.shown(path).into(), line, column: 1 }
     }
 }
 

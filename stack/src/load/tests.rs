@@ -1,9 +1,5 @@
-use crate::Project;
-use crate::SourceFile;
-use crate::Sources;
-use crate::Stack;
-use serde_json::Value;
-use serde_json::json;
+use crate::{Project, SourceFile, Sources, Stack};
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -14,21 +10,14 @@ struct Disk(BTreeMap<String, String>);
 impl Disk {
     fn of(files: &[(&str, &str)]) -> Disk {
         let files = files.iter();
-        Disk(
-            files
-                .map(|(name, text)| ((*name).to_owned(), (*text).to_owned()))
-                .collect(),
-        )
+        Disk(files.map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect())
     }
 
     /// Reads a project whose first file is `app/compose.yml`, as its user calls it.
     fn project(&self) -> Result<Project, String> {
         let read = |path: &Path| self.read(path);
         let environment = |name: &str| (name == "GIVEN").then(|| "given".to_owned());
-        let sources = Sources {
-            environment: &environment,
-            read: &read,
-        };
+        let sources = Sources { environment: &environment, read: &read };
         let first = SourceFile {
             name: "app/compose.yml".to_owned(),
             bytes: self.0["app/compose.yml"].clone().into_bytes(),
@@ -39,10 +28,7 @@ impl Disk {
 
     fn stack(&self) -> Result<Stack, String> {
         let read = |path: &Path| self.read(path);
-        let sources = Sources {
-            environment: &|_| None,
-            read: &read,
-        };
+        let sources = Sources { environment: &|_| None, read: &read };
         let stack = self.project()?.stack("shop", &[], sources);
         stack.map_err(|error| error.to_string())
     }
@@ -102,45 +88,27 @@ fn what_cannot_be_extended_is_told_with_its_place() {
     let main = "app/compose.yml";
     for (files, text) in [
         (
-            vec![(
-                main,
-                "services: {a: {extends: b}, b: {extends: {service: a}}}",
-            )],
+            vec![(main, "services: {a: {extends: b}, b: {extends: {service: a}}}")],
             "app/compose.yml:1:25: services cannot extend each other in a circle: a in \
              app/compose.yml, which extends b in app/compose.yml, which extends a in",
         ),
         (
             vec![
                 (main, "services: {a: {extends: {service: b, file: x.yml}}}"),
-                (
-                    "app/x.yml",
-                    "services: {b: {extends: {service: a, file: compose.yml}}}",
-                ),
+                ("app/x.yml", "services: {b: {extends: {service: a, file: compose.yml}}}"),
             ],
             "which extends b in app/x.yml, which extends a in app/compose.yml; remove one",
         ),
         (
-            vec![(
-                main,
-                "services: {a: {extends: {service: frotnend}}, frontend: {image: a}}",
-            )],
+            vec![(main, "services: {a: {extends: {service: frotnend}}, frontend: {image: a}}")],
             "there is no service frotnend in app/compose.yml: did you mean frontend?",
         ),
         (
-            vec![(
-                main,
-                "services: {a: {extends: {service: b, file: gone.yml}}}",
-            )],
+            vec![(main, "services: {a: {extends: {service: b, file: gone.yml}}}")],
             "app/compose.yml:1:44: cannot read app/gone.yml: ",
         ),
-        (
-            vec![(main, "services: {a: {extends: {file: x.yml}}}")],
-            "add service: NAME",
-        ),
-        (
-            vec![(main, "services: {a: {extends: {service: b, fiel: x.yml}}}")],
-            "did you mean file?",
-        ),
+        (vec![(main, "services: {a: {extends: {file: x.yml}}}")], "add service: NAME"),
+        (vec![(main, "services: {a: {extends: {service: b, fiel: x.yml}}}")], "did you mean file?"),
     ] {
         let error = Disk::of(&files).refusal();
         assert!(error.contains(text), "{error}");
@@ -163,18 +131,9 @@ fn an_included_file_has_its_own_folder_and_variables() {
              environment: [PASSWORD]\n    volumes: [./data:/data]\nnetworks: {back: {}}\n\
              secrets: {pw: {environment: PASSWORD}}\n",
         ),
-        (
-            "db/.env",
-            "TAG=1\nOUTER=inner\nGIVEN=inner\nPASSWORD=of db\n",
-        ),
-        (
-            "log/a.yml",
-            "services: {log: {image: log, volumes: [./l:/l]}}",
-        ),
-        (
-            "log/b.yml",
-            "services: {log: {image: 'log:$LEVEL', environment: [PASSWORD]}}",
-        ),
+        ("db/.env", "TAG=1\nOUTER=inner\nGIVEN=inner\nPASSWORD=of db\n"),
+        ("log/a.yml", "services: {log: {image: log, volumes: [./l:/l]}}"),
+        ("log/b.yml", "services: {log: {image: 'log:$LEVEL', environment: [PASSWORD]}}"),
         ("log/log.env", "LEVEL=2\nPASSWORD=of log\n"),
     ]);
     let stack = disk.stack().unwrap();
@@ -199,25 +158,13 @@ fn files_that_cannot_be_included_are_told_with_their_place() {
     let main = "app/compose.yml";
     for (files, text) in [
         (
-            vec![
-                (main, "include: [a.yml]"),
-                ("app/a.yml", "include: [compose.yml]"),
-            ],
+            vec![(main, "include: [a.yml]"), ("app/a.yml", "include: [compose.yml]")],
             "app/a.yml:1:11: files cannot include each other in a circle: app/compose.yml, which \
              includes app/a.yml, which includes app/compose.yml; remove one",
         ),
-        (
-            vec![(main, "include: [gone.yml]")],
-            "app/compose.yml:1:11: cannot read app/gone.yml: ",
-        ),
-        (
-            vec![(main, "include: ['https://x.example/a.yml']")],
-            "download it",
-        ),
-        (
-            vec![(main, "include: [{paht: a.yml}]")],
-            "did you mean path?",
-        ),
+        (vec![(main, "include: [gone.yml]")], "app/compose.yml:1:11: cannot read app/gone.yml: "),
+        (vec![(main, "include: ['https://x.example/a.yml']")], "download it"),
+        (vec![(main, "include: [{paht: a.yml}]")], "did you mean path?"),
         (
             vec![
                 (main, "include: [a.yml]\nservices: {web: {image: a}}"),
@@ -238,23 +185,16 @@ fn a_file_may_be_included_on_two_ways_but_not_on_millions() {
     let layers = |number: usize| {
         let layer = |layer: usize| {
             let next = format!("{}.yml", layer + 1);
-            (
-                format!("app/{layer}.yml"),
-                format!("include: [{next}, {next}]"),
-            )
+            (format!("app/{layer}.yml"), format!("include: [{next}, {next}]"))
         };
         let mut disk = Disk((0..number).map(layer).collect());
         disk.0.insert(format!("app/{number}.yml"), last.clone());
-        disk.0
-            .insert("app/compose.yml".to_owned(), "include: [0.yml]".to_owned());
+        disk.0.insert("app/compose.yml".to_owned(), "include: [0.yml]".to_owned());
         disk
     };
     assert_eq!(layers(3).json()["services"]["web"]["image"], "a");
     let error = layers(20).refusal();
-    assert!(
-        error.contains("more than 1000 files are included"),
-        "{error}"
-    );
+    assert!(error.contains("more than 1000 files are included"), "{error}");
 }
 
 #[test]
@@ -263,14 +203,6 @@ fn variables_that_cannot_be_read_are_not_taken_for_none() {
     assert_eq!(with("A=one").json()["a"], "one");
     // Python's virtual environments are folders of this name.
     assert_eq!(with("(a folder)").json()["a"], "none");
-    assert!(
-        with("(locked)")
-            .refusal()
-            .starts_with("app/.env:1:1: cannot read")
-    );
-    assert!(
-        with("A=1\nB C=1")
-            .refusal()
-            .starts_with("app/.env:2:1: invalid variable")
-    );
+    assert!(with("(locked)").refusal().starts_with("app/.env:1:1: cannot read"));
+    assert!(with("A=1\nB C=1").refusal().starts_with("app/.env:2:1: invalid variable"));
 }

@@ -113,11 +113,7 @@ pub(crate) fn entries(text: &str) -> Result<Vec<EnvEntry>, (usize, String)> {
             return Err((number, text));
         }
         let Some(value) = value else {
-            entries.push(EnvEntry {
-                name: name.to_owned(),
-                value: None,
-                literal: false,
-            });
+            entries.push(EnvEntry { name: name.to_owned(), value: None, literal: false });
             rest = next;
             continue;
         };
@@ -127,25 +123,14 @@ pub(crate) fn entries(text: &str) -> Result<Vec<EnvEntry>, (usize, String)> {
             Some(quote @ ('"' | '\'')) => {
                 let begin = text.len() - rest.len() + (line.len() - value.len()) + 1;
                 let (value, length) = quoted(&text[begin..], quote).ok_or_else(|| {
-                    (
-                        number,
-                        format!("the value of {name} has no closing {quote}: add it"),
-                    )
+                    (number, format!("the value of {name} has no closing {quote}: add it"))
                 })?;
                 let after = &text[begin + length..];
-                (
-                    value,
-                    quote == '\'',
-                    after.split_once('\n').map_or("", |(_, next)| next),
-                )
+                (value, quote == '\'', after.split_once('\n').map_or("", |(_, next)| next))
             }
             Some(_) | None => (unquoted(value).to_owned(), false, next),
         };
-        entries.push(EnvEntry {
-            name: name.to_owned(),
-            value: Some(value),
-            literal,
-        });
+        entries.push(EnvEntry { name: name.to_owned(), value: Some(value), literal });
         rest = after;
     }
     Ok(entries)
@@ -160,21 +145,14 @@ pub(crate) fn raw_entries(text: &str) -> Vec<EnvEntry> {
             Some((name, value)) => (name, Some(value.to_owned())),
             None => (line.trim_end(), None),
         };
-        EnvEntry {
-            name: name.to_owned(),
-            value,
-            literal: true,
-        }
+        EnvEntry { name: name.to_owned(), value, literal: true }
     };
     lines.map(entry).collect()
 }
 
 /// Removes a comment, which begins after white space.
 fn unquoted(value: &str) -> &str {
-    let comment = [" #", "\t#"]
-        .iter()
-        .filter_map(|mark| value.find(mark))
-        .min();
+    let comment = [" #", "\t#"].iter().filter_map(|mark| value.find(mark)).min();
     value[..comment.unwrap_or(value.len())].trim_end()
 }
 
@@ -238,10 +216,7 @@ mod tests {
 
     #[test]
     fn a_name_alone_comes_from_the_environment() {
-        let expected = [
-            ("HOME".to_owned(), Some("/root".to_owned())),
-            ("GONE".to_owned(), None),
-        ];
+        let expected = [("HOME".to_owned(), Some("/root".to_owned())), ("GONE".to_owned(), None)];
         assert_eq!(read("HOME\nGONE"), expected);
     }
 

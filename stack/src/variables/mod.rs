@@ -3,13 +3,11 @@
 mod env_file;
 mod template;
 
-pub(crate) use env_file::entries;
-pub(crate) use env_file::raw_entries;
+pub(crate) use env_file::{entries, raw_entries};
 pub(crate) use template::Fault;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Looks up a variable of the caller's environment.
@@ -35,12 +33,7 @@ impl fmt::Debug for Variables<'_> {
 
 impl<'a> Variables<'a> {
     pub(crate) fn new(environment: Lookup<'a>, verbatim: bool) -> Self {
-        Variables {
-            environment,
-            defaults: BTreeMap::new(),
-            verbatim,
-            unset: RefCell::default(),
-        }
+        Variables { environment, defaults: BTreeMap::new(), verbatim, unset: RefCell::default() }
     }
 
     /// Adds the variables of a file `.env`, which may refer to earlier ones.

@@ -12,12 +12,7 @@ pub(crate) struct Fault {
 
 /// Replaces all variables in `text`.
 pub(super) fn replace(text: &str, variables: &Variables<'_>) -> Result<String, Vec<Fault>> {
-    let mut replacer = Replacer {
-        text,
-        at: 0,
-        variables,
-        faults: Vec::new(),
-    };
+    let mut replacer = Replacer { text, at: 0, variables, faults: Vec::new() };
     let replaced = replacer.template(false, true);
     match replacer.faults.is_empty() {
         true => Ok(replaced),
@@ -188,10 +183,7 @@ mod tests {
             ("${A+b}${X+b}${EMPTY+b}", "bb"),
             ("${A:?text}${A?text}${EMPTY?text}", "aa"),
             ("$$A $${A} a$$", "$A ${A} a$"),
-            (
-                "${SERVER_NAME:-example\\.com|localhost}|php$$",
-                "example\\.com|localhost|php$",
-            ),
+            ("${SERVER_NAME:-example\\.com|localhost}|php$$", "example\\.com|localhost|php$"),
             ("Host(`${X:-a,b/c}`)", "Host(`a,b/c`)"),
             // What a variable contains is data.
             ("$DOLLAR", "$A"),

@@ -1,22 +1,9 @@
 //! Composes the parser's events into a tree: anchors, merge keys, doubled keys, variables.
 
-use crate::report::Place;
-use crate::report::Problem;
-use crate::report::Report;
+use crate::report::{Place, Problem, Report};
 use crate::variables::Variables;
-use crate::yaml::Content;
-use crate::yaml::Entry;
-use crate::yaml::Merging;
-use crate::yaml::Node;
-use crate::yaml::pasted;
-use saphyr_parser::Event;
-use saphyr_parser::Marker;
-use saphyr_parser::Parser;
-use saphyr_parser::ScalarStyle;
-use saphyr_parser::ScanError;
-use saphyr_parser::Span;
-use saphyr_parser::StrInput;
-use saphyr_parser::Tag;
+use crate::yaml::{Content, Entry, Merging, Node, pasted};
+use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, StrInput, Tag};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -47,15 +34,8 @@ pub(crate) fn parse(
                 report.add(problem);
                 return None;
             };
-            let place = Place {
-                file: file.clone(),
-                line,
-                column: 1,
-            };
-            report.hint(
-                &place,
-                "no-break spaces, as web pages have them, count as spaces",
-            );
+            let place = Place { file: file.clone(), line, column: 1 };
+            report.hint(&place, "no-break spaces, as web pages have them, count as spaces");
             Some(node)
         }
     }
@@ -91,11 +71,7 @@ struct Composer<'a> {
 
 impl<'a> Composer<'a> {
     fn place(&self, mark: &Marker) -> Place {
-        Place {
-            file: self.file.clone(),
-            line: mark.line(),
-            column: mark.col() + 1,
-        }
+        Place { file: self.file.clone(), line: mark.line(), column: mark.col() + 1 }
     }
 
     fn next(&mut self) -> Result<(Event<'a>, Span), Problem> {
@@ -115,14 +91,9 @@ impl<'a> Composer<'a> {
         let lines = lines.skip(place.line.saturating_sub(3));
         let found = lines.filter_map(|(line, text)| Some((line + 1, culprit(text)?)));
         match found.last() {
-            Some((line, (column, text))) => Problem {
-                place: Place {
-                    line,
-                    column,
-                    ..place
-                },
-                text: text.to_owned(),
-            },
+            Some((line, (column, text))) => {
+                Problem { place: Place { line, column, ..place }, text: text.to_owned() }
+            }
             None => Problem {
                 place,
                 text: format!(
@@ -165,10 +136,7 @@ impl<'a> Composer<'a> {
 
     fn node(&mut self, event: Event<'a>, span: Span, depth: usize) -> Result<Node, Problem> {
         let place = self.place(&span.start);
-        let refused = |text: &str| Problem {
-            place: place.clone(),
-            text: text.to_owned(),
-        };
+        let refused = |text: &str| Problem { place: place.clone(), text: text.to_owned() };
         if depth > MAX_DEPTH {
             return Err(refused("this is nested too deeply: flatten it"));
         }
@@ -197,10 +165,7 @@ impl<'a> Composer<'a> {
             | Event::MappingEnd => return Err(refused("invalid YAML: expected a value here")),
         };
         self.count(1, &place)?;
-        let node = Node {
-            merging: merging(tag.as_deref()),
-            ..Node::new(place, content)
-        };
+        let node = Node { merging: merging(tag.as_deref()), ..Node::new(place, content) };
         if anchor != 0 {
             self.anchors.insert(anchor, node.clone());
         }
@@ -329,16 +294,10 @@ fn culprit(line: &str) -> Option<(usize, &'static str)> {
         return Some((tab + 1, text));
     }
     if line.starts_with("```") {
-        return Some((
-            1,
-            "this line was copied with the text around the file: remove it",
-        ));
+        return Some((1, "this line was copied with the text around the file: remove it"));
     }
     let space = line.chars().position(|c| c == '\u{a0}')?;
-    Some((
-        space + 1,
-        "this is a no-break space, as web pages have them: replace it with a space",
-    ))
+    Some((space + 1, "this is a no-break space, as web pages have them: replace it with a space"))
 }
 
 /// Entries that a merge key brings in; the first source of a key wins.

@@ -40,25 +40,16 @@ fn a_fault_is_named_where_it_is() {
     for (text, expected) in [
         ("a:\u{a0}1\nb: 'x\n", "f:1:3: this is a no-break space"),
         ("a: 1\n```\nb: 2\n", "f:2:1: this line was copied"),
-        (
-            "a:\n  b: 1\n\tc: 2\n",
-            "f:3:1: this line is indented with a tab",
-        ),
+        ("a:\n  b: 1\n\tc: 2\n", "f:3:1: this line is indented with a tab"),
         ("a:\n\t- b\n", "f:2:1: this line is indented with a tab"),
-        (
-            "a: 1\nb: 2\na: 3\n",
-            "f:3:1: a is here twice, first in line 1",
-        ),
+        ("a: 1\nb: 2\na: 3\n", "f:3:1: a is here twice, first in line 1"),
         ("a: 'x\n", "invalid YAML"),
         ("a: *none\n", "invalid YAML"),
         ("a: 1\n---\nb: 2\n", "a second document begins here"),
         ("? [a]\n: b\n", "expected a word as key"),
         ("a: {<<: text}\n", "f:1:9: expected a map to merge"),
         ("a: x $?\n", "f:1:6: a single '$'"),
-        (
-            "a: >-\n  x $$\n  y ${B:?needed}\n",
-            "f:3:5: variable B has no value: needed",
-        ),
+        ("a: >-\n  x $$\n  y ${B:?needed}\n", "f:3:5: variable B has no value: needed"),
         ("a: \"x\\n$A ${\"\n", "f:1:11: expected a variable's name"),
     ] {
         let error = read(text).unwrap_err();

@@ -6,9 +6,5 @@ mod pasted;
 mod write;
 
 pub(crate) use compose::parse;
-pub(crate) use node::Content;
-pub(crate) use node::Entry;
-pub(crate) use node::Merging;
-pub(crate) use node::Node;
-pub(crate) use write::to_json;
-pub(crate) use write::to_yaml;
+pub(crate) use node::{Content, Entry, Merging, Node};
+pub(crate) use write::{to_json, to_yaml};

@@ -45,19 +45,12 @@ pub(crate) struct Entry {
 
 impl Node {
     pub(crate) fn new(place: Place, content: Content) -> Node {
-        Node {
-            place,
-            content,
-            merging: Merging::Usual,
-        }
+        Node { place, content, merging: Merging::Usual }
     }
 
     /// A text in the place of `self`.
     pub(crate) fn with_text(&self, text: impl Into<String>) -> Node {
-        let content = Content::Text {
-            text: text.into(),
-            plain: false,
-        };
+        let content = Content::Text { text: text.into(), plain: false };
         Node::new(self.place.clone(), content)
     }
 
@@ -70,10 +63,7 @@ impl Node {
 
     /// Value of a key; `None` if it is missing, or this is no map.
     pub(crate) fn get(&self, key: &str) -> Option<&Node> {
-        self.entries()
-            .iter()
-            .find(|entry| entry.key == key)
-            .map(|entry| &entry.value)
+        self.entries().iter().find(|entry| entry.key == key).map(|entry| &entry.value)
     }
 
     /// Entries of a map; none if this is no map.

@@ -11,10 +11,7 @@ const NO_BREAK: char = '\u{a0}';
 /// Empties the fences in the first and the last line.
 pub(super) fn without_fence(text: &str) -> Cow<'_, str> {
     let body = text.trim();
-    let Some(inner) = body
-        .strip_prefix(FENCE)
-        .and_then(|rest| rest.strip_suffix(FENCE))
-    else {
+    let Some(inner) = body.strip_prefix(FENCE).and_then(|rest| rest.strip_suffix(FENCE)) else {
         return Cow::Borrowed(text);
     };
     let Some((_, inner)) = inner.split_once('\n') else {

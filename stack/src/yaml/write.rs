@@ -1,7 +1,6 @@
 //! Writes a tree as YAML or JSON that stands for the same values.
 
-use crate::yaml::Content;
-use crate::yaml::Node;
+use crate::yaml::{Content, Node};
 use serde_json::Value;
 
 /// Writes YAML. `$` is doubled where variables were replaced, so that the result can be read again.
@@ -74,9 +73,7 @@ fn word(text: &str) -> String {
     let first = |c: char| c.is_ascii_alphabetic() || matches!(c, '/' | '_' | '$');
     let inner = |c: char| c.is_alphanumeric() || " /_.,:@%+=-{}$()<>;?!^~&*|'\"`[]\\".contains(c);
     let reserved = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"];
-    let path = ["./", "../", ".env"]
-        .iter()
-        .any(|start| text.starts_with(start));
+    let path = ["./", "../", ".env"].iter().any(|start| text.starts_with(start));
     let safe = (text.starts_with(first) || path)
         && text.chars().all(inner)
         && !text.contains(": ")
@@ -109,9 +106,9 @@ fn value(text: &str) -> Value {
     match text {
         "true" => Value::Bool(true),
         "false" => Value::Bool(false),
-        _ if numeric => { serde_json::from_str(text).ok() }
-            .filter(same)
-            .unwrap_or_else(|| Value::from(text)),
+        _ if numeric => {
+            { serde_json::from_str(text).ok() }.filter(same).unwrap_or_else(|| Value::from(text))
+        }
         _ => Value::from(text),
     }
 }
@@ -138,12 +135,7 @@ a: {b: [1, "2", 1.10, 0440, true, "true", yes, null, '', "~", 22:22, "22:22"], c
 - x: "a: b"
 "#;
         let text = text.replace("- x", "x");
-        let mut words = vec![
-            text,
-            "plain".to_owned(),
-            "[]".to_owned(),
-            "- [1, [2]]".to_owned(),
-        ];
+        let mut words = vec![text, "plain".to_owned(), "[]".to_owned(), "- [1, [2]]".to_owned()];
         for odd in [
             " a",
             "a ",
@@ -185,11 +177,7 @@ a: {b: [1, "2", 1.10, 0440, true, "true", yes, null, '', "~", 22:22, "22:22"], c
         for text in words {
             let before = tree(&text);
             let yaml = to_yaml(&before, true);
-            assert_eq!(
-                to_json(&tree(&yaml)),
-                to_json(&before),
-                "{text}\n---\n{yaml}"
-            );
+            assert_eq!(to_json(&tree(&yaml)), to_json(&before), "{text}\n---\n{yaml}");
         }
     }
 

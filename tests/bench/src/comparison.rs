@@ -2,31 +2,20 @@
 
 use crate::hardware_baseline;
 use crate::hardware_baseline::HardwareBaseline;
-use crate::load::LoadResult;
-use crate::load::Operation;
-use crate::load::closed;
-use crate::load::paced;
+use crate::load::{LoadResult, Operation, closed, paced};
 use crate::options::Options;
-use crate::peers::Etcd;
-use crate::peers::Group;
-use crate::peers::Swarm;
-use crate::peers::Weft;
-use crate::peers::cpu;
-use crate::peers::object_size;
+use crate::peers::{Etcd, Group, Swarm, Weft, cpu, object_size};
 use crate::stats::interleaved;
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::path::PathBuf;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::task::block_in_place;
 use tokio::time::sleep;
-use weft_rig::Rig;
 use weft_rig::layout::Layout;
 use weft_rig::process::ProcessId;
 use weft_rig::state::RigState;
-use weft_rig::subnet;
+use weft_rig::{Rig, subnet};
 
 /// Counter for unique names of rigs.
 static NEXT: AtomicU32 = AtomicU32::new(1);
@@ -126,14 +115,7 @@ impl Comparison {
             Some(started.context("start etcd")?)
         };
         let time = options.time();
-        Ok(Comparison {
-            weft,
-            etcd,
-            disk: rig.layout().state,
-            warm: time / 5,
-            time,
-            rig,
-        })
+        Ok(Comparison { weft, etcd, disk: rig.layout().state, warm: time / 5, time, rig })
     }
 
     /// Starts a swarm beside the other clusters.
@@ -148,15 +130,8 @@ impl Comparison {
         rounds: usize,
         clients: usize,
     ) -> anyhow::Result<(Vec<LoadResult>, Vec<LoadResult>)> {
-        let mut ours = self
-            .weft
-            .clients(clients)
-            .await
-            .context("clients of Weft")?;
-        let mut theirs = swarm
-            .clients(clients)
-            .await
-            .context("clients of the swarm")?;
+        let mut ours = self.weft.clients(clients).await.context("clients of Weft")?;
+        let mut theirs = swarm.clients(clients).await.context("clients of the swarm")?;
         let how = LoadPattern::Closed(Operation::Write);
         let (mut weft, mut other) = (Vec::new(), Vec::new());
         for our_turn in interleaved(rounds) {
@@ -178,11 +153,7 @@ impl Comparison {
         clients: usize,
         how: LoadPattern,
     ) -> anyhow::Result<RoundResults> {
-        let mut ours = self
-            .weft
-            .clients(clients)
-            .await
-            .context("clients of Weft")?;
+        let mut ours = self.weft.clients(clients).await.context("clients of Weft")?;
         let mut theirs = match &self.etcd {
             Some(etcd) => etcd.clients(clients).await.context("clients of etcd")?,
             None => Vec::new(),

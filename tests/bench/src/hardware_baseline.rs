@@ -3,16 +3,11 @@
 
 use crate::stats::quantile_of;
 use anyhow::Context;
-use aws_lc_rs::aead::AES_128_GCM;
-use aws_lc_rs::aead::Aad;
-use aws_lc_rs::aead::LessSafeKey;
-use aws_lc_rs::aead::Nonce;
-use aws_lc_rs::aead::UnboundKey;
+use aws_lc_rs::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::Path;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Size of a small log entry.
 const RECORD: [u8; 300] = [7; 300];

@@ -1,16 +1,13 @@
 //! Generates request load, in a closed loop or at a fixed rate, and measures latency.
 
-use crate::stats::quantile_of;
-use crate::stats::to_f64;
+use crate::stats::{quantile_of, to_f64};
 use anyhow::ensure;
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 /// Type of a request.
@@ -158,10 +155,7 @@ where
     for client in clients.drain(..) {
         running.spawn(work(client));
     }
-    let mut all = LoadResult {
-        time,
-        ..LoadResult::default()
-    };
+    let mut all = LoadResult { time, ..LoadResult::default() };
     while let Some(done) = running.join_next().await {
         match done {
             Ok((client, seen)) => {
@@ -203,10 +197,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn closed_clients_answer_as_often_as_their_service_allows() {
-        let mut clients = vec![
-            Slow(Duration::from_millis(10)),
-            Slow(Duration::from_millis(20)),
-        ];
+        let mut clients = vec![Slow(Duration::from_millis(10)), Slow(Duration::from_millis(20))];
         let seen = closed(&mut clients, Operation::Read, Duration::ZERO, SECOND).await;
         assert!((145.0..=150.0).contains(&seen.rate()), "{}", seen.rate());
         assert_eq!(clients.len(), 2);

@@ -1,9 +1,7 @@
 //! Formats the results as a Markdown table and as JSON. Pure.
 
-use crate::stats::Spread;
-use crate::stats::ratios;
-use serde::Deserialize;
-use serde::Serialize;
+use crate::stats::{Spread, ratios};
+use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
 /// Direction in which it is better.
@@ -76,10 +74,7 @@ impl Measurement {
     /// Adds the values of a peer in the same rounds.
     #[must_use]
     pub(crate) fn beside(mut self, name: impl Into<String>, values: Vec<f64>) -> Measurement {
-        self.peer = Some(Peer {
-            name: name.into(),
-            values,
-        });
+        self.peer = Some(Peer { name: name.into(), values });
         self
     }
 
@@ -120,9 +115,7 @@ impl Measurement {
             Some(peer) => format!("{} {}", peer.name, figure(&peer.values, &self.unit)),
             None => "-".to_owned(),
         };
-        let ratio = self
-            .ratio()
-            .map_or_else(|| "-".to_owned(), |r| format!("{} x", spread(&r)));
+        let ratio = self.ratio().map_or_else(|| "-".to_owned(), |r| format!("{} x", spread(&r)));
         let goal = self.goal.map_or_else(String::new, |goal| {
             let unit = if self.peer.is_some() { "x" } else { &self.unit };
             format!("{} / {} {unit}", number(goal.first), number(goal.moonshot))
@@ -181,11 +174,7 @@ impl Report {
     pub(crate) fn markdown(&self) -> String {
         let s = &self.surroundings;
         let load = Spread::of(&s.load).map_or_else(|| "unknown".to_owned(), |l| spread(&l));
-        let build = if s.release {
-            "release"
-        } else {
-            "DEBUG (figures say nothing)"
-        };
+        let build = if s.release { "release" } else { "DEBUG (figures say nothing)" };
         let mut lines = vec![
             format!(
                 "{} processors, Linux {}, load average {load}, {build} build.",
@@ -207,23 +196,15 @@ impl Report {
 }
 
 fn figure(values: &[f64], unit: &str) -> String {
-    Spread::of(values).map_or_else(
-        || "not measured".to_owned(),
-        |s| format!("{} {unit}", spread(&s)),
-    )
+    Spread::of(values)
+        .map_or_else(|| "not measured".to_owned(), |s| format!("{} {unit}", spread(&s)))
 }
 
 fn spread(s: &Spread) -> String {
     if s.count == 1 {
         return number(s.median);
     }
-    format!(
-        "{} ({}-{}, n={})",
-        number(s.median),
-        number(s.q1),
-        number(s.q3),
-        s.count
-    )
+    format!("{} ({}-{}, n={})", number(s.median), number(s.q1), number(s.q3), s.count)
 }
 
 /// Formats with three significant digits.

@@ -2,41 +2,20 @@
 
 use crate::comparison::Comparison;
 use crate::data_plane::TestCluster;
-use crate::metrics::p1_write_throughput;
-use crate::metrics::p2_write_latency;
-use crate::metrics::p3_tail_latency;
-use crate::metrics::p4_linearizable_reads;
-use crate::metrics::p5_scheduling;
-use crate::metrics::p6_leader_failover;
-use crate::metrics::p7_node_failure;
-use crate::metrics::p8_endpoint_propagation;
-use crate::metrics::p9_vip_connections;
-use crate::metrics::p10_vip_updates;
-use crate::metrics::p11_vxlan;
-use crate::metrics::p12_wireguard_userspace;
-use crate::metrics::p13_wireguard_kernel;
-use crate::metrics::p14_dns;
-use crate::metrics::p17_rolling_update;
-use crate::metrics::p18_p19_state_size;
-use crate::metrics::p20_join;
-use crate::metrics::p21_service_create;
-use crate::metrics::p22_http_requests;
-use crate::metrics::p23_http_routes;
-use crate::metrics::p24_scrape;
-use crate::metrics::p25_container_start;
-use crate::metrics::p26_route_soak;
-use crate::options::Metric;
-use crate::options::Options;
-use crate::report::Environment;
-use crate::report::Report;
-use anyhow::Context;
-use anyhow::bail;
+use crate::metrics::{
+    p1_write_throughput, p2_write_latency, p3_tail_latency, p4_linearizable_reads, p5_scheduling,
+    p6_leader_failover, p7_node_failure, p8_endpoint_propagation, p9_vip_connections,
+    p10_vip_updates, p11_vxlan, p12_wireguard_userspace, p13_wireguard_kernel, p14_dns,
+    p17_rolling_update, p18_p19_state_size, p20_join, p21_service_create, p22_http_requests,
+    p23_http_routes, p24_scrape, p25_container_start, p26_route_soak,
+};
+use crate::options::{Metric, Options};
+use crate::report::{Environment, Report};
+use anyhow::{Context, bail};
 use std::fs;
-use tokio::signal::unix::SignalKind;
-use tokio::signal::unix::signal;
+use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
+use weft_proto::time::{Clock, SystemClock};
 
 /// Measures the selected metrics. Results are written even if a later metric fails.
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
@@ -46,10 +25,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         .with_writer(std::io::stderr)
         .init();
     let runtime = tokio::runtime::Runtime::new().context("start the runtime")?;
-    let mut report = Report {
-        surroundings: surroundings(),
-        ..Report::default()
-    };
+    let mut report = Report { surroundings: surroundings(), ..Report::default() };
     let measured = runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         // On interruption, everything is cleaned up and the results so far are written.
@@ -72,9 +48,7 @@ async fn measure(options: &Options, report: &mut Report) -> anyhow::Result<()> {
         comparison(options, report).await?;
     }
     if options.wants(Metric::P18) || options.wants(Metric::P19) {
-        p18_p19_state_size::run(options, report)
-            .await
-            .context("P18, P19")?;
+        p18_p19_state_size::run(options, report).await.context("P18, P19")?;
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P5) {
@@ -87,9 +61,7 @@ async fn measure(options: &Options, report: &mut Report) -> anyhow::Result<()> {
 /// Measures the data plane: first a single namespace, then two nodes, then a whole cluster.
 async fn data_plane(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     if options.wants(Metric::P9) {
-        p9_vip_connections::run(options, report)
-            .await
-            .context("P9")?;
+        p9_vip_connections::run(options, report).await.context("P9")?;
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P10) {
@@ -142,9 +114,7 @@ async fn whole_clusters(options: &Options, report: &mut Report) -> anyhow::Resul
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P21) {
-        p21_service_create::run(options, report)
-            .await
-            .context("P21")?;
+        p21_service_create::run(options, report).await.context("P21")?;
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P22) {
@@ -168,9 +138,7 @@ async fn whole_clusters(options: &Options, report: &mut Report) -> anyhow::Resul
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P8) {
-        p8_endpoint_propagation::run(options, report)
-            .await
-            .context("P8")?;
+        p8_endpoint_propagation::run(options, report).await.context("P8")?;
         report.surroundings.load.push(load());
     }
     Ok(())
@@ -181,47 +149,32 @@ async fn comparison(options: &Options, report: &mut Report) -> anyhow::Result<()
     let comparison = Comparison::start(options).await?;
     let mut rates = None;
     if options.wants(Metric::P1) || options.wants(Metric::P3) {
-        rates = Some(
-            p1_write_throughput::run(options, &comparison, report)
-                .await
-                .context("P1")?,
-        );
+        rates = Some(p1_write_throughput::run(options, &comparison, report).await.context("P1")?);
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P2) {
-        p2_write_latency::run(options, &comparison, report)
-            .await
-            .context("P2")?;
+        p2_write_latency::run(options, &comparison, report).await.context("P2")?;
         report.surroundings.load.push(load());
     }
     if let Some(rates) = rates
         && options.wants(Metric::P3)
     {
-        p3_tail_latency::run(options, &comparison, rates, report)
-            .await
-            .context("P3")?;
+        p3_tail_latency::run(options, &comparison, rates, report).await.context("P3")?;
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P4) {
-        p4_linearizable_reads::run(options, &comparison, report)
-            .await
-            .context("P4")?;
+        p4_linearizable_reads::run(options, &comparison, report).await.context("P4")?;
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P6) {
-        p6_leader_failover::run(options, &comparison, report)
-            .await
-            .context("P6")?;
+        p6_leader_failover::run(options, &comparison, report).await.context("P6")?;
         report.surroundings.load.push(load());
     }
     Ok(())
 }
 
 fn write(options: &Options, report: &Report) -> anyhow::Result<()> {
-    let (table, data) = (
-        options.out.join("results.md"),
-        options.out.join("results.json"),
-    );
+    let (table, data) = (options.out.join("results.md"), options.out.join("results.json"));
     let text = report.markdown();
     println!("{text}");
     fs::create_dir_all(&options.out)

@@ -6,9 +6,7 @@ use std::process::Command;
 
 #[test]
 fn a_quick_run_measures_weft_and_leaves_nothing() -> anyhow::Result<()> {
-    let metrics = [
-        "P1", "P2", "P3", "P4", "P5", "P6", "P9", "P10", "P18", "P19",
-    ];
+    let metrics = ["P1", "P2", "P3", "P4", "P5", "P6", "P9", "P10", "P18", "P19"];
     let out = tempfile::tempdir()?;
     let disk = tempfile::tempdir()?;
     let ended = Command::new(env!("CARGO_BIN_EXE_weft-bench"))
@@ -22,9 +20,7 @@ fn a_quick_run_measures_weft_and_leaves_nothing() -> anyhow::Result<()> {
     anyhow::ensure!(ended.status.success(), "{said}");
     let table = std::fs::read_to_string(out.path().join("results.md"))?;
     for metric in metrics {
-        let row = table
-            .lines()
-            .find(|line| line.starts_with(&format!("| {metric} |")));
+        let row = table.lines().find(|line| line.starts_with(&format!("| {metric} |")));
         anyhow::ensure!(row.is_some(), "no row of {metric} in {table}");
     }
     let data = std::fs::read(out.path().join("results.json"))?;

@@ -2,18 +2,15 @@
 #![forbid(unsafe_code)]
 
 use clap::Parser;
-use std::hash::BuildHasher;
-use std::hash::RandomState;
+use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
-use weft_chaos::leader_stability::Work;
-use weft_chaos::leader_stability::measure_leader_stability;
+use weft_chaos::leader_stability::{Work, measure_leader_stability};
 use weft_chaos::load::LoadOptions;
 use weft_chaos::plan::Family;
 use weft_chaos::report::spread;
-use weft_chaos::run::Options;
-use weft_chaos::run::run;
+use weft_chaos::run::{Options, run};
 use weft_chaos::upgrade::Programs;
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -115,16 +112,9 @@ fn faults(asked: Arguments) -> anyhow::Result<()> {
         seed: asked.seed(),
         managers: asked.managers,
         faults: asked.kills,
-        limit: asked
-            .minutes
-            .map(|minutes| Duration::from_secs(minutes * 60)),
+        limit: asked.minutes.map(|minutes| Duration::from_secs(minutes * 60)),
         families: asked.faults,
-        load: LoadOptions {
-            clients: asked.clients,
-            keys: asked.keys,
-            pause: 20,
-            reads: 40,
-        },
+        load: LoadOptions { clients: asked.clients, keys: asked.keys, pause: 20, reads: 40 },
         progress: Some(Duration::from_secs(15)),
     };
     println!("{}", options.command());
@@ -175,10 +165,7 @@ fn cycles(asked: &Arguments) -> anyhow::Result<()> {
 fn upgrade(asked: &Arguments) -> anyhow::Result<()> {
     let from = asked.from.as_deref();
     let from = from.ok_or_else(|| anyhow::anyhow!("from which program? Say --from FILE"))?;
-    let programs = Programs {
-        old: from.canonicalize()?,
-        new: weft_tests::weft_binary()?,
-    };
+    let programs = Programs { old: from.canonicalize()?, new: weft_tests::weft_binary()? };
     let report = weft_chaos::upgrade::upgrade(&programs, asked.workers_first)?;
     println!("{report}");
     anyhow::ensure!(report.is_clean(), "the upgrade was not clean");

@@ -4,10 +4,7 @@
 //! the order of all operations is known, and no search is needed: the versions must be consistent
 //! with each other, with the acknowledged writes, and with real time.
 
-use crate::history::Action;
-use crate::history::Operation;
-use crate::history::Outcome;
-use crate::history::VersionedValue;
+use crate::history::{Action, Operation, Outcome, VersionedValue};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -60,19 +57,13 @@ impl fmt::Display for Violation {
                 write!(f, "register {key} was seen as {seen:?}, which nobody wrote")
             }
             Violation::Refused(op, seen) => write!(f, "refused, and yet seen as {seen:?}: {op:?}"),
-            Violation::Backwards {
-                before,
-                at,
-                after,
-                then,
-            } => write!(
+            Violation::Backwards { before, at, after, then } => write!(
                 f,
                 "order {at} ended before order {then} began: {before:?} and then {after:?}"
             ),
-            Violation::NoSwap { swap, at, between } => write!(
-                f,
-                "a swap to version {at} succeeded over version {between}: {swap:?}"
-            ),
+            Violation::NoSwap { swap, at, between } => {
+                write!(f, "a swap to version {at} succeeded over version {between}: {swap:?}")
+            }
             Violation::Lost { write, last } => {
                 write!(f, "acknowledged and lost, {last:?} is left: {write:?}")
             }
@@ -91,25 +82,17 @@ pub struct ObservedVersions {
 impl ObservedVersions {
     /// Adds an observation, and detects contradictions to earlier ones.
     pub fn add(&mut self, key: u32, seen: VersionedValue) {
-        let version = *self
-            .by_value
-            .entry((key, seen.value))
-            .or_insert(seen.version);
-        let value = *self
-            .by_version
-            .entry((key, seen.version))
-            .or_insert(seen.value);
+        let version = *self.by_value.entry((key, seen.value)).or_insert(seen.version);
+        let value = *self.by_version.entry((key, seen.version)).or_insert(seen.value);
         if version != seen.version {
             let value = seen.value;
             let other = VersionedValue { value, version };
-            self.violations
-                .push(Violation::TwoStories(key, other, seen));
+            self.violations.push(Violation::TwoStories(key, other, seen));
         }
         if value != seen.value {
             let version = seen.version;
             let other = VersionedValue { value, version };
-            self.violations
-                .push(Violation::TwoStories(key, other, seen));
+            self.violations.push(Violation::TwoStories(key, other, seen));
         }
     }
 
@@ -129,9 +112,7 @@ impl ObservedVersions {
     }
 
     fn between(&self, key: u32, low: u64, high: u64) -> Option<u64> {
-        let mut inside = self
-            .by_version
-            .range((key, low + 1)..(key, high.max(low + 1)));
+        let mut inside = self.by_version.range((key, low + 1)..(key, high.max(low + 1)));
         inside.next().map(|((_, version), _)| *version)
     }
 }
@@ -167,19 +148,16 @@ fn origins(operations: &[Operation], seen: &ObservedVersions) -> Vec<Violation> 
             writers.insert((op.key, value), op);
         }
     }
-    let judged = seen
-        .by_value
-        .iter()
-        .filter_map(|(&(key, value), &version)| {
-            let content = VersionedValue { value, version };
-            match writers.get(&(key, value)) {
-                None => Some(Violation::FromNowhere(key, content)),
-                Some(op) => match op.outcome {
-                    Outcome::Failed | Outcome::Mismatch => Some(Violation::Refused(**op, content)),
-                    Outcome::Done | Outcome::Unknown | Outcome::Read(_) => None,
-                },
-            }
-        });
+    let judged = seen.by_value.iter().filter_map(|(&(key, value), &version)| {
+        let content = VersionedValue { value, version };
+        match writers.get(&(key, value)) {
+            None => Some(Violation::FromNowhere(key, content)),
+            Some(op) => match op.outcome {
+                Outcome::Failed | Outcome::Mismatch => Some(Violation::Refused(**op, content)),
+                Outcome::Done | Outcome::Unknown | Outcome::Read(_) => None,
+            },
+        }
+    });
     judged.collect()
 }
 
@@ -236,11 +214,8 @@ fn order(operations: &[Operation], seen: &ObservedVersions) -> Vec<Violation> {
 /// may take effect long after its timeout, so only its invocation counts.
 fn backwards(mut operations: Vec<(Operation, u64)>) -> Vec<Violation> {
     operations.sort_by_key(|(op, _)| op.invoked);
-    let mut ended: Vec<(Operation, u64)> = operations
-        .iter()
-        .filter(|(op, _)| op.outcome != Outcome::Unknown)
-        .copied()
-        .collect();
+    let mut ended: Vec<(Operation, u64)> =
+        operations.iter().filter(|(op, _)| op.outcome != Outcome::Unknown).copied().collect();
     ended.sort_by_key(|(op, _)| op.returned);
     let mut ended = ended.into_iter().peekable();
     let mut highest: Option<(Operation, u64)> = None;
@@ -259,12 +234,7 @@ fn backwards(mut operations: Vec<(Operation, u64)>) -> Vec<Violation> {
             Action::Create(_) | Action::Write(_) | Action::Swap { .. } => then > at,
         };
         if !fine {
-            violations.push(Violation::Backwards {
-                before,
-                at,
-                after,
-                then,
-            });
+            violations.push(Violation::Backwards { before, at, after, then });
         }
     }
     violations
@@ -285,8 +255,7 @@ fn lost(
         let there = last.get(&op.key).copied();
         let kept = there.is_some_and(|content| {
             // Never observed: overwritten before any read.
-            seen.version(op.key, value)
-                .is_none_or(|version| content.version >= version)
+            seen.version(op.key, value).is_none_or(|version| content.version >= version)
         });
         let write = *op;
         (!kept).then_some(Violation::Lost { write, last: there })

@@ -27,11 +27,7 @@ fn write(value: u64, from: u64, to: u64) -> Operation {
 }
 
 fn judged(operations: &[Operation], last: VersionedValue) -> Vec<Violation> {
-    judge(
-        operations,
-        ObservedVersions::default(),
-        &BTreeMap::from([(0, last)]),
-    )
+    judge(operations, ObservedVersions::default(), &BTreeMap::from([(0, last)]))
 }
 
 #[test]
@@ -39,16 +35,7 @@ fn an_honest_history_is_accepted() {
     let operations = [
         write(1, 0, 10),
         read(1, 5, 11, 12),
-        op(
-            Action::Swap {
-                version: 5,
-                expect: 1,
-                value: 2,
-            },
-            Outcome::Done,
-            13,
-            14,
-        ),
+        op(Action::Swap { version: 5, expect: 1, value: 2 }, Outcome::Done, 13, 14),
         op(Action::Write(3), Outcome::Unknown, 13, 20),
         read(2, 7, 15, 30),
         read(3, 9, 40, 50),
@@ -59,48 +46,29 @@ fn an_honest_history_is_accepted() {
 #[test]
 fn an_unknown_write_may_come_long_after_it_was_given_up() {
     let late = op(Action::Write(1), Outcome::Unknown, 0, 1);
-    let operations = [
-        late,
-        write(2, 10, 11),
-        read(2, 5, 12, 13),
-        read(1, 8, 20, 21),
-    ];
+    let operations = [late, write(2, 10, 11), read(2, 5, 12, 13), read(1, 8, 20, 21)];
     assert_eq!(judged(&operations, seen(1, 8)), vec![]);
 }
 
 #[test]
 fn a_read_of_the_past_is_refused() {
-    let operations = [
-        write(1, 0, 1),
-        write(2, 2, 3),
-        read(2, 6, 4, 5),
-        read(1, 5, 6, 7),
-    ];
+    let operations = [write(1, 0, 1), write(2, 2, 3), read(2, 6, 4, 5), read(1, 5, 6, 7)];
     let found = judged(&operations, seen(2, 6));
-    assert!(
-        matches!(found[..], [Violation::Backwards { .. }]),
-        "{found:?}"
-    );
+    assert!(matches!(found[..], [Violation::Backwards { .. }]), "{found:?}");
 }
 
 #[test]
 fn an_acknowledged_write_that_is_gone_is_refused() {
     let operations = [write(1, 0, 1), write(2, 2, 3), read(2, 6, 4, 5)];
     let found = judged(&operations, seen(1, 5));
-    assert!(
-        found.iter().any(|b| matches!(b, Violation::Lost { .. })),
-        "{found:?}"
-    );
+    assert!(found.iter().any(|b| matches!(b, Violation::Lost { .. })), "{found:?}");
     let found = judge(&operations, ObservedVersions::default(), &BTreeMap::new());
     assert_eq!(found.len(), 2, "both writes to a register that is gone");
 }
 
 #[test]
 fn a_refused_write_that_took_effect_is_refused() {
-    let operations = [
-        op(Action::Write(1), Outcome::Failed, 0, 1),
-        read(1, 5, 2, 3),
-    ];
+    let operations = [op(Action::Write(1), Outcome::Failed, 0, 1), read(1, 5, 2, 3)];
     let found = judged(&operations, seen(1, 5));
     assert!(matches!(found[..], [Violation::Refused(..)]), "{found:?}");
 }
@@ -109,19 +77,12 @@ fn a_refused_write_that_took_effect_is_refused() {
 fn a_value_with_two_versions_was_written_twice() {
     let operations = [write(1, 0, 1), read(1, 5, 2, 3), read(1, 6, 4, 5)];
     let found = judged(&operations, seen(1, 6));
-    assert!(
-        found.iter().any(|b| matches!(b, Violation::TwoStories(..))),
-        "{found:?}"
-    );
+    assert!(found.iter().any(|b| matches!(b, Violation::TwoStories(..))), "{found:?}");
 }
 
 #[test]
 fn a_swap_over_another_write_is_refused() {
-    let swap = Action::Swap {
-        version: 5,
-        expect: 1,
-        value: 3,
-    };
+    let swap = Action::Swap { version: 5, expect: 1, value: 3 };
     let operations = [
         write(1, 0, 1),
         write(2, 2, 3),
@@ -137,10 +98,7 @@ fn a_swap_over_another_write_is_refused() {
 #[test]
 fn a_value_nobody_wrote_is_refused() {
     let found = judged(&[], seen(4, 7));
-    assert!(
-        matches!(found[..], [Violation::FromNowhere(..)]),
-        "{found:?}"
-    );
+    assert!(matches!(found[..], [Violation::FromNowhere(..)]), "{found:?}");
 }
 
 #[test]

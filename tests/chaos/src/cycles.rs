@@ -1,13 +1,11 @@
 //! Creates and removes networks, services and tasks repeatedly, and checks that nodes leak nothing.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Mutex, PoisonError};
 use weft_rig::Host;
 use weft_tests::Cluster;
 
@@ -41,12 +39,7 @@ pub fn soak(name: &str, count: u32) -> anyhow::Result<()> {
     cycles(&cluster, 0..u32::from(PARALLEL_CYCLES))?;
     let before = settled(&cluster)?;
     // First make sure that a difference would be detected.
-    for thing in [
-        "host: weft0",
-        "ingress: vxi",
-        "ingress: chain",
-        "encryption: wg0",
-    ] {
+    for thing in ["host: weft0", "ingress: vxi", "ingress: chain", "encryption: wg0"] {
         let seen = before.iter().all(|node| node.contains_key(thing));
         ensure!(seen, "nobody sees \"{thing}\"");
     }
@@ -59,9 +52,8 @@ pub fn soak(name: &str, count: u32) -> anyhow::Result<()> {
     ensure!(same.is_ok(), "after {count} cycles: {difference}");
     for node in cluster.nodes() {
         let log = node.log();
-        let blamed = log
-            .lines()
-            .find(|line| line.contains("another program deleted network configuration"));
+        let blamed =
+            log.lines().find(|line| line.contains("another program deleted network configuration"));
         ensure!(blamed.is_none(), "{}: {blamed:?}", node.name());
     }
     cluster.down()
@@ -69,15 +61,7 @@ pub fn soak(name: &str, count: u32) -> anyhow::Result<()> {
 
 fn create(on: &Host, name: &str, network: &str, publish: &str) -> anyhow::Result<()> {
     let service = ["service", "create", "--name", name, "--mode", "global"];
-    let place = [
-        "--network",
-        network,
-        "--publish",
-        publish,
-        "--",
-        "weft",
-        "whoami",
-    ];
+    let place = ["--network", network, "--publish", publish, "--", "weft", "whoami"];
     on.weft_ok(&[&service[..], &place].concat())?;
     Ok(())
 }
@@ -97,9 +81,8 @@ fn cycles(cluster: &Cluster, numbers: Range<u32>) -> anyhow::Result<()> {
         Ok(())
     };
     std::thread::scope(|scope| {
-        let lanes: Vec<_> = (1..=PARALLEL_CYCLES)
-            .map(|lane| scope.spawn(move || work(lane)))
-            .collect();
+        let lanes: Vec<_> =
+            (1..=PARALLEL_CYCLES).map(|lane| scope.spawn(move || work(lane))).collect();
         lanes.into_iter().try_for_each(|lane| match lane.join() {
             Ok(ended) => ended,
             Err(panic) => std::panic::resume_unwind(panic),
@@ -116,9 +99,7 @@ fn cycle(cluster: &Cluster, lane: u16, number: u32) -> anyhow::Result<()> {
     cluster.get(&cluster.workers[0], port)?;
     founder.weft_ok(&["service", "rm", &name])?;
     // Its last tasks may still be stopping.
-    cluster.wait("the end of the network", || {
-        founder.weft_ok(&["network", "rm", &name]).ok()
-    })?;
+    cluster.wait("the end of the network", || founder.weft_ok(&["network", "rm", &name]).ok())?;
     Ok(())
 }
 
@@ -141,15 +122,8 @@ fn inventories(cluster: &Cluster) -> anyhow::Result<Vec<Inventory>> {
 
 fn inventory(host: &Host) -> anyhow::Result<Inventory> {
     let run = host.run_dir();
-    let said = host
-        .sh(&[
-            "sh",
-            "-c",
-            LIST_NAMESPACES,
-            &run.to_string_lossy(),
-            LIST_OBJECTS,
-        ])?
-        .stdout;
+    let said =
+        host.sh(&["sh", "-c", LIST_NAMESPACES, &run.to_string_lossy(), LIST_OBJECTS])?.stdout;
     let mut things = Inventory::new();
     let mut count = |thing: String| *things.entry(thing).or_default() += 1;
     let mut namespace = "";
@@ -232,10 +206,7 @@ mod tests {
         let one = "t10@if7 UP counter packets 7 bytes 900 accept";
         let two = "t10@if12 UP counter packets 8 bytes 1000 accept";
         assert_eq!(said(one), said(two));
-        assert_ne!(
-            said(one),
-            said("t11@if7 UP counter packets 7 bytes 900 accept")
-        );
+        assert_ne!(said(one), said("t11@if7 UP counter packets 7 bytes 900 accept"));
         let inventory = |thing: &str| Inventory::from([(thing.to_owned(), 1)]);
         assert_eq!(compare(&[inventory("a")], &[inventory("a")]), "");
         let differ = compare(&[inventory("a")], &[inventory("b")]);

@@ -1,8 +1,7 @@
 //! Measures the write downtime after the leader is killed.
 
 use crate::history::Recorder;
-use crate::load::Load;
-use crate::load::LoadOptions;
+use crate::load::{Load, LoadOptions};
 use crate::nemesis::Nemesis;
 use crate::rng::SeededRng;
 use anyhow::Context;
@@ -26,12 +25,7 @@ pub fn failover(seed: u64, managers: usize, kills: u64) -> anyhow::Result<Vec<Du
     let recorder = Recorder::default();
     let runtime = Runtime::new().context("a runtime for the clients")?;
     let sockets: Vec<PathBuf> = cluster.managers.iter().map(Host::socket).collect();
-    let load = LoadOptions {
-        clients: 3,
-        keys: 8,
-        pause: 10,
-        reads: 0,
-    };
+    let load = LoadOptions { clients: 3, keys: 8, pause: 10, reads: 0 };
     let rng = SeededRng::new(seed);
     let load = Load::start(&sockets, load, &rng, &recorder);
     let load = runtime.block_on(load)?;

@@ -3,21 +3,15 @@
 //! receive.
 
 use crate::rng::SeededRng;
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 use weft_proto::NodeId;
 use weft_rig::Host;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
-use weft_tests::FakeAgent;
+use weft_tests::{CEILING, Cluster, FakeAgent};
 
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -119,11 +113,8 @@ impl SharedKeyChecks {
             }
             self.report.apart += 1;
             let time = now - *pair.apart.get_or_insert(now);
-            let longest = if pair.woken {
-                &mut self.report.longest_woken
-            } else {
-                &mut self.report.longest
-            };
+            let longest =
+                if pair.woken { &mut self.report.longest_woken } else { &mut self.report.longest };
             *longest = time.max(*longest);
             if time > RECOVERY_TIMEOUT {
                 let said = format!("nodes {one} and {other} shared no key for {time:.1?}");
@@ -157,9 +148,7 @@ fn newest(cluster: &Cluster) -> Option<u64> {
 pub fn soak(name: &str, seed: u64, time: Duration) -> anyhow::Result<KeysReport> {
     let cluster = Cluster::start(name, 3, WORKERS)?;
     // The routing mesh spans all nodes, but this test is about pairs that share a network.
-    cluster
-        .founder()
-        .weft_ok(&["cluster", "update", "--ingress-encrypted", "false"])?;
+    cluster.founder().weft_ok(&["cluster", "update", "--ingress-encrypted", "false"])?;
     let managers: Vec<_> = cluster.managers.iter().map(Host::addr).collect();
     let mut nodes = Vec::new();
     for (host, number) in cluster.workers.iter().zip(1..) {
@@ -167,9 +156,7 @@ pub fn soak(name: &str, seed: u64, time: Duration) -> anyhow::Result<KeysReport>
         nodes.push(FakeAgent::start(host, number, &managers)?);
     }
     connect(&cluster)?;
-    cluster.wait("keys of all pairs", || {
-        apart(&nodes).is_empty().then_some(())
-    })?;
+    cluster.wait("keys of all pairs", || apart(&nodes).is_empty().then_some(()))?;
     let first = newest(&cluster).context("no key")?;
     let asleep: Vec<AtomicBool> = nodes.iter().map(|_| AtomicBool::new(false)).collect();
     let looks = Mutex::new(SharedKeyChecks::new());
@@ -179,17 +166,11 @@ pub fn soak(name: &str, seed: u64, time: Duration) -> anyhow::Result<KeysReport>
         scope.spawn(|| {
             while !end.load(Ordering::Relaxed) {
                 let sleeping = || -> Vec<bool> {
-                    asleep
-                        .iter()
-                        .map(|one| one.load(Ordering::Relaxed))
-                        .collect()
+                    asleep.iter().map(|one| one.load(Ordering::Relaxed)).collect()
                 };
                 let (before, apart, mut after) = (sleeping(), apart(&nodes), sleeping());
                 // Nodes that disconnected or reconnected during the check count as disconnected.
-                after
-                    .iter_mut()
-                    .zip(before)
-                    .for_each(|(now, then)| *now |= then);
+                after.iter_mut().zip(before).for_each(|(now, then)| *now |= then);
                 looks.lock().look(Instant::now(), &after, &apart);
                 std::thread::sleep(POLL_INTERVAL);
             }
@@ -231,24 +212,8 @@ fn connect(cluster: &Cluster) -> anyhow::Result<()> {
             manager.weft_ok(&["node", "update", "--label-add", &label, node])?;
         }
         let place = format!("node.labels.net{number}==yes");
-        let service = [
-            "service",
-            "create",
-            "-d",
-            "--name",
-            &network,
-            "--network",
-            &network,
-        ];
-        let tasks = [
-            "--mode",
-            "global",
-            "--constraint",
-            &place,
-            "--",
-            "sleep",
-            "1000",
-        ];
+        let service = ["service", "create", "-d", "--name", &network, "--network", &network];
+        let tasks = ["--mode", "global", "--constraint", &place, "--", "sleep", "1000"];
         manager.weft_ok(&[&service[..], &tasks].concat())?;
     }
     manager.weft_ok(&["cluster", "keys", "--every", "1s"])?;
@@ -272,15 +237,9 @@ fn need_to_know(nodes: &[FakeAgent]) -> anyhow::Result<usize> {
         for (peer, key) in node.received() {
             let peer = *places.get(&peer).context("a key with a stranger")?;
             let pair = (me.min(peer), me.max(peer));
-            ensure!(
-                allowed.contains(&pair),
-                "{pair:?} share no network, but a key"
-            );
+            ensure!(allowed.contains(&pair), "{pair:?} share no network, but a key");
             let before = *pair_of.entry(key).or_insert(pair);
-            ensure!(
-                before == pair,
-                "one key was told to {before:?} and to {pair:?}"
-            );
+            ensure!(before == pair, "one key was told to {before:?} and to {pair:?}");
         }
     }
     Ok(pair_of.len())
@@ -344,9 +303,7 @@ impl FaultLoop<'_> {
     /// Reconnects the disconnected node, or disconnects one; returns its index and the newest
     /// epoch.
     fn turn(&mut self, sleeper: Option<(usize, u64)>) -> anyhow::Result<Option<(usize, u64)>> {
-        let newest = self
-            .cluster
-            .wait("the newest key", || newest(self.cluster))?;
+        let newest = self.cluster.wait("the newest key", || newest(self.cluster))?;
         if let Some((place, since)) = sleeper {
             let mut looks = self.looks.lock();
             looks.report.slept_over = looks.report.slept_over.max(newest - since);

@@ -1,15 +1,12 @@
 //! Counts unnecessary elections on an overloaded machine without faults.
 
 use crate::history::Recorder;
-use crate::load::Load;
-use crate::load::LoadOptions;
+use crate::load::{Load, LoadOptions};
 use crate::rng::SeededRng;
 use anyhow::Context;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use weft_rig::Host;
 use weft_tests::Cluster;
@@ -89,12 +86,7 @@ pub fn measure_leader_stability(
     let recorder = Recorder::default();
     let runtime = Runtime::new().context("a runtime for the clients")?;
     let sockets: Vec<PathBuf> = cluster.managers.iter().map(Host::socket).collect();
-    let load = LoadOptions {
-        clients: 3,
-        keys: 8,
-        pause: 20,
-        reads: 40,
-    };
+    let load = LoadOptions { clients: 3, keys: 8, pause: 20, reads: 40 };
     let rng = SeededRng::new(seed);
     let load = Load::start(&sockets, load, &rng, &recorder);
     let load = runtime.block_on(load)?;

@@ -1,14 +1,8 @@
 //! Checks linearizability by a search that does not rely on the store's versions.
 
-use crate::history::Action;
-use crate::history::Operation;
-use crate::history::Outcome;
+use crate::history::{Action, Operation, Outcome};
 use std::collections::BTreeMap;
-use weft_history::ClientId;
-use weft_history::History;
-use weft_history::OpId;
-use weft_history::Problem;
-use weft_history::Summary;
+use weft_history::{ClientId, History, OpId, Problem, Summary};
 
 /// Checks that the history is linearizable by its values alone, without their versions.
 ///
@@ -25,10 +19,9 @@ pub fn check_linearizable(operations: &[Operation], budget: u64) -> Result<Summa
         let first = op.action.value().and_then(|value| shown.get(&value));
         let (outcome, returned) = match op.outcome {
             Outcome::Done => (weft_history::Outcome::Done, op.returned),
-            Outcome::Read(seen) => (
-                weft_history::Outcome::Read(Some(seen.value.to_string())),
-                op.returned,
-            ),
+            Outcome::Read(seen) => {
+                (weft_history::Outcome::Read(Some(seen.value.to_string())), op.returned)
+            }
             Outcome::Unknown => (weft_history::Outcome::Done, *first?),
             Outcome::Mismatch | Outcome::Failed => return None,
         };
@@ -52,16 +45,10 @@ fn action(action: Action) -> weft_history::Action {
         Action::Read => weft_history::Action::Read,
         Action::Write(new) => weft_history::Action::Write(value(new)),
         // Absent until its creation, which happens once.
-        Action::Create(new) => weft_history::Action::Cas {
-            expect: None,
-            new: value(new),
-        },
-        Action::Swap {
-            expect, value: new, ..
-        } => weft_history::Action::Cas {
-            expect: value(expect),
-            new: value(new),
-        },
+        Action::Create(new) => weft_history::Action::Cas { expect: None, new: value(new) },
+        Action::Swap { expect, value: new, .. } => {
+            weft_history::Action::Cas { expect: value(expect), new: value(new) }
+        }
     }
 }
 
@@ -115,16 +102,8 @@ mod tests {
             read(1, 20, 21),
         ];
         assert!(check_linearizable(&operations, 1000).is_ok());
-        let operations = [
-            operations[0],
-            operations[1],
-            read(1, 12, 13),
-            read(2, 20, 21),
-        ];
-        assert!(
-            check_linearizable(&operations, 1000).is_err(),
-            "it came and went"
-        );
+        let operations = [operations[0], operations[1], read(1, 12, 13), read(2, 20, 21)];
+        assert!(check_linearizable(&operations, 1000).is_err(), "it came and went");
     }
 
     #[test]

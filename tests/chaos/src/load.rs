@@ -1,10 +1,6 @@
 //! Runs clients that read and write registers through every manager.
 
-use crate::history::Action;
-use crate::history::Operation;
-use crate::history::Outcome;
-use crate::history::Recorder;
-use crate::history::VersionedValue;
+use crate::history::{Action, Operation, Outcome, Recorder, VersionedValue};
 use crate::manager_client::ManagerClient;
 use crate::rng::SeededRng;
 use std::collections::BTreeMap;
@@ -52,21 +48,12 @@ impl Load {
         rng: &SeededRng,
         recorder: &Recorder,
     ) -> anyhow::Result<Load> {
-        let connect = || {
-            sockets
-                .iter()
-                .map(|socket| ManagerClient::new(socket))
-                .collect()
-        };
+        let connect = || sockets.iter().map(|socket| ManagerClient::new(socket)).collect();
         let nodes: Vec<ManagerClient> = connect();
         for key in 0..options.keys {
             let action = Action::Create(unique(0, u64::from(key)));
-            let maker = Client {
-                number: 0,
-                place: 0,
-                nodes: nodes.clone(),
-                recorder: recorder.clone(),
-            };
+            let maker =
+                Client { number: 0, place: 0, nodes: nodes.clone(), recorder: recorder.clone() };
             let outcome = maker.act(key, action, MAX_ATTEMPTS * 4).await;
             anyhow::ensure!(outcome == Outcome::Done, "register {key}: {outcome:?}");
         }
@@ -75,12 +62,7 @@ impl Load {
         for place in 0..sockets.len() {
             for _ in 0..options.clients {
                 let number = u32::try_from(clients.len() + 1)?;
-                let client = Client {
-                    number,
-                    place,
-                    nodes: connect(),
-                    recorder: recorder.clone(),
-                };
+                let client = Client { number, place, nodes: connect(), recorder: recorder.clone() };
                 let rng = rng.fork(1000 + u64::from(number));
                 clients.spawn(client.run(options, rng, stop.clone()));
             }
@@ -157,11 +139,9 @@ impl Client {
             let value = unique(self.number, count);
             let action = match (known.remove(&key), rng.percent(options.reads)) {
                 (_, true) => Action::Read,
-                (Some(seen), false) if rng.percent(50) => Action::Swap {
-                    version: seen.version,
-                    expect: seen.value,
-                    value,
-                },
+                (Some(seen), false) if rng.percent(50) => {
+                    Action::Swap { version: seen.version, expect: seen.value, value }
+                }
                 (_, false) => Action::Write(value),
             };
             // Half of the writes are not retried, like those of a client that crashed.

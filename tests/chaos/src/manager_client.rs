@@ -1,19 +1,14 @@
 //! Calls the API of one manager through its socket.
 
-use crate::history::Action;
-use crate::history::Outcome;
-use crate::history::VersionedValue;
+use crate::history::{Action, Outcome, VersionedValue};
 use hyper_util::rt::TokioIo;
 use std::error::Error;
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::net::UnixStream;
-use tonic::Code;
-use tonic::Status;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Status};
 use tower::service_fn;
 use weft_proto::wire;
 use weft_proto::wire::control_client::ControlClient;
@@ -41,10 +36,7 @@ pub struct CallResult {
 
 impl CallResult {
     fn of(outcome: Outcome) -> CallResult {
-        CallResult {
-            outcome,
-            revision: 0,
-        }
+        CallResult { outcome, revision: 0 }
     }
 }
 
@@ -171,10 +163,7 @@ fn seen(service: &wire::Service) -> Option<VersionedValue> {
 fn spec_of(key: u32, value: u64) -> wire::ServiceSpec {
     wire::ServiceSpec {
         name: name_of(key),
-        labels: vec![wire::Label {
-            key: LABEL.to_owned(),
-            value: value.to_string(),
-        }],
+        labels: vec![wire::Label { key: LABEL.to_owned(), value: value.to_string() }],
         task: Some(wire::TaskSpec {
             command: vec!["sleep".to_owned(), "1000".to_owned()],
             ..wire::TaskSpec::default()
@@ -187,11 +176,7 @@ fn spec_of(key: u32, value: u64) -> wire::ServiceSpec {
 /// Maps an error to an outcome. Only calls that definitely had no effect count as failed.
 fn outcome_of(action: Action, status: &Status) -> Outcome {
     let code = status.code();
-    let refused = [
-        Code::FailedPrecondition,
-        Code::InvalidArgument,
-        Code::NotFound,
-    ];
+    let refused = [Code::FailedPrecondition, Code::InvalidArgument, Code::NotFound];
     if code == Code::Aborted && matches!(action, Action::Swap { .. }) {
         Outcome::Mismatch
     } else if code == Code::Aborted || refused.contains(&code) || never_sent(status) {
@@ -222,17 +207,11 @@ mod tests {
     #[test]
     fn a_register_is_a_service_and_back() {
         let service = wire::Service {
-            meta: Some(wire::Meta {
-                version: 9,
-                ..wire::Meta::default()
-            }),
+            meta: Some(wire::Meta { version: 9, ..wire::Meta::default() }),
             spec: Some(spec_of(4, 77)),
             ..wire::Service::default()
         };
-        let content = VersionedValue {
-            value: 77,
-            version: 9,
-        };
+        let content = VersionedValue { value: 77, version: 9 };
         assert_eq!(register(&service), Some((4, content)));
     }
 
@@ -241,10 +220,7 @@ mod tests {
         let outcome = |status| outcome_of(Action::Write(1), &status);
         assert_eq!(outcome(Status::aborted("")), Outcome::Failed);
         assert_eq!(outcome(Status::unavailable("")), Outcome::Unknown);
-        assert_eq!(
-            outcome(Status::cancelled("Timeout expired")),
-            Outcome::Unknown
-        );
+        assert_eq!(outcome(Status::cancelled("Timeout expired")), Outcome::Unknown);
         assert_eq!(outcome(Status::already_exists("")), Outcome::Unknown);
     }
 

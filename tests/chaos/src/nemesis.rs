@@ -2,20 +2,13 @@
 
 use crate::history::Recorder;
 use crate::manager_client::ManagerClient;
-use crate::plan::Direction;
-use crate::plan::Fault;
-use crate::plan::Settle;
-use crate::plan::Step;
-use anyhow::Context;
-use anyhow::bail;
-use anyhow::ensure;
+use crate::plan::{Direction, Fault, Settle, Step};
+use anyhow::{Context, bail, ensure};
 use nix::sys::signal::Signal;
 use std::collections::BTreeMap;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
-use weft_rig::DaemonState;
-use weft_rig::Host;
+use weft_rig::{DaemonState, Host};
 
 /// Timeout for asking a daemon for the leader.
 const INFO_TIMEOUT: Duration = Duration::from_millis(400);
@@ -100,10 +93,7 @@ impl Nemesis {
                 return Ok(found);
             }
             self.check_alive()?;
-            ensure!(
-                start.elapsed() < PROGRESS_TIMEOUT,
-                "{what}: not within {PROGRESS_TIMEOUT:?}"
-            );
+            ensure!(start.elapsed() < PROGRESS_TIMEOUT, "{what}: not within {PROGRESS_TIMEOUT:?}");
             std::thread::sleep(POLL_INTERVAL);
         }
     }
@@ -152,9 +142,7 @@ impl Nemesis {
             Settle::Blind(pause) => std::thread::sleep(pause),
             Settle::Write(pause) => {
                 let first = self
-                    .wait("a write after the fault", || {
-                        self.recorder.first_after_mark()
-                    })
+                    .wait("a write after the fault", || self.recorder.first_after_mark())
                     .with_context(|| format!("step {}: {step}", self.figures.steps))?;
                 let led = leader.is_some() && victims == leader.into_iter().collect::<Vec<_>>();
                 if led && step.fault == Fault::Kill {
@@ -211,10 +199,9 @@ impl Nemesis {
         let first = loop {
             match self.recorder.first_after_mark() {
                 Some(first) => break first,
-                None => ensure!(
-                    begun.elapsed() < PROGRESS_TIMEOUT,
-                    "no write after a leader's death"
-                ),
+                None => {
+                    ensure!(begun.elapsed() < PROGRESS_TIMEOUT, "no write after a leader's death")
+                }
             }
             std::thread::sleep(POLL_INTERVAL);
         };
@@ -291,9 +278,7 @@ impl Nemesis {
     }
 
     fn nft(&self, place: usize, words: &[&str]) -> anyhow::Result<()> {
-        let all: Vec<&str> = std::iter::once("nft")
-            .chain(words.iter().copied())
-            .collect();
+        let all: Vec<&str> = std::iter::once("nft").chain(words.iter().copied()).collect();
         let output = self.hosts[place].sh(&all)?;
         ensure!(output.success(), "{all:?}: {}", output.said());
         Ok(())

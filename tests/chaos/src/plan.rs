@@ -96,12 +96,7 @@ impl Plan {
             [] => vec![Family::Kill],
             some => some.to_vec(),
         };
-        Plan {
-            rng: SeededRng::new(seed).fork(1),
-            families,
-            managers,
-            blind: 0,
-        }
+        Plan { rng: SeededRng::new(seed).fork(1), families, managers, blind: 0 }
     }
 
     fn victims(&mut self) -> Victims {
@@ -169,11 +164,7 @@ impl Step {
             Victims::Leader => vec![leader.unwrap_or_else(|| place(managers))],
             Victims::Follower => {
                 let others: Vec<usize> = all.into_iter().filter(|n| Some(*n) != leader).collect();
-                others
-                    .get(place(others.len()))
-                    .copied()
-                    .into_iter()
-                    .collect()
+                others.get(place(others.len())).copied().into_iter().collect()
             }
             Victims::Several(count) => {
                 let from = place(managers);
@@ -182,9 +173,7 @@ impl Step {
             }
             Victims::All => {
                 let from = place(managers);
-                (0..managers)
-                    .map(|n| (from + n) % managers.max(1))
-                    .collect()
+                (0..managers).map(|n| (from + n) % managers.max(1)).collect()
             }
         }
     }
@@ -227,12 +216,7 @@ mod tests {
     #[test]
     fn every_kind_of_victim_has_its_turn() {
         let steps: Vec<Step> = Plan::new(1, &[], 3).take(200).collect();
-        for victims in [
-            Victims::Leader,
-            Victims::Follower,
-            Victims::Several(2),
-            Victims::All,
-        ] {
+        for victims in [Victims::Leader, Victims::Follower, Victims::Several(2), Victims::All] {
             assert!(steps.iter().any(|s| s.victims == victims), "{victims:?}");
         }
     }

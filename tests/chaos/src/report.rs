@@ -1,8 +1,6 @@
 //! Summarizes the results of a run.
 
-use crate::history::Action;
-use crate::history::Operation;
-use crate::history::Outcome;
+use crate::history::{Action, Operation, Outcome};
 use crate::nemesis::Measurements;
 use crate::run::Options;
 use crate::state_hashes::HashComparison;
@@ -93,26 +91,13 @@ pub fn percentile(values: &[Duration], percent: usize) -> Duration {
 pub fn spread(values: &[Duration]) -> String {
     let ms = |percent| percentile(values, percent).as_millis();
     let count = values.len();
-    format!(
-        "{count} times: p50 {} ms, p99 {} ms, max {} ms",
-        ms(50),
-        ms(99),
-        ms(100)
-    )
+    format!("{count} times: p50 {} ms, p99 {} ms, max {} ms", ms(50), ms(99), ms(100))
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Measurements {
-            steps,
-            kills,
-            leaders,
-            blackouts,
-            stops,
-            cuts,
-            failovers,
-            rss_kib,
-        } = &self.done.figures;
+        let Measurements { steps, kills, leaders, blackouts, stops, cuts, failovers, rss_kib } =
+            &self.done.figures;
         let (watched, compared) = (&self.done.watched, self.done.compared);
         writeln!(
             f,
@@ -128,10 +113,7 @@ impl fmt::Display for Report {
              unheard, {} reads; {} calls were sent again elsewhere",
             self.written, self.unknown, self.mismatched, self.failed, self.read, self.repeated
         )?;
-        writeln!(
-            f,
-            "no acknowledged write is lost, and the history is linearizable"
-        )?;
+        writeln!(f, "no acknowledged write is lost, and the history is linearizable")?;
         writeln!(
             f,
             "{} watchers were told the same {} changes without a gap; they resumed {} times, {} of \

@@ -1,40 +1,24 @@
 //! Runs a chaos test: starts a cluster and its clients, injects faults, and checks the results.
 
-use crate::checker::ObservedVersions;
-use crate::checker::judge;
-use crate::history::Action;
-use crate::history::Operation;
-use crate::history::Outcome;
-use crate::history::Recorder;
-use crate::history::VersionedValue;
-use crate::history::write_lines;
+use crate::checker::{ObservedVersions, judge};
+use crate::history::{Action, Operation, Outcome, Recorder, VersionedValue, write_lines};
 use crate::linearizability::check_linearizable;
-use crate::load::Client;
-use crate::load::Load;
-use crate::load::LoadOptions;
+use crate::load::{Client, Load, LoadOptions};
 use crate::manager_client::ManagerClient;
 use crate::nemesis::Nemesis;
-use crate::plan::Family;
-use crate::plan::Plan;
-use crate::report::Done;
-use crate::report::Report;
+use crate::plan::{Family, Plan};
+use crate::report::{Done, Report};
 use crate::rng::SeededRng;
 use crate::state_hashes::HashMonitor;
-use crate::watcher::Watched;
-use crate::watcher::Watchers;
-use anyhow::Context;
-use anyhow::bail;
-use anyhow::ensure;
+use crate::watcher::{Watched, Watchers};
+use anyhow::{Context, bail, ensure};
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
-use std::time::Duration;
-use std::time::Instant;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use weft_rig::Host;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
+use weft_tests::{CEILING, Cluster};
 
 /// Budget of the linearizability search, in steps per register. A valid history takes about two per
 /// operation.
@@ -96,11 +80,8 @@ pub fn run(options: &Options) -> anyhow::Result<Report> {
 impl Options {
     /// Command that repeats the run.
     pub fn command(&self) -> String {
-        let families: Vec<String> = self
-            .families
-            .iter()
-            .map(|family| format!("{family:?}").to_lowercase())
-            .collect();
+        let families: Vec<String> =
+            self.families.iter().map(|family| format!("{family:?}").to_lowercase()).collect();
         format!(
             "make chaos SEED={} KILLS={} MANAGERS={} FAULTS={}",
             self.seed,
@@ -130,10 +111,7 @@ fn under_load(options: &Options, cluster: &Cluster, recorder: &Recorder) -> anyh
         if done >= options.faults || options.limit.is_some_and(|limit| began.elapsed() >= limit) {
             break;
         }
-        if options
-            .progress
-            .is_some_and(|every| said.elapsed() >= every)
-        {
+        if options.progress.is_some_and(|every| said.elapsed() >= every) {
             said = Instant::now();
             let written = recorder.acknowledged();
             println!(
@@ -164,17 +142,8 @@ fn under_load(options: &Options, cluster: &Cluster, recorder: &Recorder) -> anyh
     check(&operations, &watched, &last)?;
     check_logs(hosts)?;
     let figures = nemesis.figures.clone();
-    ensure!(
-        figures.rss_kib <= RSS_MAX_KIB,
-        "a daemon grew to {} KiB",
-        figures.rss_kib
-    );
-    let done = Done {
-        took,
-        figures,
-        watched,
-        compared,
-    };
+    ensure!(figures.rss_kib <= RSS_MAX_KIB, "a daemon grew to {} KiB", figures.rss_kib);
+    let done = Done { took, figures, watched, compared };
     Ok(Report::new(options, done, &operations))
 }
 
@@ -184,17 +153,11 @@ async fn read_everything(
     keys: u32,
     recorder: &Recorder,
 ) -> anyhow::Result<BTreeMap<u32, VersionedValue>> {
-    let nodes: Vec<ManagerClient> = sockets
-        .iter()
-        .map(|socket| ManagerClient::new(socket))
-        .collect();
+    let nodes: Vec<ManagerClient> =
+        sockets.iter().map(|socket| ManagerClient::new(socket)).collect();
     for place in 0..nodes.len() {
-        let reader = Client {
-            number: u32::MAX,
-            place,
-            nodes: nodes.clone(),
-            recorder: recorder.clone(),
-        };
+        let reader =
+            Client { number: u32::MAX, place, nodes: nodes.clone(), recorder: recorder.clone() };
         for key in 0..keys {
             let begun = Instant::now();
             while !matches!(reader.act(key, Action::Read, 1).await, Outcome::Read(_)) {
@@ -273,10 +236,8 @@ fn check(
 /// The file is invalid, or the history has a violation.
 pub fn judge_file(path: &Path) -> anyhow::Result<usize> {
     let text = fs::read_to_string(path).with_context(|| format!("{}", path.display()))?;
-    let operations: Vec<Operation> = text
-        .lines()
-        .map(serde_json::from_str)
-        .collect::<Result<_, _>>()?;
+    let operations: Vec<Operation> =
+        text.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
     judge_history(&operations)?;
     Ok(operations.len())
 }

@@ -1,14 +1,12 @@
 //! Compares the replicas of the state by their hashes.
 
 use crate::manager_client::ManagerClient;
-use anyhow::Context;
-use anyhow::bail;
+use anyhow::{Context, bail};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use weft_proto::wire;
@@ -66,10 +64,8 @@ pub struct HashComparison {
 impl HashMonitor {
     /// Starts comparing. Must be called in a tokio runtime.
     pub fn start(sockets: &[PathBuf]) -> HashMonitor {
-        let nodes: Vec<ManagerClient> = sockets
-            .iter()
-            .map(|socket| ManagerClient::new(socket))
-            .collect();
+        let nodes: Vec<ManagerClient> =
+            sockets.iter().map(|socket| ManagerClient::new(socket)).collect();
         let known = Arc::new(Mutex::new(KnownHashes::default()));
         let stop = CancellationToken::new();
         let asking = ask(nodes.clone(), Arc::clone(&known));
@@ -77,12 +73,7 @@ impl HashMonitor {
         let task = tokio::spawn(async move {
             stopped.run_until_cancelled(asking).await;
         });
-        HashMonitor {
-            nodes,
-            known,
-            task,
-            stop,
-        }
+        HashMonitor { nodes, known, task, stop }
     }
 
     /// Waits until all managers have the same revision, and compares them.
@@ -113,10 +104,7 @@ impl HashMonitor {
         let known = self.known.lock();
         match &known.differs {
             Some(differs) => bail!("replicas differ: {differs}"),
-            None => Ok(HashComparison {
-                revision,
-                times: known.compared,
-            }),
+            None => Ok(HashComparison { revision, times: known.compared }),
         }
     }
 }
@@ -125,9 +113,7 @@ async fn ask(nodes: Vec<ManagerClient>, known: Arc<Mutex<KnownHashes>>) {
     for node in nodes.iter().cycle() {
         // Asks for the newest known revision, so that the same revision is compared.
         let newest = known.lock().hashes.keys().next_back().copied();
-        let request = wire::StateHashRequest {
-            revision: newest.unwrap_or(0),
-        };
+        let request = wire::StateHashRequest { revision: newest.unwrap_or(0) };
         if let Ok(told) = node.control().state_hash(request).await {
             known.lock().add(told.into_inner());
         }
@@ -140,11 +126,7 @@ mod tests {
     use super::*;
 
     fn told(revision: u64, sha256: &str) -> wire::StateHashResponse {
-        wire::StateHashResponse {
-            revision,
-            sha256: sha256.to_owned(),
-            node_id: "n".to_owned(),
-        }
+        wire::StateHashResponse { revision, sha256: sha256.to_owned(), node_id: "n".to_owned() }
     }
 
     #[test]

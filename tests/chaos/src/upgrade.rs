@@ -2,23 +2,15 @@
 
 use crate::leader_stability::ElectionLog;
 use crate::state_hashes::HashMonitor;
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::collections::BTreeMap;
-use std::fmt;
-use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
-use std::time::Duration;
-use std::time::Instant;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{fmt, fs};
 use tokio::runtime::Runtime;
-use weft_rig::Host;
-use weft_rig::Rig;
-use weft_rig::poll;
-use weft_tests::Cluster;
-use weft_tests::LoadOptions;
-use weft_tests::Machines;
+use weft_rig::{Host, Rig, poll};
+use weft_tests::{Cluster, LoadOptions, Machines};
 
 const MANAGERS: usize = 3;
 const WORKERS: usize = 2;
@@ -97,10 +89,7 @@ impl fmt::Display for Report {
         writeln!(f, "upgraded {} in {seconds:.0} s", self.order.join(", "))?;
         let rate = self.answered as f64 / seconds.max(1.0);
         let (answered, failed) = (self.answered, self.failed.len());
-        writeln!(
-            f,
-            "requests from outside: {answered} answered ({rate:.0}/s), {failed} failed"
-        )?;
+        writeln!(f, "requests from outside: {answered} answered ({rate:.0}/s), {failed} failed")?;
         for why in &self.failed {
             writeln!(f, "  {why}")?;
         }
@@ -115,10 +104,9 @@ impl fmt::Display for Report {
         writeln!(f, "elections: {}", self.elections)?;
         match &self.way_back {
             Ok(WayBack::Refused(why)) => write!(f, "the old program is refused: {why}"),
-            Ok(WayBack::Open) => write!(
-                f,
-                "the old program knows all that is in use, and runs again"
-            ),
+            Ok(WayBack::Open) => {
+                write!(f, "the old program knows all that is in use, and runs again")
+            }
             Err(why) => write!(f, "after the upgrade: {why}"),
         }
     }
@@ -137,14 +125,8 @@ pub fn upgrade(programs: &Programs, workers_first: bool) -> anyhow::Result<Repor
     let processes = cluster.processes(&tasks)?;
     let calls = failed_calls(&cluster)?.len();
     let elections = ElectionLog::of(&cluster.managers).elected;
-    let targets: Vec<SocketAddr> = cluster
-        .nodes()
-        .map(|node| (node.addr(), PORT).into())
-        .collect();
-    let options = LoadOptions {
-        rest: REST,
-        ..LoadOptions::default()
-    };
+    let targets: Vec<SocketAddr> = cluster.nodes().map(|node| (node.addr(), PORT).into()).collect();
+    let options = LoadOptions { rest: REST, ..LoadOptions::default() };
     let load = weft_tests::Load::start(cluster.client.netns(), &targets, options)?;
 
     let begun = Instant::now();
@@ -247,15 +229,9 @@ fn next<'a>(
     workers_first: bool,
 ) -> Option<&'a String> {
     let left = |name: &&String| !done.contains(name);
-    let manager = { managers.iter() }
-        .filter(left)
-        .min_by_key(|name| name.as_str() == leader);
+    let manager = { managers.iter() }.filter(left).min_by_key(|name| name.as_str() == leader);
     let worker = workers.iter().find(left);
-    if workers_first {
-        worker.or(manager)
-    } else {
-        manager.or(worker)
-    }
+    if workers_first { worker.or(manager) } else { manager.or(worker) }
 }
 
 /// Replaces the program of a node, as its package does, and waits until the cluster is whole again.
@@ -333,10 +309,7 @@ fn way_back(cluster: &Cluster, programs: &Programs) -> anyhow::Result<WayBack> {
     }
     let said = manager.log();
     ensure!(guarded, "the old program ended by itself: {said}");
-    ensure!(
-        contents(&log)? == before,
-        "the old program changed the log before it ended"
-    );
+    ensure!(contents(&log)? == before, "the old program changed the log before it ended");
     let why = said.lines().rev().find(|line| !line.trim().is_empty());
     let why = why.unwrap_or_default().trim().to_owned();
     replace(cluster, manager, &programs.new)?;

@@ -1,27 +1,19 @@
 //! Runs watchers that follow the state through every manager, and resume after lost connections.
 
 use crate::history::VersionedValue;
-use crate::manager_client::ManagerClient;
-use crate::manager_client::register;
-use anyhow::Context;
-use anyhow::bail;
+use crate::manager_client::{ManagerClient, register};
+use anyhow::{Context, bail};
 use parking_lot::Mutex;
 use prost::Message;
 use std::collections::BTreeMap;
-use std::hash::DefaultHasher;
-use std::hash::Hasher;
+use std::hash::{DefaultHasher, Hasher};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
-use weft_history::Change;
-use weft_history::ChangeLog;
-use weft_history::Stream;
-use weft_history::WatchEvent;
-use weft_history::WatcherId;
-use weft_history::check_stream;
+use weft_history::{Change, ChangeLog, Stream, WatchEvent, WatcherId, check_stream};
 use weft_proto::wire;
 use weft_proto::wire::object::Kind;
 use weft_proto::wire::object_key::Kind as KeyKind;
@@ -73,10 +65,8 @@ impl Watchers {
     /// # Errors
     /// The first manager does not return the initial state.
     pub async fn start(sockets: &[PathBuf]) -> anyhow::Result<Watchers> {
-        let nodes: Vec<ManagerClient> = sockets
-            .iter()
-            .map(|socket| ManagerClient::new(socket))
-            .collect();
+        let nodes: Vec<ManagerClient> =
+            sockets.iter().map(|socket| ManagerClient::new(socket)).collect();
         let first = nodes.first().context("no manager")?;
         let base = base(first).await.context("what there is at first")?;
         let stop = CancellationToken::new();
@@ -95,12 +85,7 @@ impl Watchers {
                 stop.run_until_cancelled(watcher).await;
             });
         }
-        Ok(Watchers {
-            base,
-            books,
-            tasks,
-            stop,
-        })
+        Ok(Watchers { base, books, tasks, stop })
     }
 
     /// The smallest revision that all watchers have reached.
@@ -116,10 +101,7 @@ impl Watchers {
     pub async fn finish(mut self) -> anyhow::Result<Watched> {
         self.stop.cancel();
         while self.tasks.join_next().await.is_some() {}
-        let mut watched = Watched {
-            watchers: self.books.len(),
-            ..Watched::default()
-        };
+        let mut watched = Watched { watchers: self.books.len(), ..Watched::default() };
         let mut streams = Vec::new();
         for (number, book) in (0..).zip(&self.books) {
             let mut book = book.lock();
@@ -140,10 +122,7 @@ impl Watchers {
 /// Checks every stream against the merged log of all streams. Returns its length.
 fn judge(base: (u64, BTreeMap<String, String>), streams: &[Stream]) -> anyhow::Result<usize> {
     let (revision, state) = base;
-    let made = state.into_iter().map(|(key, value)| Change {
-        key,
-        value: Some(value),
-    });
+    let made = state.into_iter().map(|(key, value)| Change { key, value: Some(value) });
     let mut truth = ChangeLog::new();
     let mut revisions = std::collections::BTreeSet::new();
     drop(truth.enter(revision, made.collect()));
@@ -185,10 +164,7 @@ async fn base(node: &ManagerClient) -> anyhow::Result<(u64, BTreeMap<String, Str
 async fn follow(nodes: Vec<ManagerClient>, book: Arc<Mutex<RecordedEvents>>) {
     for node in nodes.iter().cycle() {
         let after = book.lock().position;
-        let request = wire::WatchRequest {
-            since_revision: after,
-            ..wire::WatchRequest::default()
-        };
+        let request = wire::WatchRequest { since_revision: after, ..wire::WatchRequest::default() };
         if let Ok(answer) = node.control().watch(request).await {
             {
                 let mut book = book.lock();
@@ -241,10 +217,9 @@ impl RecordedEvents {
             match &step.kind {
                 Some(Step::Put(object)) => {
                     self.contents.extend(content(object));
-                    changes.extend(entry(object).map(|(key, value)| Change {
-                        key,
-                        value: Some(value),
-                    }));
+                    changes.extend(
+                        entry(object).map(|(key, value)| Change { key, value: Some(value) }),
+                    );
                 }
                 Some(Step::Deleted(deleted)) => {
                     let key = deleted.key.as_ref().and_then(key_of);
@@ -280,33 +255,21 @@ fn entry(object: &wire::Object) -> Option<(String, String)> {
     let (key, version) = match object.kind.as_ref()? {
         Kind::Cluster(cluster) => ("cluster".to_owned(), cluster.meta.as_ref()?.version),
         Kind::Node(node) => (format!("node/{}", node.id), node.meta.as_ref()?.version),
-        Kind::Network(network) => (
-            format!("network/{}", network.id),
-            network.meta.as_ref()?.version,
-        ),
-        Kind::Service(service) => (
-            format!("service/{}", service.id),
-            service.meta.as_ref()?.version,
-        ),
+        Kind::Network(network) => {
+            (format!("network/{}", network.id), network.meta.as_ref()?.version)
+        }
+        Kind::Service(service) => {
+            (format!("service/{}", service.id), service.meta.as_ref()?.version)
+        }
         Kind::Task(task) => (format!("task/{}", task.id), task.meta.as_ref()?.version),
         Kind::User(user) => (format!("user/{}", user.id), user.meta.as_ref()?.version),
-        Kind::JoinToken(token) => (
-            format!("join-token/{}", token.id),
-            token.meta.as_ref()?.version,
-        ),
-        Kind::Secret(secret) => (
-            format!("secret/{}", secret.id),
-            secret.meta.as_ref()?.version,
-        ),
-        Kind::Config(config) => (
-            format!("config/{}", config.id),
-            config.meta.as_ref()?.version,
-        ),
+        Kind::JoinToken(token) => {
+            (format!("join-token/{}", token.id), token.meta.as_ref()?.version)
+        }
+        Kind::Secret(secret) => (format!("secret/{}", secret.id), secret.meta.as_ref()?.version),
+        Kind::Config(config) => (format!("config/{}", config.id), config.meta.as_ref()?.version),
         Kind::KeyRing(ring) => ("keys".to_owned(), ring.meta.as_ref()?.version),
-        Kind::Volume(volume) => (
-            format!("volume/{}", volume.id),
-            volume.meta.as_ref()?.version,
-        ),
+        Kind::Volume(volume) => (format!("volume/{}", volume.id), volume.meta.as_ref()?.version),
     };
     let mut hasher = DefaultHasher::new();
     hasher.write(&object.encode_to_vec());

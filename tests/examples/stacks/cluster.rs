@@ -1,21 +1,17 @@
 //! Deploys stacks on a cluster of four nodes that share a container engine, and looks at what they do.
 
-use crate::needs::Needs;
-use crate::needs::STACK;
+use crate::needs::{Needs, STACK};
 use crate::node_paths;
 use crate::stand_in::PORTS;
 use anyhow::ensure;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 use weft_rig::contract;
-use weft_tests::Cluster;
-use weft_tests::Docker;
-use weft_tests::get_from;
+use weft_tests::{Cluster, Docker, get_from};
 
 /// How long a stack may take to run. Nothing has to be pulled.
 const PATIENCE: &str = "60s";
@@ -63,16 +59,8 @@ impl Stacks {
             let Some(task) = &spec.task else { continue };
             let Some(image) = &task.image else { continue };
             names.insert(image.reference.as_str());
-            ports.extend(
-                spec.ports
-                    .iter()
-                    .chain(&task.host_ports)
-                    .map(|port| port.target),
-            );
-            let routed = spec
-                .labels
-                .iter()
-                .filter(|label| label.key.ends_with("port"));
+            ports.extend(spec.ports.iter().chain(&task.host_ports).map(|port| port.target));
+            let routed = spec.labels.iter().filter(|label| label.key.ends_with("port"));
             ports.extend(routed.filter_map(|label| label.value.parse::<u32>().ok()));
             users.extend(task.user.split(':').next().filter(|user| !user.is_empty()));
             let check = task.health.iter().map(|health| health.command.as_slice());
@@ -81,16 +69,11 @@ impl Stacks {
                 command => command.first().map(String::as_str),
             });
             programs.extend(check.map(|program| (program, "exit 0")));
-            let entry = image
-                .entrypoint
-                .as_ref()
-                .and_then(|entry| entry.words.first());
+            let entry = image.entrypoint.as_ref().and_then(|entry| entry.words.first());
             programs.extend(entry.map(|program| (program.as_str(), "exec serve")));
         }
         programs.retain(|(program, _)| !BUSYBOX.contains(program));
-        let users = (0..)
-            .zip(users)
-            .map(|(id, user)| format!("{user}:x:{id}:{id}::/:/bin/sh\n"));
+        let users = (0..).zip(users).map(|(id, user)| format!("{user}:x:{id}:{id}::/:/bin/sh\n"));
         let mut files = vec![
             ("etc/passwd".to_owned(), users.collect::<String>()),
             ("bin/serve".to_owned(), SERVE.to_owned()),
@@ -102,10 +85,8 @@ impl Stacks {
             };
             (path, format!("#!/bin/sh\n{line}\n"))
         }));
-        let files: Vec<_> = files
-            .iter()
-            .map(|(path, text)| (path.as_str(), text.as_str()))
-            .collect();
+        let files: Vec<_> =
+            files.iter().map(|(path, text)| (path.as_str(), text.as_str())).collect();
         let ports: Vec<String> = ports.iter().map(u32::to_string).collect();
         let ports = format!("ENV {PORTS}={}", ports.join(","));
         let settings = ["ENTRYPOINT [\"serve\"]", "ENV PATH=/bin", &ports];
@@ -143,9 +124,8 @@ impl Stacks {
     }
 
     fn weft_deploy(&self, needs: &Needs) -> Result<String, String> {
-        let files: Vec<String> = { needs.files.iter() }
-            .map(|file| file.display().to_string())
-            .collect();
+        let files: Vec<String> =
+            { needs.files.iter() }.map(|file| file.display().to_string()).collect();
         let mut words = vec!["stack", "deploy", "--quiet", "--wait-timeout", PATIENCE];
         words.extend(files.iter().flat_map(|file| ["-c", file.as_str()]));
         words.push(STACK);
@@ -171,10 +151,7 @@ impl Stacks {
             };
             let _ = self.weft(&[kind, "create", &file.spec.name, &word]);
         }
-        let tasks = stack
-            .services
-            .iter()
-            .filter_map(|service| service.spec.task.as_ref());
+        let tasks = stack.services.iter().filter_map(|service| service.spec.task.as_ref());
         let labels = tasks.flat_map(|task| &task.constraints);
         let labels = labels.filter_map(|text| text.strip_prefix("node.labels."));
         for (key, value) in labels.filter_map(|text| text.split_once("==")) {
@@ -188,9 +165,7 @@ impl Stacks {
 
     /// Checks that a stack answers, and that neither tool would change it.
     fn look(&self, needs: &Needs) -> anyhow::Result<String> {
-        let listed = self
-            .cluster
-            .ask(&["stack", "services", STACK, "--format", "json"])?;
+        let listed = self.cluster.ask(&["stack", "services", STACK, "--format", "json"])?;
         let count = contract::rows(&listed).len();
         let stack = needs.stack.iter().flat_map(|stack| &stack.services);
         let mut ports = 0;
@@ -203,29 +178,20 @@ impl Stacks {
             for port in service.ports.iter().chain(host).filter(tcp) {
                 let (name, from, to) = (&service.name, port.published, port.target);
                 let said = format!("port {to}\n");
-                self.cluster
-                    .wait(&format!("an answer of {name} on port {from}"), || {
-                        let answers = |node: &weft_rig::Host| {
-                            get_from(
-                                &self.cluster.client,
-                                &format!("http://{}:{from}/", node.addr()),
-                            )
-                        };
-                        let mut all = self.cluster.nodes().filter_map(|node| answers(node).ok());
-                        all.any(|text| text == said).then_some(())
-                    })?;
+                self.cluster.wait(&format!("an answer of {name} on port {from}"), || {
+                    let answers = |node: &weft_rig::Host| {
+                        get_from(&self.cluster.client, &format!("http://{}:{from}/", node.addr()))
+                    };
+                    let mut all = self.cluster.nodes().filter_map(|node| answers(node).ok());
+                    all.any(|text| text == said).then_some(())
+                })?;
                 ports += 1;
             }
         }
         let again = self.weft_deploy(needs).map_err(anyhow::Error::msg)?;
-        ensure!(
-            again.trim().is_empty(),
-            "a second deployment changes it: {again}"
-        );
+        ensure!(again.trim().is_empty(), "a second deployment changes it: {again}");
         let docker = self.docker_deploy(needs)?;
-        Ok(format!(
-            "{count} services, {ports} published ports answer; {docker}"
-        ))
+        Ok(format!("{count} services, {ports} published ports answer; {docker}"))
     }
 
     /// Deploys the same files by Docker's command line, which must not restart anything.
@@ -245,13 +211,7 @@ impl Stacks {
         command.arg(STACK);
         let done = manager.run_within(LIMIT, command)?;
         if !done.success() {
-            let said = done
-                .stderr
-                .trim()
-                .lines()
-                .last()
-                .unwrap_or_default()
-                .to_owned();
+            let said = done.stderr.trim().lines().last().unwrap_or_default().to_owned();
             return Ok(format!("docker refuses it: {said}"));
         }
         let after = self.tasks()?;
@@ -267,14 +227,10 @@ impl Stacks {
 
     /// Returns the names of all tasks, by their IDs.
     fn tasks(&self) -> anyhow::Result<BTreeMap<String, String>> {
-        let tasks = self
-            .cluster
-            .ask(&["stack", "ps", STACK, "--format", "json"])?;
+        let tasks = self.cluster.ask(&["stack", "ps", STACK, "--format", "json"])?;
         let rows = contract::rows(&tasks).iter();
         let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
-        Ok(rows
-            .map(|task| (text(&task["id"]), text(&task["name"])))
-            .collect())
+        Ok(rows.map(|task| (text(&task["id"]), text(&task["name"]))).collect())
     }
 
     /// Checks that nothing of the stack is left.

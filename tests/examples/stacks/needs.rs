@@ -1,17 +1,11 @@
 //! Finds what stack files need beside themselves, and makes up what is not there.
 
 use anyhow::Context;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use weft_stack::Project;
-use weft_stack::SourceFile;
-use weft_stack::Sources;
-use weft_stack::Stack;
+use std::{fs, io};
+use weft_stack::{Project, SourceFile, Sources, Stack};
 
 /// Name of every stack: labels of some files name secrets by it.
 pub(crate) const STACK: &str = "demo";
@@ -32,10 +26,7 @@ pub(crate) struct Needs {
 pub(crate) fn files_of(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let entries: io::Result<Vec<_>> = fs::read_dir(folder)?.collect();
     let mut paths: Vec<PathBuf> = entries?.iter().map(fs::DirEntry::path).collect();
-    paths.retain(|path| {
-        path.extension()
-            .is_some_and(|end| end == "yml" || end == "yaml")
-    });
+    paths.retain(|path| path.extension().is_some_and(|end| end == "yml" || end == "yaml"));
     paths.sort();
     Ok(paths)
 }
@@ -60,14 +51,9 @@ impl Needs {
             let wanted = { wanted(&text).into_iter() }
                 .filter(|name| environment(name).is_none() && !set.contains(&format!("{name}=")));
             variables.extend(wanted.map(|name| (name.to_owned(), value(name))));
-            sources.push(SourceFile {
-                name: name.to_string_lossy().into_owned(),
-                bytes,
-            });
+            sources.push(SourceFile { name: name.to_string_lossy().into_owned(), bytes });
         }
-        let lines = variables
-            .iter()
-            .map(|(name, value)| format!("{name}={value}\n"));
+        let lines = variables.iter().map(|(name, value)| format!("{name}={value}\n"));
         let env = set + "\n" + &lines.collect::<String>();
         let read = |path: &Path| {
             let Ok(inside) = path.strip_prefix(from) else {
@@ -83,21 +69,13 @@ impl Needs {
             fs::write(copy, &bytes)?;
             Ok(bytes)
         };
-        let reader = Sources {
-            environment: &environment,
-            read: &read,
-        };
+        let reader = Sources { environment: &environment, read: &read };
         let project = Project::read(&sources, from, reader, false);
         let stack = project.and_then(|project| project.stack(STACK, &[], reader));
         let stack = stack.ok();
         replace_volume_drivers(&files, stack.as_ref())?;
         let names = sources.iter().map(|source| source.name.as_str());
-        Ok(Needs {
-            name: names.collect::<Vec<_>>().join(" "),
-            files,
-            variables,
-            stack,
-        })
+        Ok(Needs { name: names.collect::<Vec<_>>().join(" "), files, variables, stack })
     }
 }
 
@@ -105,29 +83,17 @@ impl Needs {
 fn replace_volume_drivers(files: &[PathBuf], stack: Option<&Stack>) -> anyhow::Result<()> {
     let services = stack.iter().flat_map(|stack| &stack.services);
     let tasks = services.filter_map(|service| service.spec.task.as_ref());
-    let drivers = tasks
-        .flat_map(|task| &task.mounts)
-        .map(|mount| mount.driver.as_str());
-    let plugins: BTreeSet<&str> = drivers
-        .filter(|name| !["", "local"].contains(name))
-        .collect();
-    for (plugin, file) in plugins
-        .iter()
-        .flat_map(|name| files.iter().map(move |file| (name, file)))
+    let drivers = tasks.flat_map(|task| &task.mounts).map(|mount| mount.driver.as_str());
+    let plugins: BTreeSet<&str> = drivers.filter(|name| !["", "local"].contains(name)).collect();
+    for (plugin, file) in plugins.iter().flat_map(|name| files.iter().map(move |file| (name, file)))
     {
         let text = fs::read_to_string(file)?;
-        fs::write(
-            file,
-            text.replace(&format!("driver: {plugin}"), "driver: local"),
-        )?;
+        fs::write(file, text.replace(&format!("driver: {plugin}"), "driver: local"))?;
     }
     Ok(())
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "stack files may use all variables"
-)]
+#[expect(clippy::disallowed_methods, reason = "stack files may use all variables")]
 fn environment(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
@@ -147,9 +113,7 @@ fn wanted(text: &str) -> Vec<&str> {
             .starts_with(['-', '+']);
         (!has_default && !name.is_empty()).then_some(name)
     };
-    text.match_indices('$')
-        .filter_map(|(at, _)| name(at))
-        .collect()
+    text.match_indices('$').filter_map(|(at, _)| name(at)).collect()
 }
 
 /// A value that is right as a host name, a network's name and a word.

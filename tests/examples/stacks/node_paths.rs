@@ -2,10 +2,8 @@
 //! and the folder of its data. Nobody else on the machine sees them.
 
 use anyhow::Context;
-use nix::mount::MsFlags;
-use nix::mount::mount;
-use nix::sched::CloneFlags;
-use nix::sched::unshare;
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, unshare};
 use std::fs;
 use std::path::Path;
 

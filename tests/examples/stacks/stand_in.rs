@@ -1,11 +1,7 @@
 //! The program of all images: answers on the ports of the stack files, whatever it was told to do.
 
-use std::io::Read;
-use std::io::Write;
-use std::net::Ipv6Addr;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::io::{Read, Write};
+use std::net::{Ipv6Addr, TcpListener, TcpStream, UdpSocket};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -16,10 +12,7 @@ pub(crate) const PORTS: &str = "STAND_IN_PORTS";
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The ports of this container, if it is one.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "files replace the arguments of their images"
-)]
+#[expect(clippy::disallowed_methods, reason = "files replace the arguments of their images")]
 pub(crate) fn ports() -> Option<String> {
     std::env::var(PORTS).ok()
 }
@@ -73,8 +66,5 @@ fn answer(mut client: TcpStream, port: u16) -> std::io::Result<()> {
             read => request.extend_from_slice(&part[..read]),
         }
     }
-    write!(
-        client,
-        "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\nport {port}\n"
-    )
+    write!(client, "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\nport {port}\n")
 }

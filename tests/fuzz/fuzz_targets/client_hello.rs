@@ -1,8 +1,7 @@
 //! Reads the server name of TLS connections. More bytes never change what was found in the first ones.
 #![no_main]
 
-use client_hello::Hello;
-use client_hello::read_hello;
+use client_hello::{Hello, read_hello};
 use libfuzzer_sys::fuzz_target;
 
 // By its file: the router around it needs minutes to build.

@@ -1,9 +1,7 @@
 //! Reads lists and cookies in headers. Nothing that frames a message on one connection reaches the next one.
 #![no_main]
 
-use http::HeaderMap;
-use http::HeaderName;
-use http::HeaderValue;
+use http::{HeaderMap, HeaderName, HeaderValue};
 use libfuzzer_sys::fuzz_target;
 
 // By their files: the router around them needs minutes to build.

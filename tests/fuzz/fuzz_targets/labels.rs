@@ -6,18 +6,12 @@ use http::HeaderMap;
 use libfuzzer_sys::fuzz_target;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use weft_routes::Entry;
-use weft_routes::Table;
-use weft_routes::Target;
-use weft_routes::explain;
-use weft_routes::read;
+use weft_routes::{Entry, Table, Target, explain, read};
 
 fuzz_target!(|text: &str| {
     let (labels, addresses) = text.split_once("\n\n").unwrap_or((text, "a.test"));
     let labels = labels.lines().filter_map(|line| line.split_once('='));
-    let labels = labels
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .collect();
+    let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let routes = read(&labels, &[80, 8080]).routes;
     let entries: Vec<Entry<usize>> = { routes.into_iter().enumerate() }
         .map(|(number, route)| Entry::new(route, number))
@@ -32,7 +26,11 @@ fuzz_target!(|text: &str| {
         }
         // People are told who really takes a request.
         let told = explain(&entries, &request).takes;
-        let same = |one: &Entry<usize>| told.iter().any(|other| Arc::ptr_eq(&one.route, &other.route));
-        assert!(found.iter().all(same) && found.is_empty() == told.is_empty(), "{target:?}: {told:?}");
+        let same =
+            |one: &Entry<usize>| told.iter().any(|other| Arc::ptr_eq(&one.route, &other.route));
+        assert!(
+            found.iter().all(same) && found.is_empty() == told.is_empty(),
+            "{target:?}: {told:?}"
+        );
     }
 });

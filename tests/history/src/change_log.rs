@@ -1,9 +1,6 @@
 //! Records the changes of every revision, as the reference that watch streams are checked against.
 
-use crate::watch::Change;
-use crate::watch::Stream;
-use crate::watch::StreamProblem;
-use crate::watch::WatchEvent;
+use crate::watch::{Change, Stream, StreamProblem, WatchEvent};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -91,9 +88,6 @@ impl ChangeLog {
             return None;
         }
         let between = (Bound::Excluded(after), Bound::Excluded(before));
-        self.changes
-            .range(between)
-            .next()
-            .map(|(revision, _)| *revision)
+        self.changes.range(between).next().map(|(revision, _)| *revision)
     }
 }

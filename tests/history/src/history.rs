@@ -1,7 +1,6 @@
 //! Holds the operations of one test run, sorted by invocation.
 
-use crate::operation::Operation;
-use crate::operation::Outcome;
+use crate::operation::{Operation, Outcome};
 use std::collections::BTreeMap;
 
 /// The operations of a run, by invocation.

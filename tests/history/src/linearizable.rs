@@ -7,13 +7,8 @@
 //! A combination of linearized operations and state that was visited before is not tried again.
 
 use crate::history::History;
-use crate::operation::Operation;
-use crate::operation::Outcome;
-use crate::operation::Shown;
-use crate::operation::Value;
-use crate::register::Step;
-use crate::register::ValueId;
-use crate::register::ValueInterner;
+use crate::operation::{Operation, Outcome, Shown, Value};
+use crate::register::{Step, ValueId, ValueInterner};
 use crate::visited::VisitedStates;
 
 /// Steps of the search per key. A legal history takes about two per operation; this
@@ -78,11 +73,7 @@ fn list(operations: &[Operation]) -> String {
 /// The first key with a violation, or whose search took more than `budget` steps.
 pub fn linearizable(history: &History, budget: u64) -> Result<Summary, Problem> {
     let keys = history.by_key();
-    let mut summary = Summary {
-        keys: keys.len(),
-        operations: history.len(),
-        steps: 0,
-    };
+    let mut summary = Summary { keys: keys.len(), operations: history.len(), steps: 0 };
     for (key, operations) in keys {
         summary.steps += Search::new(key, &operations).run(budget)?;
     }

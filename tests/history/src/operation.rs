@@ -1,7 +1,6 @@
 //! Defines an operation on a register, with its invocation and its answer.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Client ID. A client has one operation in progress at a time, unless an earlier one timed out.

@@ -1,11 +1,7 @@
 //! Records the operations of concurrent clients.
 
 use crate::history::History;
-use crate::operation::Action;
-use crate::operation::ClientId;
-use crate::operation::OpId;
-use crate::operation::Operation;
-use crate::operation::Outcome;
+use crate::operation::{Action, ClientId, OpId, Operation, Outcome};
 use crate::recording::Recording;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -80,10 +76,7 @@ impl Recorder {
 
     /// The history as a recording that can be written down.
     pub fn recording(&self) -> Recording {
-        Recording {
-            history: self.history(),
-            streams: Vec::new(),
-        }
+        Recording { history: self.history(), streams: Vec::new() }
     }
 }
 

@@ -2,21 +2,13 @@
 //! interrupted run is valid too: its last operations are unknown.
 
 use crate::history::History;
-use crate::operation::Action;
-use crate::operation::ClientId;
-use crate::operation::OpId;
-use crate::operation::Operation;
-use crate::operation::Outcome;
+use crate::operation::{Action, ClientId, OpId, Operation, Outcome};
 use crate::register::fits;
-use crate::watch::Stream;
-use crate::watch::WatchEvent;
-use crate::watch::WatcherId;
-use serde::Deserialize;
-use serde::Serialize;
+use crate::watch::{Stream, WatchEvent, WatcherId};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
-use std::io::BufRead;
-use std::io::Write;
+use std::io::{BufRead, Write};
 
 /// Operations of clients and events of watchers in one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -99,11 +91,7 @@ impl Recording {
             };
             lines.push((op.invoked, 0, invoke));
             if let Some(at) = op.returned {
-                let end = Line::Return {
-                    at,
-                    op: op.id,
-                    outcome: op.outcome.clone(),
-                };
+                let end = Line::Return { at, op: op.id, outcome: op.outcome.clone() };
                 lines.push((at, 1, end));
             }
         }
@@ -135,13 +123,7 @@ impl Recording {
             let event: Line =
                 serde_json::from_str(&text).map_err(|source| LineError::Parse { line, source })?;
             match event {
-                Line::Invoke {
-                    at,
-                    op,
-                    client,
-                    key,
-                    invoke,
-                } => {
+                Line::Invoke { at, op, client, key, invoke } => {
                     let begun = Operation {
                         id: op,
                         client,

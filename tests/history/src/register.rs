@@ -1,9 +1,6 @@
 //! Models a register as a state machine, with interned values.
 
-use crate::operation::Action;
-use crate::operation::Operation;
-use crate::operation::Outcome;
-use crate::operation::Value;
+use crate::operation::{Action, Operation, Outcome, Value};
 use std::collections::BTreeMap;
 
 /// Interned value of one key; 0: absent.

@@ -1,8 +1,7 @@
 //! Caches visited search states: combinations of linearized operations and register value.
 
 use crate::register::ValueId;
-use std::collections::BTreeSet;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 /// The set of linearized operations, in a form that compares cheaply.
 ///
@@ -22,12 +21,8 @@ pub(crate) struct VisitedStates {
 impl VisitedStates {
     /// Nothing done yet.
     pub(crate) fn new(required: Vec<bool>) -> VisitedStates {
-        let mut visited = VisitedStates {
-            required,
-            base: 0,
-            apart: BTreeSet::new(),
-            seen: HashSet::new(),
-        };
+        let mut visited =
+            VisitedStates { required, base: 0, apart: BTreeSet::new(), seen: HashSet::new() };
         visited.advance();
         visited
     }

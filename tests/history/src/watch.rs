@@ -1,8 +1,7 @@
 //! Checks watch streams: complete, correct, in order, and without duplicates.
 
 use crate::change_log::ChangeLog;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// A watcher's number, unique in one recording.
@@ -142,12 +141,7 @@ pub enum StreamProblem {
 /// # Errors
 /// The first violation.
 pub fn check_stream(stream: &Stream, truth: &ChangeLog) -> Result<u64, StreamProblem> {
-    let mut reader = Reader {
-        watcher: stream.watcher,
-        truth,
-        position: None,
-        told: None,
-    };
+    let mut reader = Reader { watcher: stream.watcher, truth, position: None, told: None };
     for seen in &stream.seen {
         reader.take(seen)?;
     }
@@ -196,11 +190,9 @@ impl Reader<'_> {
     fn begin(&mut self, after: u64) -> Result<(), StreamProblem> {
         let watcher = self.watcher;
         match self.position {
-            Some(position) if after > position => Err(StreamProblem::ResumedAhead {
-                watcher,
-                after,
-                position,
-            }),
+            Some(position) if after > position => {
+                Err(StreamProblem::ResumedAhead { watcher, after, position })
+            }
             // Resuming earlier is allowed: the watcher then receives the same changes again.
             _ => {
                 self.position = Some(after);
@@ -236,8 +228,7 @@ impl Reader<'_> {
 
     fn begun(&self, revision: u64) -> Result<u64, StreamProblem> {
         let watcher = self.watcher;
-        self.position
-            .ok_or(StreamProblem::NotBegun { watcher, revision })
+        self.position.ok_or(StreamProblem::NotBegun { watcher, revision })
     }
 
     /// Checks that the log has no revision between two others (exclusive).
@@ -249,19 +240,11 @@ impl Reader<'_> {
     }
 
     fn gap(&self, missing: u64, revision: u64) -> StreamProblem {
-        StreamProblem::Gap {
-            watcher: self.watcher,
-            missing,
-            revision,
-        }
+        StreamProblem::Gap { watcher: self.watcher, missing, revision }
     }
 
     fn out_of_order(&self, revision: u64, position: u64) -> StreamProblem {
-        StreamProblem::OutOfOrder {
-            watcher: self.watcher,
-            revision,
-            position,
-        }
+        StreamProblem::OutOfOrder { watcher: self.watcher, revision, position }
     }
 
     fn compare(&self, revision: u64, told: &BTreeMap<String, String>) -> Result<(), StreamProblem> {

@@ -5,35 +5,24 @@
     reason = "messages get more fields, which are to have their defaults here"
 )]
 
-use crate::net::Incarnation;
-use crate::net::Net;
-use crate::net::SimAddr;
+use crate::net::{Incarnation, Net, SimAddr};
 use crate::rng::SimRng;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
-use tonic::Streaming;
-use weft_proto::TaskId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Assignments;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
-use weft_proto::wire;
+use tonic::{Status, Streaming};
+use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire::agent_message::Kind as Up;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 use weft_proto::wire::manager_message::Kind as Down;
+use weft_proto::{TaskId, wire};
 
 /// Timeout for opening a session.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -228,9 +217,7 @@ impl AgentLoop {
         let mut said = Vec::new();
         if step.snapshot {
             let told = |id: &TaskId| {
-                step.upserts
-                    .iter()
-                    .any(|piece| piece.key() == AssignmentKey::Task(*id))
+                step.upserts.iter().any(|piece| piece.key() == AssignmentKey::Task(*id))
             };
             tasks.retain(|id, _| told(id));
         }
@@ -250,12 +237,7 @@ impl AgentLoop {
                 next,
             });
             let at_once = task.released || task.status.state < TaskState::Running;
-            let drained = Instant::now()
-                + if at_once {
-                    Duration::ZERO
-                } else {
-                    DRAIN_TIMEOUT
-                };
+            let drained = Instant::now() + if at_once { Duration::ZERO } else { DRAIN_TIMEOUT };
             let ends = mine.ends.map_or(drained, |known| known.min(drained));
             mine.ends = (task.desired > DesiredState::Running).then_some(ends);
             mine.next = mine.next.min(next);
@@ -295,17 +277,11 @@ impl AgentLoop {
                 | TaskState::Orphaned) => same,
             };
             let running = mine.state == TaskState::Running;
-            let wait = if running {
-                self.rng.millis(300, 3000)
-            } else {
-                self.rng.millis(1, 60)
-            };
+            let wait = if running { self.rng.millis(300, 3000) } else { self.rng.millis(1, 60) };
             mine.next = now + wait;
             if mine.state != before {
                 moved.push(*id);
-                self.behaviour
-                    .ran
-                    .fetch_add(u64::from(running), Ordering::Relaxed);
+                self.behaviour.ran.fetch_add(u64::from(running), Ordering::Relaxed);
             }
         }
         moved
@@ -326,10 +302,7 @@ impl AgentLoop {
             })
         };
         let tasks: Vec<wire::TaskReport> = ids.iter().filter_map(report).collect();
-        (!tasks.is_empty()).then(|| wire::StatusReport {
-            tasks,
-            ..wire::StatusReport::default()
-        })
+        (!tasks.is_empty()).then(|| wire::StatusReport { tasks, ..wire::StatusReport::default() })
     }
 }
 
@@ -347,10 +320,7 @@ pub fn description(place: SimAddr) -> wire::NodeDescription {
         os: "linux".to_owned(),
         arch: "x86_64".to_owned(),
         version: "0.1.0".to_owned(),
-        resources: Some(wire::Resources {
-            nano_cpus: 4_000_000_000,
-            memory_bytes: 8 << 30,
-        }),
+        resources: Some(wire::Resources { nano_cpus: 4_000_000_000, memory_bytes: 8 << 30 }),
         runtimes: vec!["process".to_owned()],
         ..wire::NodeDescription::default()
     }

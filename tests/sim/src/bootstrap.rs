@@ -5,16 +5,12 @@
 )]
 
 use crate::agent::description;
-use crate::manager::addr;
-use crate::manager::cluster_id;
-use crate::manager::node_id;
+use crate::manager::{addr, cluster_id, node_id};
 use crate::net::SimAddr;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
-use weft_proto::defaults;
-use weft_proto::object::Cluster;
-use weft_proto::object::Node;
-use weft_proto::wire;
+use weft_proto::object::{Cluster, Node};
+use weft_proto::{defaults, wire};
 
 /// Returns the first transaction: the cluster, its managers (drained), and its workers.
 ///

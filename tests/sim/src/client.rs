@@ -4,21 +4,14 @@ use crate::cluster::Cluster;
 use crate::manager::RunningManager;
 use crate::rng::SimRng;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use weft_history::Action;
-use weft_history::ClientId;
-use weft_history::Outcome;
-use weft_history::Recorder;
-use weft_history::Value;
+use tokio::time::{Instant, sleep};
+use weft_history::{Action, ClientId, Outcome, Recorder, Value};
 use weft_manager::propose::ProposeError;
 use weft_manager::store::State;
-use weft_proto::ServiceId;
-use weft_proto::command::Change;
-use weft_proto::command::Precondition;
+use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::Service;
-use weft_proto::wire;
+use weft_proto::{ServiceId, wire};
 
 /// Number of registers: few, so that clients conflict.
 pub const REGISTERS: u64 = 3;
@@ -46,10 +39,7 @@ fn register(key: u64, value: &str) -> Result<Service, ConvertError> {
         id: register_id(key).to_string(),
         spec: Some(wire::ServiceSpec {
             name: name(key),
-            labels: vec![wire::Label {
-                key: LABEL.to_owned(),
-                value: value.to_owned(),
-            }],
+            labels: vec![wire::Label { key: LABEL.to_owned(), value: value.to_owned() }],
             task: Some(wire::TaskSpec {
                 runtime: wire::Runtime::Process.into(),
                 command: vec!["true".to_owned()],
@@ -114,12 +104,8 @@ impl Client {
         let Ok(object) = register(key, &new) else {
             return;
         };
-        let change = Change::Put {
-            object: object.into(),
-            expect: Precondition::Any,
-        };
-        self.propose(manager, key, Action::Write(Some(new)), change)
-            .await;
+        let change = Change::Put { object: object.into(), expect: Precondition::Any };
+        self.propose(manager, key, Action::Write(Some(new)), change).await;
     }
 
     async fn swap(&self, manager: &RunningManager, key: u64, new: String) {
@@ -131,14 +117,10 @@ impl Client {
         let known = view.service(register_id(key));
         let change = Change::Put {
             object: object.into(),
-            expect: known.map_or(Precondition::Absent, |old| {
-                Precondition::Version(old.meta.version)
-            }),
+            expect: known
+                .map_or(Precondition::Absent, |old| Precondition::Version(old.meta.version)),
         };
-        let action = Action::Cas {
-            expect: value_in(&view, key),
-            new: Some(new),
-        };
+        let action = Action::Cas { expect: value_in(&view, key), new: Some(new) };
         self.propose(manager, key, action, change).await;
     }
 

@@ -1,19 +1,14 @@
 //! Manages all simulated machines of a run.
 
-use crate::agent::Agent;
-use crate::agent::AgentBehaviour;
+use crate::agent::{Agent, AgentBehaviour};
 use crate::bootstrap::bootstrap_changes;
-use crate::manager::ManagerHost;
-use crate::manager::RunningManager;
-use crate::manager::SimEnv;
+use crate::manager::{ManagerHost, RunningManager, SimEnv};
 use crate::net::SimAddr;
 use crate::rng::SimRng;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 /// Timeout for forming the cluster, in simulated time.
 const FORMING_TIMEOUT: Duration = Duration::from_secs(60);
@@ -38,9 +33,8 @@ impl Cluster {
     /// Creates machines on which nothing runs yet.
     pub fn new(managers: u64, workers: u64, env: SimEnv, rng: &SimRng) -> Cluster {
         let places: Vec<SimAddr> = (1..=managers).map(SimAddr).collect();
-        let hosts = places
-            .iter()
-            .map(|place| tokio::sync::Mutex::new(ManagerHost::new(*place, &env, rng)));
+        let hosts =
+            places.iter().map(|place| tokio::sync::Mutex::new(ManagerHost::new(*place, &env, rng)));
         let behaviour = Arc::new(AgentBehaviour::default());
         let agent = |number| {
             let (behaviour, net) = (Arc::clone(&behaviour), env.net.clone());

@@ -2,9 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::manager::ManagerHost;
-use crate::net::HEALTHY;
-use crate::net::LinkQuality;
-use crate::net::SimAddr;
+use crate::net::{HEALTHY, LinkQuality, SimAddr};
 use crate::rng::SimRng;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -90,13 +88,7 @@ pub struct FaultInjector {
 impl FaultInjector {
     /// Injects faults into this cluster.
     pub fn new(cluster: Cluster, rng: SimRng, only: Option<&'static [Fault]>) -> FaultInjector {
-        FaultInjector {
-            cluster,
-            rng,
-            only,
-            counts: Arc::default(),
-            log: Arc::default(),
-        }
+        FaultInjector { cluster, rng, only, counts: Arc::default(), log: Arc::default() }
     }
 
     /// Number of times that each fault was injected.
@@ -112,10 +104,7 @@ impl FaultInjector {
     /// Runs until dropped.
     pub async fn run(self) {
         // Each run uses a random subset of faults, so that rare ones coincide.
-        let mut kinds: Vec<Fault> = ALL
-            .into_iter()
-            .filter(|_| self.rng.per_mille(500))
-            .collect();
+        let mut kinds: Vec<Fault> = ALL.into_iter().filter(|_| self.rng.per_mille(500)).collect();
         if let Some(only) = self.only {
             kinds = only.to_vec();
         }
@@ -130,11 +119,7 @@ impl FaultInjector {
         *self.counts.lock().entry(fault).or_insert(0) += 1;
         let at = self.cluster.env.begun.elapsed();
         let some = self.manager();
-        self.log.lock().push(format!(
-            "{:.3} s: {fault:?} ({})",
-            at.as_secs_f64(),
-            some + 1
-        ));
+        self.log.lock().push(format!("{:.3} s: {fault:?} ({})", at.as_secs_f64(), some + 1));
         match fault {
             Fault::Kill => self.restart(vec![some]).await,
             Fault::KillLeader => {
@@ -255,17 +240,12 @@ impl FaultInjector {
         }
         sleep(self.rng.millis(500, 4000)).await;
         for number in numbers {
-            self.cluster
-                .with_host(number, ManagerHost::restore_disk)
-                .await;
+            self.cluster.with_host(number, ManagerHost::restore_disk).await;
         }
     }
 
     async fn transfer(&self, to: usize) {
-        let leader = self
-            .cluster
-            .leader()
-            .and_then(|at| self.cluster.running(at));
+        let leader = self.cluster.leader().and_then(|at| self.cluster.running(at));
         if let Some(leader) = leader {
             let to = RaftId(self.cluster.places()[to].0);
             // The transfer may be rejected, and may fail half-way.
@@ -311,9 +291,7 @@ impl FaultInjector {
     pub async fn heal(&self) {
         self.cluster.env.net.heal();
         for number in 0..self.cluster.places().len() {
-            self.cluster
-                .with_host(number, ManagerHost::restore_disk)
-                .await;
+            self.cluster.with_host(number, ManagerHost::restore_disk).await;
             self.cluster.start(number).await;
         }
         for number in 0..self.cluster.agents() {

@@ -5,19 +5,12 @@ use crate::net::SimAddr;
 use parking_lot::Mutex;
 use std::io::Read;
 use std::sync::Arc;
-use weft_manager::propose::BoxFuture;
-use weft_manager::propose::ProposeError;
-use weft_manager::propose::Proposer;
-use weft_manager::store::Store;
-use weft_manager::store::View;
+use weft_manager::propose::{BoxFuture, ProposeError, Proposer};
+use weft_manager::store::{Store, View};
 use weft_proto::CommandId;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
-use weft_proto::convert::decode_entry;
-use weft_proto::convert::encode_entry;
-use weft_raft::Capture;
-use weft_raft::RestoreError;
-use weft_raft::StateMachine;
+use weft_proto::command::{Change, Command};
+use weft_proto::convert::{decode_entry, encode_entry};
+use weft_raft::{Capture, RestoreError, StateMachine};
 
 /// A bug to inject.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,12 +43,9 @@ impl InjectedBug {
             | InjectedBug::ReadsWithoutReadIndex => inner,
             InjectedBug::ForgetsCommands
             | InjectedBug::AppliesDifferently
-            | InjectedBug::IgnoresVersions => Arc::new(BuggyMachine {
-                inner,
-                place,
-                bug: self,
-                applied: Mutex::new(0),
-            }),
+            | InjectedBug::IgnoresVersions => {
+                Arc::new(BuggyMachine { inner, place, bug: self, applied: Mutex::new(0) })
+            }
         }
     }
 }

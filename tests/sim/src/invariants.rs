@@ -2,14 +2,11 @@
 
 use crate::cluster::Cluster;
 use crate::manager::node_id;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use weft_manager::store::State;
-use weft_proto::object::NodeState;
-use weft_proto::object::Task;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{NodeState, Task};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire;
 
 /// The first violated invariant of a state: a unique resource with two owners (I4).
@@ -48,10 +45,7 @@ pub fn broken(state: &State) -> Option<String> {
             hold(format!("port {number}/{}", port.protocol), who.clone());
         }
     }
-    for task in state
-        .tasks()
-        .filter(|task| !task.status.state.is_terminal())
-    {
+    for task in state.tasks().filter(|task| !task.status.state.is_terminal()) {
         let who = task.id.to_string();
         for (network, addr) in &task.addresses {
             hold(format!("address {addr} of network {network}"), who.clone());
@@ -85,17 +79,13 @@ pub fn disagreement(cluster: &Cluster) -> Option<String> {
             return Some(format!("{other} and {} lead in one term", running.who));
         }
     }
-    let office = statuses
-        .iter()
-        .filter(|(_, status)| status.holds_lease(now));
+    let office = statuses.iter().filter(|(_, status)| status.holds_lease(now));
     let newest = office.max_by_key(|(_, status)| status.term)?;
     // Applied entries are committed, so the newest leader must have them.
     let term = statuses.iter().map(|(_, status)| status.term).max();
     if Some(newest.1.term) == term && newest.1.last_log < applied {
         let (who, last) = (&newest.0.who, newest.1.last_log);
-        return Some(format!(
-            "{who} leads with {last} entries, {applied} were applied (I1)"
-        ));
+        return Some(format!("{who} leads with {last} entries, {applied} were applied (I1)"));
     }
     None
 }
@@ -108,9 +98,7 @@ pub fn unconverged(cluster: &Cluster) -> Option<String> {
     }
     let views: Vec<_> = all.iter().map(|running| running.store.view()).collect();
     let first = views.first()?;
-    let behind = views
-        .iter()
-        .find(|view| view.revision() != first.revision());
+    let behind = views.iter().find(|view| view.revision() != first.revision());
     if let Some(behind) = behind {
         let (one, other) = (first.revision(), behind.revision());
         return Some(format!("managers are at revisions {one} and {other}"));

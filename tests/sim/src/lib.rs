@@ -42,7 +42,5 @@ pub mod violations;
 pub mod watcher;
 
 pub use injected_bug::InjectedBug;
-pub use run::Plan;
-pub use run::Report;
-pub use run::simulate;
+pub use run::{Plan, Report, simulate};
 pub use summary::Summary;

@@ -5,12 +5,9 @@
 #![forbid(unsafe_code)]
 
 use std::process::ExitCode;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use weft_sim::Plan;
-use weft_sim::Summary;
-use weft_sim::simulate;
+use weft_sim::{Plan, Summary, simulate};
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -36,11 +33,7 @@ fn main() -> ExitCode {
         }
     });
     println!("{summary}");
-    if summary.failed() == 0 {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
+    if summary.failed() == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn run(next: &AtomicU64, end: u64, slowest_sync: Option<Duration>, summary: &Summary) {
@@ -50,10 +43,7 @@ fn run(next: &AtomicU64, end: u64, slowest_sync: Option<Duration>, summary: &Sum
             return;
         }
         let usual = Plan::of(seed);
-        let plan = Plan {
-            slowest_sync: slowest_sync.unwrap_or(usual.slowest_sync),
-            ..usual
-        };
+        let plan = Plan { slowest_sync: slowest_sync.unwrap_or(usual.slowest_sync), ..usual };
         match simulate(plan) {
             Ok(report) => {
                 println!("{}", report.line(seed));

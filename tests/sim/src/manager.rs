@@ -1,45 +1,30 @@
 //! Runs a real manager, without certificates, on an in-memory disk and network.
 
-use crate::injected_bug::BuggyProposer;
-use crate::injected_bug::InjectedBug;
-use crate::net::Incarnation;
-use crate::net::Net;
-use crate::net::SimAddr;
-use crate::replica_check::CheckedMachine;
-use crate::replica_check::ReplicaCheck;
+use crate::injected_bug::{BuggyProposer, InjectedBug};
+use crate::net::{Incarnation, Net, SimAddr};
+use crate::replica_check::{CheckedMachine, ReplicaCheck};
 use crate::rng::SimRng;
 use crate::violations::Violations;
 use futures::future::BoxFuture;
 use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicI64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::{Duration, SystemTime};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Channel;
-use tonic::transport::Server;
+use tonic::transport::{Channel, Server};
 use weft_manager::access::AccessBroker;
 use weft_manager::acme::NoAuthorities;
-use weft_manager::consensus::ClusterProposer;
-use weft_manager::consensus::StoreMachine;
-use weft_manager::dispatcher::Dispatcher;
-use weft_manager::dispatcher::DispatcherConfig;
-use weft_manager::dispatcher::SessionTimings;
+use weft_manager::consensus::{ClusterProposer, StoreMachine};
+use weft_manager::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
 use weft_manager::entropy::Entropy;
-use weft_manager::leader::AgentBalancer;
-use weft_manager::leader::ControlLoops;
-use weft_manager::leader::Liveness;
-use weft_manager::leader::LoopCounts;
-use weft_manager::leader::NoMachines;
+use weft_manager::leader::{AgentBalancer, ControlLoops, Liveness, LoopCounts, NoMachines};
 use weft_manager::logs::LogBroker;
 use weft_manager::peer::PeerService;
 use weft_manager::propose::Proposer;
@@ -47,19 +32,12 @@ use weft_manager::run::PresenceReporter;
 use weft_manager::sessions::SessionRegistry;
 use weft_manager::store::Store;
 use weft_manager::trace::TraceBroker;
-use weft_pki::NodeIdentity;
-use weft_pki::PeerIdentity;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use weft_pki::{NodeIdentity, PeerIdentity};
 use weft_proto::time::Clock;
 use weft_proto::wire::peer_server::PeerServer;
-use weft_raft::Dialer;
-use weft_raft::Member;
-use weft_raft::RaftConfig;
-use weft_raft::RaftId;
-use weft_raft::RaftNode;
+use weft_proto::{ClusterId, NodeId, Role};
 use weft_raft::sim::SimDisk;
+use weft_raft::{Dialer, Member, RaftConfig, RaftId, RaftNode};
 
 /// Log entries between two snapshots: few, so that lagging members need a snapshot.
 const SNAPSHOT_EVERY: u64 = 100;
@@ -179,9 +157,7 @@ pub struct RunningManager {
 
 impl std::fmt::Debug for RunningManager {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Running")
-            .field("who", &self.who)
-            .finish_non_exhaustive()
+        f.debug_struct("Running").field("who", &self.who).finish_non_exhaustive()
     }
 }
 
@@ -231,8 +207,7 @@ impl ManagerHost {
     /// Makes each sync of the disk take between half of `most_ms` and all of it, in milliseconds.
     pub fn slow_disk(&self, most_ms: u64) {
         let pace = self.rng.fork();
-        self.disk
-            .set_sync_time(Box::new(move || pace.millis(most_ms / 2, most_ms)));
+        self.disk.set_sync_time(Box::new(move || pace.millis(most_ms / 2, most_ms)));
     }
 
     /// Ends all faults of the disk.
@@ -260,9 +235,7 @@ impl ManagerHost {
         let store = Arc::new(Store::default());
         let machine = CheckedMachine {
             who: who.clone(),
-            inner: self
-                .bug
-                .machine(Arc::new(StoreMachine(store.clone())), self.place),
+            inner: self.bug.machine(Arc::new(StoreMachine(store.clone())), self.place),
             store: store.clone(),
             replica_check: self.replica_check.clone(),
             dead: dead.clone(),
@@ -293,10 +266,7 @@ impl ManagerHost {
         );
         let mut proposer: Arc<dyn Proposer> = cluster.clone();
         if self.bug == InjectedBug::ReadsWithoutReadIndex {
-            proposer = Arc::new(BuggyProposer {
-                inner: cluster.clone(),
-                store: store.clone(),
-            });
+            proposer = Arc::new(BuggyProposer { inner: cluster.clone(), store: store.clone() });
         }
         let presence = Arc::new(SessionRegistry::default());
         let broker = Arc::new(LogBroker::new(store.clone(), presence.clone()));
@@ -395,11 +365,6 @@ fn identified(mut request: Request<()>) -> Result<Request<()>, tonic::Status> {
         node: node_id(place),
     });
     let remote = addr(place.unwrap_or(SimAddr(0)));
-    request.extensions_mut().insert(PeerIdentity {
-        node,
-        user: None,
-        remote,
-        revoked: false,
-    });
+    request.extensions_mut().insert(PeerIdentity { node, user: None, remote, revoked: false });
     Ok(request)
 }

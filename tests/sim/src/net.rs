@@ -14,17 +14,14 @@ pub use stream::SimStream;
 
 use crate::rng::SimRng;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::Arc;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use stream::Connection;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 
 /// Address of a machine. Managers use their Raft node IDs, agents the numbers from 100.
@@ -48,11 +45,7 @@ pub struct LinkQuality {
 }
 
 /// A healthy local network.
-pub const HEALTHY: LinkQuality = LinkQuality {
-    least_ms: 0,
-    most_ms: 2,
-    lost: 0,
-};
+pub const HEALTHY: LinkQuality = LinkQuality { least_ms: 0, most_ms: 2, lost: 0 };
 
 /// The network. Clones share it.
 #[derive(Clone, Debug)]
@@ -100,11 +93,7 @@ impl Net {
         let mut state = self.0.lock();
         let number = state.lives.entry(place).or_insert(0);
         *number += 1;
-        Incarnation {
-            net: self.clone(),
-            place,
-            number: *number,
-        }
+        Incarnation { net: self.clone(), place, number: *number }
     }
 
     /// Kills the process on a machine, and its connections.
@@ -151,11 +140,7 @@ impl Net {
     fn delay(&self) -> Duration {
         let mut state = self.0.lock();
         state.packets += 1;
-        let LinkQuality {
-            least_ms,
-            most_ms,
-            lost,
-        } = state.link_quality;
+        let LinkQuality { least_ms, most_ms, lost } = state.link_quality;
         let lost = state.rng.per_mille(lost);
         state.lost += u64::from(lost);
         let delay = state.rng.millis(least_ms, most_ms);

@@ -8,23 +8,15 @@ use crate::cluster::Cluster;
 use crate::manager::RunningManager;
 use crate::rng::SimRng;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::sleep;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
-use weft_manager::api::ControlService;
-use weft_manager::api::Members;
-use weft_manager::api::Replica;
-use weft_manager::logs::LogLines;
-use weft_manager::logs::LogQuery;
-use weft_manager::logs::LogSource;
+use tonic::{Code, Request, Status};
+use weft_manager::api::{ControlService, Members, Replica};
+use weft_manager::logs::{LogLines, LogQuery, LogSource};
 use weft_manager::store::State;
-use weft_proto::NodeId;
-use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
+use weft_proto::{NodeId, wire};
 
 /// Maximum number of services.
 const SERVICES: u64 = 4;

@@ -2,21 +2,15 @@
 
 use crate::violations::Violations;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use std::collections::hash_map::DefaultHasher;
-use std::hash::Hash;
-use std::hash::Hasher;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{Hash, Hasher};
 use std::io::Read;
 use std::sync::Arc;
-use weft_history::Change;
-use weft_history::ChangeLog;
-use weft_manager::store::State;
-use weft_manager::store::Store;
+use weft_history::{Change, ChangeLog};
+use weft_manager::store::{State, Store};
 use weft_proto::object::ObjectKey;
-use weft_raft::Capture;
-use weft_raft::RestoreError;
-use weft_raft::StateMachine;
+use weft_raft::{Capture, RestoreError, StateMachine};
 
 /// What all replicas must agree on: the log, the state after each entry, and the changes of each
 /// revision. Clones share it.
@@ -41,10 +35,7 @@ struct ReplicaLog {
 impl ReplicaCheck {
     /// Nothing is known yet; violations are added to `violations`.
     pub fn new(violations: Violations) -> ReplicaCheck {
-        ReplicaCheck {
-            known: Arc::default(),
-            violations,
-        }
+        ReplicaCheck { known: Arc::default(), violations }
     }
 
     /// The changes of all revisions, for checking watch streams.
@@ -127,9 +118,7 @@ pub struct CheckedMachine {
 
 impl std::fmt::Debug for CheckedMachine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Witness")
-            .field("who", &self.who)
-            .finish_non_exhaustive()
+        f.debug_struct("Witness").field("who", &self.who).finish_non_exhaustive()
     }
 }
 
@@ -146,11 +135,7 @@ impl CheckedMachine {
         }
         self.replica_check.state(&self.who, index, &after);
         let mut told = BTreeSet::new();
-        for set in self
-            .store
-            .changes_since(before.revision())
-            .unwrap_or_default()
-        {
+        for set in self.store.changes_since(before.revision()).unwrap_or_default() {
             told.extend(set.changed.iter().copied());
             let changes = set.changed.iter().map(|key| touched(*key)).collect();
             self.replica_check.changes(&self.who, set.revision, changes);
@@ -166,8 +151,7 @@ impl CheckedMachine {
 /// Objects changed by an entry, found by comparing states instead of asking the store.
 fn changed<'a>(before: &'a State, after: &'a State) -> impl Iterator<Item = ObjectKey> + 'a {
     let keys: BTreeSet<ObjectKey> = keys(before).chain(keys(after)).collect();
-    keys.into_iter()
-        .filter(|key| before.version(*key) != after.version(*key))
+    keys.into_iter().filter(|key| before.version(*key) != after.version(*key))
 }
 
 fn keys(state: &State) -> impl Iterator<Item = ObjectKey> {
@@ -179,9 +163,8 @@ fn keys(state: &State) -> impl Iterator<Item = ObjectKey> {
     let users = state.users().map(|user| ObjectKey::User(user.id));
     let tokens = state.join_tokens();
     let tokens = tokens.map(|token| ObjectKey::JoinToken(token.id));
-    let secrets_and_configs = state
-        .secrets_and_configs()
-        .map(|secret_or_config| secret_or_config.key());
+    let secrets_and_configs =
+        state.secrets_and_configs().map(|secret_or_config| secret_or_config.key());
     let volumes = state.volumes().map(|volume| ObjectKey::Volume(volume.id));
     cluster
         .into_iter()
@@ -197,10 +180,7 @@ fn keys(state: &State) -> impl Iterator<Item = ObjectKey> {
 
 /// A change with its key only, since the store does not report values.
 pub fn touched(key: ObjectKey) -> Change {
-    Change {
-        key: key.to_string(),
-        value: None,
-    }
+    Change { key: key.to_string(), value: None }
 }
 
 impl StateMachine for CheckedMachine {
@@ -230,8 +210,7 @@ impl StateMachine for CheckedMachine {
     fn restore(&self, index: u64, from: &mut dyn Read) -> Result<(), RestoreError> {
         self.inner.restore(index, from)?;
         if !self.dead.is_cancelled() {
-            self.replica_check
-                .state(&self.who, index, &self.store.view());
+            self.replica_check.state(&self.who, index, &self.store.view());
         }
         Ok(())
     }

@@ -1,40 +1,27 @@
 //! Runs one simulation: forms a cluster, injects faults, heals them, and checks convergence and
 //! consistency.
 
-use crate::client::Client;
-use crate::client::REGISTERS;
+use crate::client::{Client, REGISTERS};
 use crate::cluster::Cluster;
-use crate::faults::Counts;
-use crate::faults::Fault;
-use crate::faults::FaultInjector;
+use crate::faults::{Counts, Fault, FaultInjector};
 use crate::injected_bug::InjectedBug;
-use crate::invariants;
 use crate::manager::SimEnv;
 use crate::net::Net;
 use crate::operator::Operator;
-use crate::panics;
 use crate::replica_check::ReplicaCheck;
 use crate::rng::SimRng;
 use crate::violations::Violations;
 use crate::watcher::Watcher;
+use crate::{invariants, panics};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::Weak;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use weft_history::ClientId;
-use weft_history::DEFAULT_BUDGET;
-use weft_history::Recorder;
-use weft_history::Recording;
-use weft_history::check_stream;
-use weft_history::linearizable;
+use tokio::time::{Instant, sleep};
+use weft_history::{ClientId, DEFAULT_BUDGET, Recorder, Recording, check_stream, linearizable};
 
 /// Clients that use registers at the same time.
 const CLIENTS: u32 = 4;
@@ -128,13 +115,9 @@ pub fn simulate(plan: Plan) -> std::io::Result<Report> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     builder.enable_time().start_paused(true);
     #[cfg(tokio_unstable)]
-    builder.rng_seed(tokio::runtime::RngSeed::from_bytes(
-        &plan.seed.to_be_bytes(),
-    ));
+    builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&plan.seed.to_be_bytes()));
     let runtime = builder.build()?;
-    let dir = tempfile::Builder::new()
-        .prefix("weft-sim-")
-        .tempdir_in(memory())?;
+    let dir = tempfile::Builder::new().prefix("weft-sim-").tempdir_in(memory())?;
     let report = runtime.block_on(Simulation::new(plan, dir.path(), progress).run());
     runtime.shutdown_background();
     Ok(report)
@@ -164,11 +147,7 @@ fn watch_over(seed: u64, progress: Weak<AtomicU64>) {
 /// A tmpfs if there is one: snapshots are files, and fsync is slow.
 fn memory() -> PathBuf {
     let shm = Path::new("/dev/shm");
-    if shm.is_dir() {
-        shm.to_owned()
-    } else {
-        std::env::temp_dir()
-    }
+    if shm.is_dir() { shm.to_owned() } else { std::env::temp_dir() }
 }
 
 struct Simulation {
@@ -242,13 +221,7 @@ impl Simulation {
             packets: self.cluster.env.net.packets(),
             ran: behaviour.ran.load(Ordering::Relaxed),
             failed_disks: self.failed_disks,
-            term: self
-                .cluster
-                .all_running()
-                .iter()
-                .map(term)
-                .max()
-                .unwrap_or(0),
+            term: self.cluster.all_running().iter().map(term).max().unwrap_or(0),
             converged,
             lasted: self.cluster.env.begun.elapsed(),
             fingerprint: self.replica_check.fingerprint(),

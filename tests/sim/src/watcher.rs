@@ -7,15 +7,9 @@ use crate::rng::SimRng;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::timeout;
-use weft_history::Change;
-use weft_history::Stream;
-use weft_history::WatchEvent;
-use weft_history::WatcherId;
-use weft_manager::store::ChangeSet;
-use weft_manager::store::Delta;
-use weft_manager::store::Lagged;
+use tokio::time::{Instant, timeout};
+use weft_history::{Change, Stream, WatchEvent, WatcherId};
+use weft_manager::store::{ChangeSet, Delta, Lagged};
 
 /// Polling interval of a watcher.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -34,12 +28,7 @@ pub struct Watcher {
 impl Watcher {
     /// Creates a watcher without any events.
     pub fn new(number: u32, cluster: Cluster, rng: SimRng) -> Watcher {
-        Watcher {
-            cluster,
-            rng,
-            seen: Arc::default(),
-            number,
-        }
+        Watcher { cluster, rng, seen: Arc::default(), number }
     }
 
     /// Its event streams. A new one starts after each announced gap.

@@ -6,14 +6,11 @@ mod script;
 mod shape;
 
 pub use objects::Objects;
-pub use script::Script;
-pub use script::Shell;
+pub use script::{Script, Shell};
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The files of one release: `tests/released/v1`.

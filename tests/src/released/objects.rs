@@ -1,8 +1,7 @@
 //! Objects of a cluster, as the command line tells them, and whether they are all there again.
 
 use anyhow::Context;
-use serde_json::Map;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// Questions, and the keys whose values change by themselves when a cluster lives on elsewhere.
 const QUESTIONS: [(&str, &[&str]); 10] = [
@@ -23,17 +22,11 @@ const QUESTIONS: [(&str, &[&str]); 10] = [
     ),
     ("cluster join-token worker -q", &[]),
     ("cluster join-token ls --format json", &[]),
-    (
-        "node inspect n3",
-        &["meta", "description", "status", "certificate"],
-    ),
+    ("node inspect n3", &["meta", "description", "status", "certificate"]),
     ("network inspect backend plain", &[]),
     ("secret inspect password", &[]),
     ("config inspect motd", &[]),
-    (
-        "service inspect web done yearly",
-        &["meta", "run", "next_run", "running", "completed"],
-    ),
+    ("service inspect web done yearly", &["meta", "run", "next_run", "running", "completed"]),
     // The job that ended, with its task.
     ("service ps done --format json", &["node"]),
     ("user inspect alice", &[]),
@@ -65,9 +58,7 @@ impl Objects {
     /// # Errors
     /// The text is something else.
     pub fn parse(text: &str) -> anyhow::Result<Objects> {
-        serde_json::from_str(text)
-            .map(Objects)
-            .context("no objects")
+        serde_json::from_str(text).map(Objects).context("no objects")
     }
 
     /// For a file.
@@ -133,10 +124,7 @@ mod tests {
         let web = json!([{"name": "web", "ports": [80, 443]}]);
         let more = json!([{"name": "web", "ports": [80, 443], "new": true}]);
         assert_eq!(missing(web.clone(), more), 0);
-        assert_eq!(
-            missing(web.clone(), json!([{"name": "web", "ports": [80]}])),
-            1
-        );
+        assert_eq!(missing(web.clone(), json!([{"name": "web", "ports": [80]}])), 1);
         assert_eq!(missing(web.clone(), json!([{"name": "web"}])), 1);
         assert_eq!(missing(web, json!([])), 1);
     }

@@ -9,16 +9,12 @@
 //! ```
 
 use crate::released::shape::Shape;
-use anyhow::Context;
-use anyhow::ensure;
-use std::fmt;
-use std::fs;
+use anyhow::{Context, ensure};
 use std::os::unix::fs::symlink;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use weft_rig::Host;
-use weft_rig::contract;
+use std::{fmt, fs};
+use weft_rig::{Host, contract};
 
 /// A directory on a host in which shell commands find `weft`.
 #[derive(Debug)]
@@ -54,18 +50,12 @@ impl<'a> Shell<'a> {
         command
             .args(["-c", line])
             .current_dir(&self.dir)
-            .env(
-                "PATH",
-                format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", bin.display()),
-            )
+            .env("PATH", format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", bin.display()))
             .env("WEFT_CONFIG", self.dir.join("contexts"))
             .env(contract::SOCKET_ENV, self.host.socket())
             .env_remove("WEFT_CONTEXT");
         let output = self.host.run(command)?;
-        let code = output
-            .status
-            .code()
-            .with_context(|| format!("killed: {line}"))?;
+        let code = output.status.code().with_context(|| format!("killed: {line}"))?;
         Ok((code, output.stdout, output.stderr))
     }
 }
@@ -94,11 +84,7 @@ impl Script {
         let calls = lines.map(|line| {
             let (exit, stdout, stderr) = shell.run(line)?;
             eprintln!("$ {line}\n{exit} {}", stderr.trim());
-            Ok(Call {
-                line: line.to_owned(),
-                exit,
-                shape: Shape::of(&stdout),
-            })
+            Ok(Call { line: line.to_owned(), exit, shape: Shape::of(&stdout) })
         });
         Ok(Script(calls.collect::<anyhow::Result<_>>()?))
     }
@@ -112,11 +98,7 @@ impl Script {
         for line in text.lines().filter(|line| !line.is_empty()) {
             let bad = || format!("not understood: {line:?}");
             if let Some(line) = line.strip_prefix("$ ") {
-                calls.push(Call {
-                    line: line.to_owned(),
-                    exit: 0,
-                    shape: None,
-                });
+                calls.push(Call { line: line.to_owned(), exit: 0, shape: None });
                 continue;
             }
             let call = calls.last_mut().with_context(bad)?;
@@ -141,22 +123,14 @@ impl Script {
             let (exit, stdout, stderr) = shell.run(&call.line)?;
             let mut wrong = Vec::new();
             if exit != call.exit {
-                wrong.push(format!(
-                    "exit code {exit}, not {}: {}",
-                    call.exit,
-                    stderr.trim()
-                ));
+                wrong.push(format!("exit code {exit}, not {}: {}", call.exit, stderr.trim()));
             } else if let Some(released) = &call.shape {
                 match Shape::of(&stdout) {
                     Some(today) => wrong.extend(released.missing_in(&today)),
                     None => wrong.push(format!("no JSON: {stdout:?}")),
                 }
             }
-            broken.extend(
-                wrong
-                    .iter()
-                    .map(|wrong| format!("$ {}: {wrong}", call.line)),
-            );
+            broken.extend(wrong.iter().map(|wrong| format!("$ {}: {wrong}", call.line)));
         }
         Ok(broken)
     }

@@ -1,8 +1,7 @@
 //! The schema of JSON answers: which keys there are, and the type of each.
 
 use serde_json::Value;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Length of an identifier of the cluster.
 const ID: usize = 25;
@@ -115,17 +114,9 @@ mod tests {
         let released = r#"[{"id": "a", "spec": {"ports": [1]}}]"#;
         let more = r#"[{"id": "a", "new": 1, "spec": {"ports": [1, 2], "new": null}}]"#;
         assert_eq!(missing(released, more), "");
-        assert_eq!(
-            missing(released, r#"[{"id": "a", "spec": {}}]"#)
-                .matches("gone")
-                .count(),
-            2
-        );
+        assert_eq!(missing(released, r#"[{"id": "a", "spec": {}}]"#).matches("gone").count(), 2);
         let number = r#"[{"id": 7, "spec": {"ports": [1]}}]"#;
-        assert_eq!(
-            missing(released, number),
-            r#"[].id was {"string"} and is number"#
-        );
+        assert_eq!(missing(released, number), r#"[].id was {"string"} and is number"#);
     }
 
     #[test]
@@ -133,9 +124,7 @@ mod tests {
         let released = r#"[{"update": null}, {"update": {"state": "paused"}}]"#;
         assert_eq!(missing(released, r#"[{"update": null}]"#), "");
         assert_eq!(
-            missing(r#"{"update": {"state": ""}}"#, r#"{"update": null}"#)
-                .matches(';')
-                .count(),
+            missing(r#"{"update": {"state": ""}}"#, r#"{"update": null}"#).matches(';').count(),
             1
         );
         assert_eq!(missing(r#"{"until": null}"#, r#"{"until": 5}"#), "");
@@ -144,23 +133,14 @@ mod tests {
     #[test]
     fn lines_are_read_as_they_were_written() {
         let id = "4jerr031g1wc70lcll4hg5kmi";
-        let shape = Shape::of(&format!(
-            r#"[{{"vips": {{"{id}": "10.0.0.2"}}, "at": null}}, {{"at": 1}}]"#
-        ));
+        let shape =
+            Shape::of(&format!(r#"[{{"vips": {{"{id}": "10.0.0.2"}}, "at": null}}, {{"at": 1}}]"#));
         let shape = shape.expect("JSON");
         let lines: Vec<String> = shape.lines().collect();
-        assert!(
-            lines.contains(&"[].vips.ID: string".to_owned()),
-            "{lines:?}"
-        );
-        assert!(
-            lines.contains(&"[].at: null|number".to_owned()),
-            "{lines:?}"
-        );
+        assert!(lines.contains(&"[].vips.ID: string".to_owned()), "{lines:?}");
+        assert!(lines.contains(&"[].at: null|number".to_owned()), "{lines:?}");
         let mut read = Shape::default();
-        lines
-            .iter()
-            .for_each(|line| read.read(line).expect("a line"));
+        lines.iter().for_each(|line| read.read(line).expect("a line"));
         assert_eq!(read, shape);
     }
 

@@ -2,11 +2,9 @@
 //! at.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use weft_rig::Host;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
+use weft_tests::{CEILING, Cluster};
 
 /// In names, labels, environments and hosts of everything that is made.
 const CANARY: &str = "kanarienvogel";
@@ -25,9 +23,7 @@ struct File {
 impl File {
     fn has(&self, text: &str) -> bool {
         let windows = self.bytes.windows(text.len());
-        windows
-            .into_iter()
-            .any(|at| at.eq_ignore_ascii_case(text.as_bytes()))
+        windows.into_iter().any(|at| at.eq_ignore_ascii_case(text.as_bytes()))
     }
 
     /// How many bits a byte tells (Shannon), in each whole block up to the last byte that was written.
@@ -36,9 +32,7 @@ impl File {
         let written = &self.bytes[..end.map_or(0, |last| last + 1)];
         let bits = |block: &[u8]| {
             let mut counts = [0_u32; 256];
-            block
-                .iter()
-                .for_each(|byte| counts[usize::from(*byte)] += 1);
+            block.iter().for_each(|byte| counts[usize::from(*byte)] += 1);
             let shares = counts.iter().filter(|count| **count > 0);
             let shares = shares.map(|count| f64::from(*count) / BLOCK as f64);
             -shares.map(|share| share * share.log2()).sum::<f64>()
@@ -117,11 +111,7 @@ fn check(host: &Host, cluster: &str, secrets: &[&str], keys: &[&str]) -> anyhow:
     for log in all.iter().filter(raft) {
         let least = log.entropy().into_iter().fold(8.0, f64::min);
         println!("{}: {least:.2} bits", log.path.display());
-        assert!(
-            least > BITS,
-            "{} is not sealed all over: {least:.2}",
-            log.path.display()
-        );
+        assert!(least > BITS, "{} is not sealed all over: {least:.2}", log.path.display());
     }
     for file in &all {
         let path = file.path.display();
@@ -169,9 +159,7 @@ fn a_stolen_disk_names_nothing_and_with_autolock_nothing_on_it_opens_it() -> any
         assert_eq!(has("node.key"), !locked);
         assert!(has("raft.key"));
         assert!(
-            !files(&worker.state_dir())?
-                .iter()
-                .any(|file| file.is("raft.key")),
+            !files(&worker.state_dir())?.iter().any(|file| file.is("raft.key")),
             "a worker has no keys of managers"
         );
         if !locked {

@@ -2,10 +2,8 @@
 
 use std::io::Write;
 use std::process::Command;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
+use weft_rig::{Host, contract};
+use weft_tests::{CEILING, Cluster};
 
 const LINE: [&str; 3] = ["service", "create", "--name"];
 
@@ -40,9 +38,7 @@ fn shows_a_key(host: &Host) -> anyhow::Result<bool> {
 
 fn waits_sealed(cluster: &Cluster, host: &Host) -> anyhow::Result<()> {
     let what = format!("sealed keys on {}", host.name());
-    cluster.wait(&what, || {
-        shows_a_key(host).ok().filter(|shown| !shown).map(drop)
-    })
+    cluster.wait(&what, || shows_a_key(host).ok().filter(|shown| !shown).map(drop))
 }
 
 #[test]
@@ -65,11 +61,7 @@ fn a_locked_manager_takes_no_part_until_it_gets_the_key_and_its_tasks_go_on() ->
     assert!(old.starts_with("WFLK_1_") && told.contains(&old), "{told}");
     for manager in &cluster.managers {
         let keys = std::fs::read_to_string(manager.state_dir().join("raft.key"))?;
-        assert!(
-            !keys.contains(" plain "),
-            "{} is not locked",
-            manager.name()
-        );
+        assert!(!keys.contains(" plain "), "{} is not locked", manager.name());
     }
     for manager in &cluster.managers {
         waits_sealed(&cluster, manager)?;
@@ -89,9 +81,7 @@ fn a_locked_manager_takes_no_part_until_it_gets_the_key_and_its_tasks_go_on() ->
     cluster.wait_answers(cluster.nodes(), 8000)?;
     assert_eq!(cluster.processes(&tasks)?, alive, "no task was touched");
     cluster.wait("the others to miss it", || {
-        let nodes = founder
-            .weft_json(&["node", "ls", "--format", "json"])
-            .ok()?;
+        let nodes = founder.weft_json(&["node", "ls", "--format", "json"]).ok()?;
         let rows = contract::rows(&nodes);
         rows.iter()
             .find(|node| {
@@ -102,20 +92,12 @@ fn a_locked_manager_takes_no_part_until_it_gets_the_key_and_its_tasks_go_on() ->
     })?;
 
     let mistyped = unlock(&away, &old.replacen("WFLK_1_", "WFLK_1_0", 1))?;
-    assert!(
-        mistyped.stderr.contains("characters"),
-        "{}",
-        mistyped.stderr
-    );
+    assert!(mistyped.stderr.contains("characters"), "{}", mistyped.stderr);
     let rotated = founder.weft_ok(&["cluster", "unlock-key", "--rotate", "--quiet"])?;
     let new = rotated.trim().to_owned();
     assert_ne!(new, old);
     let wrong = unlock(&away, &new)?;
-    assert!(
-        !wrong.success() && wrong.stderr.contains("the previous one"),
-        "{}",
-        wrong.stderr
-    );
+    assert!(!wrong.success() && wrong.stderr.contains("the previous one"), "{}", wrong.stderr);
     let keys = || std::fs::read(away.state_dir().join("raft.key"));
     let with_old = keys()?;
     let opened = unlock(&away, &old)?;

@@ -1,17 +1,11 @@
 //! Other people's balancers: in front of the cluster, asking its nodes whether they should get traffic,
 //! and inside, as services that find others by name, or that are told who calls as other balancers do it.
 
-use anyhow::Context;
-use anyhow::bail;
-use anyhow::ensure;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use anyhow::{Context, bail, ensure};
+use std::net::{IpAddr, SocketAddr};
+use std::process::{Child, Command, Stdio};
 use weft_proto::defaults::HEALTH_PORT;
-use weft_tests::Cluster;
-use weft_tests::Report;
+use weft_tests::{Cluster, Report};
 
 const FRONT: u16 = 9000;
 
@@ -49,28 +43,17 @@ fn service(
     Ok(())
 }
 
-const UPDATE: &[&str] = &[
-    "service",
-    "update",
-    "target",
-    "--force",
-    "--update-monitor",
-    "1s",
-];
+const UPDATE: &[&str] = &["service", "update", "target", "--force", "--update-monitor", "1s"];
 const DRAIN: &[&str] = &["node", "update", "--availability", "drain", "n4"];
 
 /// Load on `targets` while `target` is rolled over twice and a node is drained.
 fn under_load(cluster: &Cluster, targets: &[SocketAddr]) -> anyhow::Result<Report> {
     let load = cluster.load(targets)?;
     let start_first = [UPDATE, &["--update-order", "start-first"]].concat();
-    let done = [UPDATE, &start_first, DRAIN]
-        .into_iter()
-        .try_for_each(|change| {
-            let said = cluster
-                .founder()
-                .weft_ok_within(4 * cluster.ceiling(), change);
-            said.map(drop)
-        });
+    let done = [UPDATE, &start_first, DRAIN].into_iter().try_for_each(|change| {
+        let said = cluster.founder().weft_ok_within(4 * cluster.ceiling(), change);
+        said.map(drop)
+    });
     let report = load.stop()?;
     done?;
     println!("{} requests were answered", report.answered);
@@ -119,9 +102,8 @@ fn haproxy_in_front_sends_nothing_to_a_drained_node_and_loses_no_request() -> an
     let haproxy = Running(cluster.client.spawn(&mut haproxy)?.context("haproxy")?);
     let front: SocketAddr = (cluster.client.addr(), FRONT).into();
     let url = format!("http://{front}/");
-    cluster.wait("an answer through haproxy", || {
-        weft_tests::get_from(&cluster.client, &url).ok()
-    })?;
+    cluster
+        .wait("an answer through haproxy", || weft_tests::get_from(&cluster.client, &url).ok())?;
 
     let report = under_load(&cluster, &[front])?;
     assert_eq!(report.failed, Vec::<String>::new());
@@ -129,10 +111,7 @@ fn haproxy_in_front_sends_nothing_to_a_drained_node_and_loses_no_request() -> an
         let page = health(&cluster, "n4", "readyz").ok()?;
         page.ends_with("503").then_some(page)
     })?;
-    assert_eq!(
-        drained,
-        "this node should get no traffic: it is drained\n503"
-    );
+    assert_eq!(drained, "this node should get no traffic: it is drained\n503");
     assert_eq!(health(&cluster, "n4", "healthz")?, "ok\n200");
     assert_eq!(health(&cluster, "n1", "readyz")?, "ready\n200");
     drop(haproxy);
@@ -196,9 +175,7 @@ fn haproxy_and_nginx_inside_find_tasks_and_services_by_name_and_lose_no_request(
         let file = dir.join(name);
         std::fs::write(&file, text)?;
         let file = file.display().to_string();
-        cluster
-            .founder()
-            .weft_ok(&["config", "create", name, &file])?;
+        cluster.founder().weft_ok(&["config", "create", name, &file])?;
         let config = format!("source={name},target=/run/proxy.conf");
         let command: &[&str] = match *name {
             "haproxy" => &["haproxy", "-db", "-f", "/run/proxy.conf"],
@@ -276,10 +253,7 @@ fn tasks_that_expect_the_proxy_protocol_are_told_who_calls() -> anyhow::Result<(
     for (task, _) in &tasks {
         let own = cluster.in_task_ok(task, &["hostname", "-I"])?;
         let seen = cluster.in_task_ok(task, &["curl", "-sS", "-4", "http://web/"])?;
-        ensure!(
-            own.split_whitespace().any(|addr| addr == seen),
-            "{seen} is none of {own}"
-        );
+        ensure!(own.split_whitespace().any(|addr| addr == seen), "{seen} is none of {own}");
     }
 
     // What a program says last arrives though it is over.

@@ -4,25 +4,14 @@
 use anyhow::Context;
 use std::collections::BTreeSet;
 use std::fs;
-use weft_pki::JoinToken;
-use weft_pki::Root;
-use weft_pki::UnlockKey;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
+use weft_pki::{JoinToken, Root, UnlockKey};
+use weft_proto::time::{Clock, SystemClock};
 use weft_rig::Host;
-use weft_tests::Cluster;
-use weft_tests::FakeAgent;
-use weft_tests::SecretPatterns;
-use weft_tests::files;
-use weft_tests::memory;
+use weft_tests::{Cluster, FakeAgent, SecretPatterns, files, memory};
 
 /// What tasks of the worker use.
-const SHOWN: [&str; 4] = [
-    "shown-secret-5d1c07",
-    "shown-config-5d1c07",
-    "shown-env-5d1c07",
-    "shown-service-5d1c07",
-];
+const SHOWN: [&str; 4] =
+    ["shown-secret-5d1c07", "shown-config-5d1c07", "shown-env-5d1c07", "shown-service-5d1c07"];
 /// What they do not.
 const HIDDEN: [&str; 11] = [
     "hidden-secret-9e44ab",
@@ -42,9 +31,7 @@ type Named = Vec<(String, Vec<u8>)>;
 
 fn texts(texts: &[&str]) -> Named {
     let named = texts.iter();
-    named
-        .map(|text| ((*text).to_owned(), text.as_bytes().to_vec()))
-        .collect()
+    named.map(|text| ((*text).to_owned(), text.as_bytes().to_vec())).collect()
 }
 
 /// A file outside of all nodes' directories.
@@ -101,10 +88,7 @@ fn own_root(cluster: &Cluster) -> anyhow::Result<Named> {
     manager.weft_ok(&[&["cluster", "ca", "--rotate"][..], &given].concat())?;
     let pem = root.key_pem();
     let line = pem.lines().nth(1).context("a key in PEM")?;
-    Ok(vec![(
-        "the root's key".to_owned(),
-        line.as_bytes().to_vec(),
-    )])
+    Ok(vec![("the root's key".to_owned(), line.as_bytes().to_vec())])
 }
 
 /// Keys and tokens, as text and as what the text stands for.
@@ -164,9 +148,7 @@ fn pair(cluster: &Cluster, worker: &Host) -> anyhow::Result<(Vec<FakeAgent>, Nam
         "sleep",
         "1000",
     ])?;
-    cluster.wait("keys of the pair", || {
-        pair.iter().all(|one| one.peers() == 1).then_some(())
-    })?;
+    cluster.wait("keys of the pair", || pair.iter().all(|one| one.peers() == 1).then_some(()))?;
     let keys = pair.iter().flat_map(FakeAgent::received);
     let keys = keys.map(|(_, key)| ("a key of others' pair".to_owned(), key.to_vec()));
     let keys: Vec<_> = keys.collect();
@@ -181,15 +163,7 @@ fn a_worker_holds_and_receives_nothing_that_its_own_tasks_do_not_need() -> anyho
     let (written, raw) = secrets(&cluster)?;
     let user = file("")?;
     fs::remove_file(user.path())?;
-    manager.weft_ok(&[
-        "user",
-        "create",
-        HIDDEN[6],
-        "--role",
-        "viewer",
-        "--out",
-        path(&user)?,
-    ])?;
+    manager.weft_ok(&["user", "create", HIDDEN[6], "--role", "viewer", "--out", path(&user)?])?;
     let token = ["cluster", "join-token", "create", "-q", "--role", "worker"];
     manager.weft_ok(&[&token[..], &["--name", HIDDEN[7]]].concat())?;
     let label = format!("canary={}", HIDDEN[8]);
@@ -209,31 +183,12 @@ fn a_worker_holds_and_receives_nothing_that_its_own_tasks_do_not_need() -> anyho
 
     // The search finds what there is, in a manager and in the worker.
     let found = memory(manager, &known)?;
-    assert_eq!(
-        found.names,
-        known.names(),
-        "in {} bytes of the manager",
-        found.bytes
-    );
+    assert_eq!(found.names, known.names(), "in {} bytes of the manager", found.bytes);
     let found = memory(worker, &shown)?;
-    assert_eq!(
-        found.names,
-        shown.names(),
-        "in {} bytes of the worker",
-        found.bytes
-    );
+    assert_eq!(found.names, shown.names(), "in {} bytes of the worker", found.bytes);
     let found = memory(worker, &hidden)?;
-    assert_eq!(
-        found.names,
-        BTreeSet::new(),
-        "in {} bytes of the worker",
-        found.bytes
-    );
-    println!(
-        "memory of the worker: {} bytes, {} canaries",
-        found.bytes,
-        hidden.names().len()
-    );
+    assert_eq!(found.names, BTreeSet::new(), "in {} bytes of the worker", found.bytes);
+    println!("memory of the worker: {} bytes, {} canaries", found.bytes, hidden.names().len());
 
     // Its disk has what its tasks are, sealed or in /run, and no data of secrets.
     let found = files(worker, &hidden)?;
@@ -262,9 +217,7 @@ fn a_worker_holds_and_receives_nothing_that_its_own_tasks_do_not_need() -> anyho
         "NEWS=news-5d1c07",
     ])?;
     let news = SecretPatterns::new(texts(&["news-5d1c07"]));
-    cluster.wait("news", || {
-        (!news.among(&thief.heard()).is_empty()).then_some(())
-    })?;
+    cluster.wait("news", || (!news.among(&thief.heard()).is_empty()).then_some(()))?;
     let heard = thief.heard();
     assert_eq!(hidden.among(&heard), BTreeSet::new());
     println!("messages to the worker: {} bytes", heard.len());

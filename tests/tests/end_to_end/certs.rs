@@ -1,20 +1,13 @@
 //! Certificates are renewed and the root is changed under everything that goes on; a node whose
 //! certificate has expired comes back as the node it was.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use serde_json::Value;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::process::Command;
-use std::process::Stdio;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
-use weft_tests::FakeAgent;
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use weft_rig::{Host, contract};
+use weft_tests::{CEILING, Cluster, FakeAgent};
 
 /// Renewed after 5 to 8 s, with more than 3 s left for it on a machine that does other things too.
 const SHORT: &str = "12s";
@@ -60,24 +53,18 @@ fn digest(ca: &Value) -> anyhow::Result<String> {
 fn wait_for_root(cluster: &Cluster, root: &str) -> anyhow::Result<()> {
     cluster.wait("every node has only the new root", || {
         let all = held(cluster)?;
-        all.values()
-            .all(|(_, issuer, roots)| issuer == root && *roots == 1)
-            .then_some(())
+        all.values().all(|(_, issuer, roots)| issuer == root && *roots == 1).then_some(())
     })
 }
 
 fn waits_for(ca: &Value) -> Vec<String> {
     let waiting = ca.pointer("/rotation/waiting").and_then(Value::as_array);
     let names = waiting.into_iter().flatten();
-    names
-        .filter_map(|node| Some(node["hostname"].as_str()?.to_owned()))
-        .collect()
+    names.filter_map(|node| Some(node["hostname"].as_str()?.to_owned())).collect()
 }
 
 fn expires(host: &Host) -> Option<String> {
-    let info = host
-        .weft_json(&["cluster", "info", "--format", "json"])
-        .ok()?;
+    let info = host.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
     Some(info["certificate_expires"].as_str()?.to_owned())
 }
 
@@ -89,10 +76,8 @@ fn calls(cluster: &Cluster, stop: &AtomicBool) -> (usize, Vec<String>) {
         turn += 1;
         for manager in &cluster.managers {
             let label = format!("turn={turn}");
-            let args: [&[&str]; 2] = [
-                &["node", "ls", "-q"],
-                &["node", "update", manager.name(), "--label-add", &label],
-            ];
+            let args: [&[&str]; 2] =
+                [&["node", "ls", "-q"], &["node", "update", manager.name(), "--label-add", &label]];
             for args in args {
                 match manager.weft(args) {
                     Ok(done) if done.success() && done.stderr.is_empty() => answered += 1,
@@ -215,18 +200,10 @@ fn certificates_are_renewed_all_the_time_and_the_root_is_changed_twice_and_no_ca
     // What was printed before names a root that is no more, and what is printed now lets nodes in.
     let join = |token: &str| {
         let own = guest.addr().to_string();
-        guest.weft(&contract::join(
-            token.trim(),
-            &founder.addr().to_string(),
-            &own,
-        ))
+        guest.weft(&contract::join(token.trim(), &founder.addr().to_string(), &own))
     };
     let refused = join(&old_token)?;
-    assert!(
-        !refused.success() && refused.stderr.contains("join-token"),
-        "{}",
-        refused.said()
-    );
+    assert!(!refused.success() && refused.stderr.contains("join-token"), "{}", refused.said());
     let joined = join(&founder.weft_ok(&contract::join_token("worker"))?)?;
     assert!(joined.success(), "{}", joined.said());
     cluster.wait_for_nodes(5)?;
@@ -239,9 +216,7 @@ fn a_node_that_is_away_holds_a_rotation_up_by_name_until_it_is_called_off_or_the
     let cluster = Cluster::start("away", 1, 2)?;
     let (founder, away) = (cluster.founder(), &cluster.workers[0]);
     let first = digest(&ca(&cluster)?)?;
-    cluster.wait("all certificates are known", || {
-        held(&cluster).filter(|held| held.len() == 3)
-    })?;
+    cluster.wait("all certificates are known", || held(&cluster).filter(|held| held.len() == 3))?;
     away.cut()?;
     founder.weft_ok(&["cluster", "ca", "--rotate", "--detach"])?;
     let refused = founder.weft(&["cluster", "ca", "--rotate", "--detach"])?;
@@ -250,10 +225,7 @@ fn a_node_that_is_away_holds_a_rotation_up_by_name_until_it_is_called_off_or_the
         (waits_for(&ca(&cluster).ok()?) == [away.name()]).then_some(())
     })?;
     let shown = founder.weft_ok(&["cluster", "ca"])?;
-    assert!(
-        shown.contains("Waiting for") && shown.contains(away.name()),
-        "{shown}"
-    );
+    assert!(shown.contains("Waiting for") && shown.contains(away.name()), "{shown}");
     founder.weft_ok(&["cluster", "ca", "--abort"])?;
     assert_eq!(ca(&cluster)?["rotation"], Value::Null);
     assert_eq!(digest(&ca(&cluster)?)?, first);
@@ -316,9 +288,7 @@ fn kill_at(cluster: &Cluster, step: Step, all: bool) -> anyhow::Result<()> {
     let leader = cluster.leader()?.clone();
     let root = digest(&ca(cluster)?)?;
     let dying = cluster.managers.iter();
-    let dying: Vec<&Host> = dying
-        .filter(|host| all || host.name() == leader.name())
-        .collect();
+    let dying: Vec<&Host> = dying.filter(|host| all || host.name() == leader.name()).collect();
     for host in &dying {
         host.kill_daemon()?;
     }
@@ -327,16 +297,13 @@ fn kill_at(cluster: &Cluster, step: Step, all: bool) -> anyhow::Result<()> {
             host.start_daemon()?;
         }
     }
-    cluster.wait(
-        &format!("the change at {step:?} under another leader"),
-        || {
-            let nodes = cluster.ask(&["node", "ls", "--format", "json"]).ok()?;
-            let leads = contract::leader(&nodes)?;
-            let ca = ca(cluster).ok()?;
-            let same = Step::of(&ca) == step && digest(&ca).ok()? == root;
-            (same && (all || leads != leader.name())).then_some(())
-        },
-    )?;
+    cluster.wait(&format!("the change at {step:?} under another leader"), || {
+        let nodes = cluster.ask(&["node", "ls", "--format", "json"]).ok()?;
+        let leads = contract::leader(&nodes)?;
+        let ca = ca(cluster).ok()?;
+        let same = Step::of(&ca) == step && digest(&ca).ok()? == root;
+        (same && (all || leads != leader.name())).then_some(())
+    })?;
     if !all {
         leader.start_daemon()?;
     }
@@ -353,9 +320,7 @@ fn a_change_of_the_root_goes_on_whichever_step_its_leader_or_all_managers_die_at
 -> anyhow::Result<()> {
     let cluster = Cluster::start("rotate-kill", 3, 2)?;
     let (early, late) = (&cluster.workers[0], &cluster.workers[1]);
-    cluster.wait("all certificates are known", || {
-        held(&cluster).filter(|held| held.len() == 5)
-    })?;
+    cluster.wait("all certificates are known", || held(&cluster).filter(|held| held.len() == 5))?;
     let first = digest(&ca(&cluster)?)?;
     let begin = || -> anyhow::Result<()> {
         let managers = cluster.managers.iter();
@@ -439,9 +404,7 @@ fn a_node_whose_certificate_has_expired_comes_back_with_its_identity_and_its_tas
     let node_id = identity(worker)?["node_id"].clone();
     let long = expires(worker).context("no certificate")?;
     set_life(&cluster, SHORTEST)?;
-    cluster.wait("a certificate of seconds", || {
-        (expires(worker)? < long).then_some(())
-    })?;
+    cluster.wait("a certificate of seconds", || (expires(worker)? < long).then_some(()))?;
     worker.cut()?;
     cluster.wait("it has expired and says so", || {
         let note = identity(worker).ok()?["note"].as_str()?.to_owned();
@@ -477,11 +440,7 @@ fn a_node_whose_certificate_has_expired_comes_back_with_its_identity_and_its_tas
         refused.said()
     );
     let renewed = join("worker")?;
-    assert!(
-        renewed.success() && renewed.stdout.contains("renewed"),
-        "{}",
-        renewed.said()
-    );
+    assert!(renewed.success() && renewed.stdout.contains("renewed"), "{}", renewed.said());
     cluster.wait_for_nodes(2)?;
     let info = identity(worker)?;
     assert_eq!(info["node_id"], node_id);
@@ -495,9 +454,7 @@ fn a_node_whose_certificate_has_expired_comes_back_with_its_identity_and_its_tas
     // One that was removed while it was away is not let in as what it was.
     set_life(&cluster, SHORTEST)?;
     let long = expires(worker).context("no certificate")?;
-    cluster.wait("a certificate of seconds", || {
-        (expires(worker)? < long).then_some(())
-    })?;
+    cluster.wait("a certificate of seconds", || (expires(worker)? < long).then_some(()))?;
     worker.cut()?;
     cluster.wait("it has expired", || {
         let note = identity(worker).ok()?["note"].as_str()?.to_owned();
@@ -509,11 +466,7 @@ fn a_node_whose_certificate_has_expired_comes_back_with_its_identity_and_its_tas
     // Refused, or a node of its own from now on, if it has heard of its removal before it asked.
     let answer = reaching("worker")?;
     let anew = answer.success() && identity(worker)?["node_id"] != node_id;
-    assert!(
-        anew || answer.stderr.contains("was removed"),
-        "{}",
-        answer.said()
-    );
+    assert!(anew || answer.stderr.contains("was removed"), "{}", answer.said());
     cluster.down()
 }
 
@@ -524,9 +477,8 @@ fn whoever_does_not_renew_is_cut_when_its_certificate_has_run_out_and_nobody_els
     let (founder, lazy, other) = (cluster.founder(), &cluster.workers[0], &cluster.workers[1]);
     let long = expires(lazy).context("no certificate")?;
     set_life(&cluster, SHORT)?;
-    let last = cluster.wait("a certificate of seconds", || {
-        expires(lazy).filter(|at| *at < long)
-    })?;
+    let last =
+        cluster.wait("a certificate of seconds", || expires(lazy).filter(|at| *at < long))?;
     // What has its identity now holds a session, and never renews.
     lazy.stop_daemon()?;
     // It would end the session itself if the manager's certificate ran out before its own.
@@ -537,15 +489,11 @@ fn whoever_does_not_renew_is_cut_when_its_certificate_has_run_out_and_nobody_els
     cluster.wait("its session", || (holder.sessions() > 0).then_some(()))?;
     let status = |name: &str| {
         let nodes = cluster.ask(&["node", "ls", "--format", "json"]).ok()?;
-        let row = contract::rows(&nodes)
-            .iter()
-            .find(|row| row["hostname"] == name)?;
+        let row = contract::rows(&nodes).iter().find(|row| row["hostname"] == name)?;
         Some(row["status"].as_str()?.to_owned())
     };
     // It may have been down while nobody had its session.
-    cluster.wait("it is back", || {
-        (status(lazy.name())? == "ready").then_some(())
-    })?;
+    cluster.wait("it is back", || (status(lazy.name())? == "ready").then_some(()))?;
     let mut unwell = 0;
     cluster.wait("it is out", || {
         unwell += usize::from(status(other.name())? != "ready");
@@ -554,23 +502,10 @@ fn whoever_does_not_renew_is_cut_when_its_certificate_has_run_out_and_nobody_els
     assert_eq!(unwell, 0, "the one that renews was taken for down");
     let certificate = lazy.state_dir().join("identity/current/node.crt");
     let certificate = certificate.to_str().context("a path that is text")?;
-    let valid = [
-        "openssl",
-        "x509",
-        "-checkend",
-        "0",
-        "-noout",
-        "-in",
-        certificate,
-    ];
-    assert!(
-        !lazy.sh(&valid)?.success(),
-        "not before its certificate ran out"
-    );
+    let valid = ["openssl", "x509", "-checkend", "0", "-noout", "-in", certificate];
+    assert!(!lazy.sh(&valid)?.success(), "not before its certificate ran out");
     let log = founder.log();
-    let cut = log
-        .lines()
-        .filter(|line| line.contains("it was begun with ran out"));
+    let cut = log.lines().filter(|line| line.contains("it was begun with ran out"));
     assert!(cut.count() > 0, "it was not cut for that");
     drop(holder);
     cluster.down()
@@ -586,23 +521,14 @@ fn managers_whose_certificates_all_expired_while_they_were_off_start_as_if_nothi
         let short = |host: &Host| expires(host).is_some_and(|at| at < long);
         cluster.nodes().all(short).then_some(())
     })?;
-    cluster
-        .founder()
-        .weft_ok(&["network", "create", "before"])?;
+    cluster.founder().weft_ok(&["network", "create", "before"])?;
     for host in cluster.nodes() {
         host.stop_daemon()?;
     }
     let expired = |host: &Host| {
         let path = host.state_dir().join("identity/current/node.crt");
-        let check = host.sh(&[
-            "openssl",
-            "x509",
-            "-checkend",
-            "0",
-            "-noout",
-            "-in",
-            path.to_str()?,
-        ]);
+        let check =
+            host.sh(&["openssl", "x509", "-checkend", "0", "-noout", "-in", path.to_str()?]);
         check.ok().map(|check| !check.success())
     };
     cluster.wait("all certificates have expired", || {

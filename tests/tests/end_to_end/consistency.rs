@@ -3,8 +3,7 @@
 use anyhow::Context;
 use serde_json::Value;
 use weft_rig::Host;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
+use weft_tests::{CEILING, Cluster};
 
 fn revision(host: &Host) -> anyhow::Result<u64> {
     let info = host.weft_json(&["cluster", "info", "--format", "json"])?;
@@ -50,11 +49,8 @@ fn every_manager_tells_the_same_history_and_what_it_has_when_nobody_leads() -> a
     let says = ["--", "sh", "-c", "echo hello; exec sleep 1d"];
     cluster.founder().weft_ok(&[&create[..], &says].concat())?;
     let leader = cluster.leader()?;
-    let others: Vec<&Host> = cluster
-        .managers
-        .iter()
-        .filter(|manager| manager.name() != leader.name())
-        .collect();
+    let others: Vec<&Host> =
+        cluster.managers.iter().filter(|manager| manager.name() != leader.name()).collect();
     leader.kill_daemon()?;
     // Sent while nobody leads: the program tries again by itself, and each is made once.
     for name in names('b') {
@@ -79,23 +75,11 @@ fn every_manager_tells_the_same_history_and_what_it_has_when_nobody_leads() -> a
     let stale = alone.weft(&["network", "ls", "-q", "--stale", "--min-revision", &least])?;
     assert!(stale.success(), "{}", stale.stderr);
     assert!(stale.stdout.lines().count() >= 10, "{}", stale.stdout);
-    assert!(
-        stale.stderr.contains("other managers may have newer data"),
-        "{}",
-        stale.stderr
-    );
+    assert!(stale.stderr.contains("other managers may have newer data"), "{}", stale.stderr);
     let ahead = alone.weft(&["network", "ls", "--stale", "--min-revision", "999999999"])?;
-    assert!(
-        ahead.stderr.contains("has not reached 999999999"),
-        "{}",
-        ahead.stderr
-    );
+    assert!(ahead.stderr.contains("has not reached 999999999"), "{}", ahead.stderr);
     let fresh = alone.weft(&["network", "ls"])?;
-    assert!(
-        !fresh.success(),
-        "one of three answered for all: {}",
-        fresh.stdout
-    );
+    assert!(!fresh.success(), "one of three answered for all: {}", fresh.stdout);
     // What is known all the same, and the way back.
     for remedy in ["weft node ls --stale", "--force-new-cluster"] {
         assert!(fresh.stderr.contains(remedy), "{}", fresh.stderr);

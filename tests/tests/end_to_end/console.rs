@@ -1,17 +1,12 @@
 //! People look at a cluster in their browser, with their own rights: `weft console` and what its page asks.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use serde_json::Value;
-use std::io::BufRead;
-use std::io::BufReader;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 use weft_rig::Host;
-use weft_tests::Cluster;
-use weft_tests::weft_binary;
+use weft_tests::{Cluster, weft_binary};
 
 /// A browser that opened the link of `weft console`, on the same machine.
 struct Page<'a> {
@@ -39,16 +34,9 @@ impl<'a> Page<'a> {
         BufReader::new(told).read_line(&mut link)?;
         let parts = link.trim().split_once("/#sign-in=");
         let (address, code) = parts.with_context(|| format!("no link but {link:?}"))?;
-        let mut page = Page {
-            host,
-            console,
-            address: address.to_owned(),
-            cookie: String::new(),
-        };
+        let mut page = Page { host, console, address: address.to_owned(), cookie: String::new() };
         let entered = page.curl(&["-i", "-d", code], "/api/sign-in")?;
-        let cookie = entered
-            .lines()
-            .find_map(|line| line.strip_prefix("set-cookie: "));
+        let cookie = entered.lines().find_map(|line| line.strip_prefix("set-cookie: "));
         let cookie = cookie.with_context(|| format!("no cookie in {entered}"))?;
         page.cookie = cookie.split(';').next().unwrap_or_default().to_owned();
         let again = page.curl(&["-d", code], "/api/sign-in")?;
@@ -58,10 +46,8 @@ impl<'a> Page<'a> {
 
     /// What is answered within two seconds: streams go on for longer.
     fn curl(&self, options: &[&str], path: &str) -> anyhow::Result<String> {
-        let (origin, cookie) = (
-            format!("origin: {}", self.address),
-            format!("cookie: {}", self.cookie),
-        );
+        let (origin, cookie) =
+            (format!("origin: {}", self.address), format!("cookie: {}", self.cookie));
         let url = format!("{}{path}", self.address);
         let fixed = ["curl", "-sN", "-m", "2", "-H", &origin, "-H", &cookie, &url];
         Ok(self.host.sh(&[&fixed[..], options].concat())?.stdout)
@@ -93,22 +79,9 @@ fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyh
     let socket = host.socket().display().to_string();
     let page = Page::open(host, config, &["--socket", &socket])?;
     let html = page.curl(&["-i"], "/")?;
-    ensure!(
-        html.contains("content-security-policy: default-src 'none'"),
-        "{html}"
-    );
-    let foreign = host.sh(&[
-        "curl",
-        "-s",
-        "-m",
-        "2",
-        &format!("{}/api/live", page.address),
-    ])?;
-    ensure!(
-        foreign.stdout.contains("not signed in"),
-        "{}",
-        foreign.said()
-    );
+    ensure!(html.contains("content-security-policy: default-src 'none'"), "{html}");
+    let foreign = host.sh(&["curl", "-s", "-m", "2", &format!("{}/api/live", page.address)])?;
+    ensure!(foreign.stdout.contains("not signed in"), "{}", foreign.said());
 
     let seen = page.look()?;
     assert_eq!(seen["me"]["role"], "admin");
@@ -118,10 +91,8 @@ fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyh
     assert_eq!(web["running"], 2);
     assert_eq!(web["health"], "good");
     let id = web["id"].as_str().context("no ID")?;
-    let scaled = page.curl(
-        &["-i", "-d", "{\"replicas\": 3}"],
-        &format!("/api/services/{id}/scale"),
-    )?;
+    let scaled =
+        page.curl(&["-i", "-d", "{\"replicas\": 3}"], &format!("/api/services/{id}/scale"))?;
     ensure!(scaled.contains("204"), "{scaled}");
     cluster.wait("the page to show the third task", || {
         let seen = page.look().ok()?;
@@ -137,13 +108,9 @@ fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyh
 fn a_viewer_looks_and_changes_nothing(cluster: &Cluster, config: &Path) -> anyhow::Result<()> {
     let host = cluster.founder();
     let bundle = config.join("vera.weft").display().to_string();
-    host.weft_ok(&[
-        "user", "create", "vera", "--role", "viewer", "--out", &bundle,
-    ])?;
+    host.weft_ok(&["user", "create", "vera", "--role", "viewer", "--out", &bundle])?;
     let mut import = Command::new(weft_binary()?);
-    import
-        .args(["context", "import", &bundle, "--name", "vera"])
-        .env("WEFT_CONFIG", config);
+    import.args(["context", "import", &bundle, "--name", "vera"]).env("WEFT_CONFIG", config);
     let imported = host.run(import)?;
     ensure!(imported.success(), "{}", imported.said());
     let page = Page::open(host, config, &["--context", "vera"])?;
@@ -151,14 +118,10 @@ fn a_viewer_looks_and_changes_nothing(cluster: &Cluster, config: &Path) -> anyho
     assert_eq!(seen["me"]["role"], "viewer");
     let id = service(&seen, "web").context("no service")?["id"].to_string();
     let scale = format!("/api/services/{}/scale", id.trim_matches('"'));
-    for refused in [
-        page.curl(&["-i", "-d", "{\"replicas\": 0}"], &scale)?,
-        page.curl(&["-i"], "/api/audit")?,
-    ] {
-        ensure!(
-            refused.contains("403") && refused.contains("not permitted"),
-            "{refused}"
-        );
+    for refused in
+        [page.curl(&["-i", "-d", "{\"replicas\": 0}"], &scale)?, page.curl(&["-i"], "/api/audit")?]
+    {
+        ensure!(refused.contains("403") && refused.contains("not permitted"), "{refused}");
     }
     // The page hears of it when somebody takes the rights away.
     host.weft_ok(&["user", "rm", "vera"])?;
@@ -178,10 +141,7 @@ fn people_look_at_the_cluster_with_their_own_rights() -> anyhow::Result<()> {
     an_admin_sees_everything_and_scales(&cluster, config.path())?;
     a_viewer_looks_and_changes_nothing(&cluster, config.path())?;
     let top = founder.weft_ok(&["top"])?;
-    ensure!(
-        top.starts_with("1/1 managers, leader n1; 2/2 nodes ready"),
-        "{top}"
-    );
+    ensure!(top.starts_with("1/1 managers, leader n1; 2/2 nodes ready"), "{top}");
     ensure!(top.contains("web.3"), "{top}");
     cluster.down()
 }

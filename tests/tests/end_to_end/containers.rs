@@ -4,16 +4,10 @@ mod own_stacks;
 mod routed_stack;
 mod shop;
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
 use weft_rig::Host;
-use weft_tests::Cluster;
-use weft_tests::Docker;
-use weft_tests::ImageRegistry;
-use weft_tests::distinct;
-use weft_tests::get_from;
-use weft_tests::weft_binary;
+use weft_tests::{Cluster, Docker, ImageRegistry, distinct, get_from, weft_binary};
 
 /// Tells who asks, and shows what a task has.
 const PAGE: &str =
@@ -73,9 +67,7 @@ fn a_stack_file_deploys_as_it_is(cluster: &Cluster, docker: &Docker) -> anyhow::
     let deploy = || manager.weft_ok(&["stack", "deploy", "-c", &path, "shop"]);
     deploy()?;
     let url = format!("http://{}:8081/cgi-bin/page", manager.addr());
-    cluster.wait("a page of the stack", || {
-        get_from(&cluster.client, &url).ok()
-    })?;
+    cluster.wait("a page of the stack", || get_from(&cluster.client, &url).ok())?;
     let name = docker.run(&["ps", "-q", "--filter", "name=shop_front"])?;
     let by_short_name = "http://back/cgi-bin/page";
     docker.run(&["exec", name.trim(), "wget", "-q", "-O", "-", by_short_name])?;
@@ -83,10 +75,7 @@ fn a_stack_file_deploys_as_it_is(cluster: &Cluster, docker: &Docker) -> anyhow::
     let tasks = |service: &str| manager.weft_ok(&["service", "ps", "-q", service]);
     let (front, back) = (tasks("shop_front")?, tasks("shop_back")?);
     deploy()?;
-    assert_eq!(
-        (tasks("shop_front")?, tasks("shop_back")?),
-        (front.clone(), back.clone())
-    );
+    assert_eq!((tasks("shop_front")?, tasks("shop_back")?), (front.clone(), back.clone()));
     fs::write(&file, STACK.replace(":-back", ":-other"))?;
     deploy()?;
     assert_eq!(tasks("shop_front")?, front, "only the other one changed");
@@ -123,10 +112,7 @@ fn an_image_is_a_service_like_any_other(
     }
     let names = docker.run(&["ps", "--format", "{{.Names}} {{.Image}}"])?;
     let (container, image) = names.trim().split_once(' ').context("no container")?;
-    assert!(
-        container.starts_with("web.1.") && image == "site:1",
-        "{names}"
-    );
+    assert!(container.starts_with("web.1.") && image == "site:1", "{names}");
     let described = docker.run(&["inspect", container])?;
     assert!(!described.contains("hunter2"));
     let seen = docker.run(&["exec", container, "cat", "/etc/resolv.conf"])?;
@@ -137,15 +123,9 @@ fn an_image_is_a_service_like_any_other(
     // Neither a crash of the engine nor one of the daemon ends the task or starts another.
     let started = docker.run(&["inspect", "-f", "{{.State.StartedAt}}", container])?;
     docker.kill()?;
-    assert!(
-        page(cluster, manager)?.contains(&client),
-        "while the engine is away"
-    );
+    assert!(page(cluster, manager)?.contains(&client), "while the engine is away");
     restart_daemon(cluster, worker, docker)?;
-    assert!(
-        page(cluster, manager)?.contains(&client),
-        "while both are new"
-    );
+    assert!(page(cluster, manager)?.contains(&client), "while both are new");
     docker.start_again(&cluster.rig)?;
     let now = docker.run(&["inspect", "-f", "{{.State.StartedAt}}", container])?;
     assert_eq!(now, started);
@@ -163,14 +143,7 @@ fn an_image_is_a_service_like_any_other(
 /// A program and an image listen on ports of the node itself, as exporters do.
 fn tasks_share_the_network_of_their_node(cluster: &Cluster, worker: &Host) -> anyhow::Result<()> {
     let manager = cluster.founder();
-    let create = [
-        "service",
-        "create",
-        "--network",
-        "host",
-        "--constraint",
-        "node.role==worker",
-    ];
+    let create = ["service", "create", "--network", "host", "--constraint", "node.role==worker"];
     let image = "--name site --image site:1 --pull never";
     let program = "--name exporter -- weft whoami --port 8099";
     for (words, path) in [(image, "80/cgi-bin/page"), (program, "8099/")] {
@@ -215,10 +188,7 @@ fn an_image_is_a_service_like_any_other_and_survives_crashes() -> anyhow::Result
     let left = docker.config()?;
     ensure!(left == "{\"debug\": false}\n", "{left}");
     let firewall = worker.sh(&["iptables", "-S", "FORWARD"])?.stdout;
-    ensure!(
-        firewall.contains("DOCKER-USER") && !firewall.contains("weft0"),
-        "{firewall}"
-    );
+    ensure!(firewall.contains("DOCKER-USER") && !firewall.contains("weft0"), "{firewall}");
     cluster.down()
 }
 
@@ -232,11 +202,7 @@ fn push(docker: &Docker, image: &str, text: &str) -> anyhow::Result<()> {
 
 /// Logs the cluster in with a password.
 fn log_in(node: &Host, password: &str) -> anyhow::Result<()> {
-    let weft = format!(
-        "{} --socket {}",
-        weft_binary()?.display(),
-        node.socket().display()
-    );
+    let weft = format!("{} --socket {}", weft_binary()?.display(), node.socket().display());
     let (user, registry) = (ImageRegistry::USER, ImageRegistry::ADDR);
     let line = format!(
         "printf %s {password} | {weft} registry login {registry} --username {user} --password-stdin"
@@ -274,9 +240,7 @@ fn old_images_go_and_those_of_a_rollback_stay(
     let socket = docker.socket().display().to_string();
     node.start_daemon_with(&["--container-engine", &socket, "--image-gc-max-age", "1ms"])?;
     node.wait_ready(cluster.ceiling())?;
-    cluster.wait("an old image to go", || {
-        (count().ok()? < before).then_some(())
-    })?;
+    cluster.wait("an old image to go", || (count().ok()? < before).then_some(()))?;
     assert_eq!(count()?, before - 1);
     Ok(())
 }
@@ -302,11 +266,7 @@ fn images_come_from_a_private_registry(cluster: &Cluster, docker: &Docker) -> an
 
     // Without a login, with a wrong one, and with the right one.
     let created = create("app", &tag("1"))?;
-    assert!(
-        created.said().contains("did not tell which image"),
-        "{}",
-        created.said()
-    );
+    assert!(created.said().contains("did not tell which image"), "{}", created.said());
     wait_error(cluster, "app", "wants a login")?;
     log_in(node, "wrong")?;
     wait_error(cluster, "app", "refuses the cluster's login")?;

@@ -4,9 +4,7 @@
 use anyhow::ensure;
 use std::net::SocketAddr;
 use std::time::Instant;
-use weft_tests::Cluster;
-use weft_tests::ROLLING_UPDATE_STEPS;
-use weft_tests::SLOW_TO_LISTEN;
+use weft_tests::{Cluster, ROLLING_UPDATE_STEPS, SLOW_TO_LISTEN};
 
 const PORT: u16 = 8000;
 
@@ -77,19 +75,13 @@ fn updates_scaling_and_draining_under_load_cost_no_request() -> anyhow::Result<(
     let report = load.stop()?;
     done?;
     let impatient = cluster.nodes().map(|node| node.log());
-    let impatient: usize = impatient
-        .map(|log| log.matches("stopped although").count())
-        .sum();
+    let impatient: usize = impatient.map(|log| log.matches("stopped although").count()).sum();
     println!(
         "outside: {} answered, inside: {inside}; {impatient} tasks were stopped before everybody agreed",
         report.answered
     );
     assert_eq!(report.failed, Vec::<String>::new());
-    ensure!(
-        report.answered > 1_000,
-        "only {} were answered",
-        report.answered
-    );
+    ensure!(report.answered > 1_000, "only {} were answered", report.answered);
     let answered = inside.trim().strip_prefix("answered ");
     let answered: usize = answered.and_then(|n| n.parse().ok()).unwrap_or(0);
     ensure!(answered > 50, "inside: {inside}");

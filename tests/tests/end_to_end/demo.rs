@@ -3,26 +3,18 @@
 use anyhow::Context;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::process::Command;
-use std::process::Output;
-use std::process::Stdio;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Output, Stdio};
 use weft_tests::weft_binary;
 
 fn demo(args: &[&str]) -> anyhow::Result<Output> {
-    Ok(Command::new(weft_binary()?)
-        .arg("demo")
-        .args(args)
-        .output()?)
+    Ok(Command::new(weft_binary()?).arg("demo").args(args).output()?)
 }
 
 fn ok(args: &[&str]) -> anyhow::Result<String> {
     let output = demo(args)?;
-    let (out, err) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+    let (out, err) =
+        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     anyhow::ensure!(output.status.success(), "weft demo {args:?}: {out}{err}");
     Ok(format!("{out}{err}"))
 }
@@ -52,10 +44,7 @@ fn the_demo_comes_up_answers_and_leaves_nothing_behind() -> anyhow::Result<()> {
     let found = ok(&["exec", "n2", "--", "weft", "cluster", "info"])?;
     assert!(found.contains("n2"), "{found}");
     let killed = ok(&["kill", "leader"])?;
-    let node = killed
-        .split_whitespace()
-        .find(|word| word.starts_with('n'))
-        .unwrap_or_default();
+    let node = killed.split_whitespace().find(|word| word.starts_with('n')).unwrap_or_default();
     ok(&["start", node])?;
     let nodes = ok(&["exec", "n1", "--", "weft", "node", "ls"])?;
     assert_eq!(nodes.matches("Ready").count(), 5, "{nodes}");
@@ -93,23 +82,11 @@ fn kernel_objects() -> anyhow::Result<Vec<String>> {
         &["cat", "/proc/mounts"],
         &["nft", "list", "tables"],
         &["find", "/sys/fs/cgroup", "-type", "d", "-name", "weft*"],
-        &[
-            "find",
-            "/run",
-            "/var/lib",
-            "-maxdepth",
-            "1",
-            "-name",
-            "weft-demo*",
-        ],
+        &["find", "/run", "/var/lib", "-maxdepth", "1", "-name", "weft-demo*"],
     ] {
         let output = Command::new(words[0]).args(&words[1..]).output()?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        found.extend(
-            text.lines()
-                .filter(|l| l.contains("weft-demo"))
-                .map(str::to_owned),
-        );
+        found.extend(text.lines().filter(|l| l.contains("weft-demo")).map(str::to_owned));
     }
     Ok(found)
 }

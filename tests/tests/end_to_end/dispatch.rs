@@ -3,11 +3,8 @@
 
 use serde_json::Value;
 use std::process::Stdio;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::Cluster;
-use weft_tests::Whoami;
-use weft_tests::get_from;
+use weft_rig::{Host, contract};
+use weft_tests::{Cluster, Whoami, get_from};
 
 /// How many agents of other nodes hold a session with each manager, by its address.
 fn agents(cluster: &Cluster) -> Option<Vec<u64>> {
@@ -18,11 +15,8 @@ fn agents(cluster: &Cluster) -> Option<Vec<u64>> {
         .iter()
         .map(|manager| {
             let addr = format!("{}:", manager.addr());
-            let is_it = |member: &&Value| {
-                member["address"]
-                    .as_str()
-                    .is_some_and(|a| a.starts_with(&addr))
-            };
+            let is_it =
+                |member: &&Value| member["address"].as_str().is_some_and(|a| a.starts_with(&addr));
             members.iter().find(is_it)?["agents"].as_u64()
         })
         .collect()
@@ -35,11 +29,7 @@ fn states(cluster: &Cluster) -> anyhow::Result<Vec<(Value, Value, Value)>> {
     let nodes = cluster.ask(&words)?;
     let state = |node: &Value| {
         let status = &node["status"];
-        (
-            node["id"].clone(),
-            status["state"].clone(),
-            status["since"].clone(),
-        )
+        (node["id"].clone(), status["state"].clone(), status["since"].clone())
     };
     Ok(contract::rows(&nodes).iter().map(state).collect())
 }
@@ -70,22 +60,14 @@ fn agents_spread_over_managers_again_when_one_returns_and_no_node_is_called_down
     })?;
     assert_eq!(spread, [1, 1, 1]);
 
-    let workers: Vec<String> = cluster
-        .workers
-        .iter()
-        .map(|h| h.name().to_owned())
-        .collect();
+    let workers: Vec<String> = cluster.workers.iter().map(|h| h.name().to_owned()).collect();
     let after = states(&cluster)?;
     let stayed = |states: &[(Value, Value, Value)]| -> Vec<(Value, Value, Value)> {
         // The node whose daemon was stopped may have been down meanwhile.
         let kept = states.iter().enumerate().filter(|(at, _)| *at != 2);
         kept.map(|(_, state)| state.clone()).collect()
     };
-    assert_eq!(
-        stayed(&after),
-        stayed(&before),
-        "of {workers:?} and managers"
-    );
+    assert_eq!(stayed(&after), stayed(&before), "of {workers:?} and managers");
     cluster.down()
 }
 
@@ -114,23 +96,14 @@ fn a_port_of_mode_host_is_answered_by_the_tasks_own_node_only() -> anyhow::Resul
     for node in cluster.nodes() {
         if nodes.contains(&node.name()) {
             let page = cluster.wait("an answer", || cluster.get(node, 8080).ok())?;
-            assert_eq!(
-                Whoami::parse(&page)?.client,
-                client,
-                "the client's own address"
-            );
-            for url in [
-                format!("http://{}:8080/", node.addr()),
-                "http://127.0.0.1:8080/".to_owned(),
-            ] {
+            assert_eq!(Whoami::parse(&page)?.client, client, "the client's own address");
+            for url in
+                [format!("http://{}:8080/", node.addr()), "http://127.0.0.1:8080/".to_owned()]
+            {
                 assert!(get_from(node, &url).is_ok(), "{url} on {}", node.name());
             }
         } else {
-            assert!(
-                cluster.get(node, 8080).is_err(),
-                "{} has no task",
-                node.name()
-            );
+            assert!(cluster.get(node, 8080).is_err(), "{} has no task", node.name());
         }
     }
     let table = manager.weft_ok(&["service", "ps", "web"])?;
@@ -140,13 +113,9 @@ fn a_port_of_mode_host_is_answered_by_the_tasks_own_node_only() -> anyhow::Resul
     manager.weft_ok(&["service", "scale", "-d", "web=4"])?;
     cluster.wait_running("web", 3)?;
     cluster.wait("a reason to wait", || {
-        let tasks = cluster
-            .ask(&["service", "ps", "web", "--format", "json"])
-            .ok()?;
+        let tasks = cluster.ask(&["service", "ps", "web", "--format", "json"]).ok()?;
         let says = |task: &Value| {
-            task["message"]
-                .as_str()
-                .is_some_and(|m| m.contains("8080/tcp in use by a task"))
+            task["message"].as_str().is_some_and(|m| m.contains("8080/tcp in use by a task"))
         };
         contract::rows(&tasks).iter().any(says).then_some(())
     })?;
@@ -162,11 +131,7 @@ fn a_port_of_mode_host_is_answered_by_the_tasks_own_node_only() -> anyhow::Resul
         "sleep",
         "1000",
     ])?;
-    assert!(
-        !refused.success() && refused.stderr.contains("web"),
-        "{}",
-        refused.stderr
-    );
+    assert!(!refused.success() && refused.stderr.contains("web"), "{}", refused.stderr);
     cluster.down()
 }
 
@@ -176,14 +141,9 @@ fn a_port_that_a_program_of_the_host_has_is_named_in_the_tasks_status() -> anyho
     let manager = cluster.founder();
     let mut command = std::process::Command::new("python3");
     command.args(["-m", "http.server", "8081"]);
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut server = manager.spawn(&mut command)??;
-    cluster.wait("the host's own server", || {
-        get_from(manager, "http://127.0.0.1:8081/").ok()
-    })?;
+    cluster.wait("the host's own server", || get_from(manager, "http://127.0.0.1:8081/").ok())?;
     manager.weft_ok(&[
         "service",
         "create",
@@ -197,9 +157,7 @@ fn a_port_that_a_program_of_the_host_has_is_named_in_the_tasks_status() -> anyho
         "whoami",
     ])?;
     cluster.wait("the conflict in the task's status", || {
-        let tasks = cluster
-            .ask(&["service", "ps", "web", "--format", "json"])
-            .ok()?;
+        let tasks = cluster.ask(&["service", "ps", "web", "--format", "json"]).ok()?;
         let says = |task: &Value| {
             task["error"]
                 .as_str()
@@ -207,10 +165,7 @@ fn a_port_that_a_program_of_the_host_has_is_named_in_the_tasks_status() -> anyho
         };
         contract::rows(&tasks).iter().any(says).then_some(())
     })?;
-    assert!(
-        get_from(manager, "http://127.0.0.1:8081/").is_ok(),
-        "it is left alone"
-    );
+    assert!(get_from(manager, "http://127.0.0.1:8081/").is_ok(), "it is left alone");
     server.kill()?;
     server.wait()?;
     cluster.wait_running("web", 1)?;
@@ -246,26 +201,14 @@ fn an_update_whose_tasks_are_never_healthy_rolls_back() -> anyhow::Result<()> {
     let before = cluster.wait_running("web", 2)?;
     let processes = cluster.processes(&before)?;
 
-    manager.weft_ok(&[
-        "service",
-        "update",
-        "-d",
-        "web",
-        "--health-cmd",
-        "echo sick; exit 3",
-    ])?;
+    manager.weft_ok(&["service", "update", "-d", "web", "--health-cmd", "echo sick; exit 3"])?;
     let status = cluster.wait("a rollback", || {
-        let found = cluster
-            .ask(&["service", "inspect", "web", "--format", "json"])
-            .ok()?;
+        let found = cluster.ask(&["service", "inspect", "web", "--format", "json"]).ok()?;
         let update = contract::rows(&found).first()?["update"].clone();
         (update["state"] == "rollback-completed").then_some(update)
     })?;
     let why = status["message"].as_str().unwrap_or_default();
-    assert!(
-        why.contains("unhealthy") && why.contains("sick"),
-        "{status}"
-    );
+    assert!(why.contains("unhealthy") && why.contains("sick"), "{status}");
     let after = cluster.wait_running("web", 2)?;
     // One was replaced for the try; the other one served all the time.
     let now = cluster.processes(&after)?;
@@ -299,9 +242,7 @@ fn a_task_gets_no_connection_before_it_is_healthy() -> anyhow::Result<()> {
         "whoami",
     ])?;
     let starting = cluster.wait("a task that starts", || {
-        let tasks = cluster
-            .ask(&["service", "ps", "web", "--format", "json"])
-            .ok()?;
+        let tasks = cluster.ask(&["service", "ps", "web", "--format", "json"]).ok()?;
         let task = contract::rows(&tasks).first()?.clone();
         (task["state"] == "starting").then_some(task)
     })?;
@@ -314,11 +255,7 @@ fn a_task_gets_no_connection_before_it_is_healthy() -> anyhow::Result<()> {
     cluster.wait_running("web", 1)?;
     cluster.wait_answers(cluster.nodes(), 8000)?;
     let tasks = cluster.ask(&["service", "ps", "web", "--format", "json"])?;
-    assert_eq!(
-        contract::rows(&tasks)[0]["id"],
-        id.as_str(),
-        "the same task"
-    );
+    assert_eq!(contract::rows(&tasks)[0]["id"], id.as_str(), "the same task");
     cluster.down()
 }
 
@@ -327,23 +264,16 @@ fn followed_output_has_the_lines_of_tasks_that_start_later() -> anyhow::Result<(
     let cluster = Cluster::start("followed", 1, 1)?;
     let manager = cluster.founder();
     let script = "while true; do echo line of $WEFT_TASK_NAME; sleep 0.2; done";
-    manager.weft_ok(&[
-        "service", "create", "--name", "talk", "--", "sh", "-c", script,
-    ])?;
+    manager.weft_ok(&["service", "create", "--name", "talk", "--", "sh", "-c", script])?;
     cluster.wait_running("talk", 1)?;
     let file = tempfile::NamedTempFile::new()?;
     let mut command = std::process::Command::new(weft_tests::weft_binary()?);
     command.args(contract::socket_option(&manager.socket()));
     command.args(["service", "logs", "-f", "talk"]);
-    command
-        .stdin(Stdio::null())
-        .stdout(file.reopen()?)
-        .stderr(Stdio::null());
+    command.stdin(Stdio::null()).stdout(file.reopen()?).stderr(Stdio::null());
     let mut follower = manager.spawn(&mut command)??;
     let read = || std::fs::read_to_string(file.path()).unwrap_or_default();
-    cluster.wait("lines of the first task", || {
-        read().contains("line of talk.1").then_some(())
-    })?;
+    cluster.wait("lines of the first task", || read().contains("line of talk.1").then_some(()))?;
     manager.weft_ok(&["service", "scale", "-d", "talk=3"])?;
     cluster.wait("lines of the later ones", || {
         let text = read();

@@ -1,15 +1,10 @@
 //! Docker's own tutorial for Swarm mode, on Weft: its command line on the nodes' sockets.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::path::Path;
 use std::process::Command;
-use weft_rig::Host;
-use weft_rig::Rig;
-use weft_tests::CEILING;
-use weft_tests::Docker;
-use weft_tests::get_from;
-use weft_tests::weft_binary;
+use weft_rig::{Host, Rig};
+use weft_tests::{CEILING, Docker, get_from, weft_binary};
 
 /// Where Docker's command line may be: Debian's own is older than the other one.
 const CLIENTS: [&str; 2] = ["/usr/bin/docker", "/usr/local/bin/docker"];
@@ -31,10 +26,7 @@ fn start_engine(rig: &Rig, host: &Host) -> anyhow::Result<Docker> {
         engine.import(
             tag,
             &[("www/cgi-bin/page", page.as_str())],
-            &[
-                "CMD [\"httpd\",\"-f\",\"-p\",\"80\",\"-h\",\"/www\"]",
-                "ENV PATH=/bin",
-            ],
+            &["CMD [\"httpd\",\"-f\",\"-p\",\"80\",\"-h\",\"/www\"]", "ENV PATH=/bin"],
         )?;
     }
     Ok(engine)
@@ -105,9 +97,7 @@ fn create_a_swarm(n1: &Node, n2: &Node) -> anyhow::Result<()> {
 
 fn deploy_scale_and_update(n1: &Node, n2: &Node) -> anyhow::Result<()> {
     // Waits until the task runs, as all of these do.
-    n1.docker(&format!(
-        "service create {SOON} --replicas 1 --name helloworld site:1 sleep 9999"
-    ))?;
+    n1.docker(&format!("service create {SOON} --replicas 1 --name helloworld site:1 sleep 9999"))?;
     n1.shows("service ls", &["helloworld", "replicated", "1/1", "site:1"])?;
     n1.shows("service inspect --pretty helloworld", &["Replicas:"])?;
     n1.shows("service ps helloworld", &["helloworld.1", "Running"])?;
@@ -164,10 +154,7 @@ fn dockers_tutorial_for_swarm_mode_works_with_dockers_own_command_line() -> anyh
     drain_and_return(&rig, &n1, &n2)?;
 
     let past = "events --since 1h --until 0s --filter type=service --filter service=web";
-    n1.shows(
-        past,
-        &["service create", "service update", "image.new=site:2"],
-    )?;
+    n1.shows(past, &["service create", "service update", "image.new=site:2"])?;
     n1.docker("service logs --raw web")?;
     n1.docker("service rm web")?;
     n2.docker("swarm leave")?;

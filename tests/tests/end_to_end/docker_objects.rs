@@ -3,16 +3,12 @@
 mod ansible;
 mod counter;
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
 use std::path::Path;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use weft_rig::Output;
-use weft_tests::Cluster;
-use weft_tests::Docker;
-use weft_tests::get_from;
+use weft_tests::{Cluster, Docker, get_from};
 
 /// Where Docker's command line may be: Debian's own is older than the other one.
 const CLIENTS: [&str; 2] = ["/usr/bin/docker", "/usr/local/bin/docker"];
@@ -92,10 +88,7 @@ fn with_docker() -> anyhow::Result<(Cluster, Docker)> {
     docker.import(
         "site:1",
         &[("www/cgi-bin/page", "#!/bin/sh\necho\necho role=$ROLE\n")],
-        &[
-            "CMD [\"httpd\",\"-f\",\"-p\",\"80\",\"-h\",\"/www\"]",
-            "ENV PATH=/bin",
-        ],
+        &["CMD [\"httpd\",\"-f\",\"-p\",\"80\",\"-h\",\"/www\"]", "ENV PATH=/bin"],
     )?;
     // Services run beside those of a swarm, whose usual port is taken.
     let addr = worker.addr().to_string();
@@ -117,18 +110,13 @@ fn a_service_lives(client: &Client<'_>) -> anyhow::Result<()> {
     let listed = client.docker("service ls --format {{.Name}}:{{.Replicas}}")?;
     ensure!(listed.trim() == "web:3/3", "{listed}");
     client.docker("service update --env-add ROLE=new --update-parallelism 0 web")?;
-    let page = format!(
-        "http://{}:8080/cgi-bin/page",
-        client.cluster.founder().addr()
-    );
+    let page = format!("http://{}:8080/cgi-bin/page", client.cluster.founder().addr());
     let answer = || get_from(&client.cluster.client, &page).ok();
-    client.cluster.wait("the new variable", || {
-        answer().filter(|text| text.contains("role=new"))
-    })?;
+    client
+        .cluster
+        .wait("the new variable", || answer().filter(|text| text.contains("role=new")))?;
     client.docker("service rollback web")?;
-    client.cluster.wait("the old page", || {
-        answer().filter(|text| !text.contains("role=new"))
-    })?;
+    client.cluster.wait("the old page", || answer().filter(|text| !text.contains("role=new")))?;
     let replicas = "service inspect web --format {{.Spec.Mode.Replicated.Replicas}}";
     ensure!(client.docker(replicas)?.trim() == "3");
     client.docker("service rm web")?;
@@ -157,10 +145,7 @@ fn a_schedule_is_kept(client: &Client<'_>) -> anyhow::Result<()> {
     ])?;
     client.docker("service update --detach --label-add by=docker nightly")?;
     let service = manager.weft_ok(&["service", "inspect", "nightly"])?;
-    ensure!(
-        service.contains("30 4 * * *") && service.contains("docker"),
-        "{service}"
-    );
+    ensure!(service.contains("30 4 * * *") && service.contains("docker"), "{service}");
     client.docker("service rm nightly")?;
     Ok(())
 }
@@ -172,10 +157,7 @@ fn a_stack_comes_and_goes(client: &Client<'_>, dir: &Path) -> anyhow::Result<()>
     fs::write(dir.join("page"), "#!/bin/sh\necho\ncat /run/secrets/pw\n")?;
     let deploy = || client.docker(&format!("stack deploy -c {file} shop"));
     deploy()?;
-    let page = format!(
-        "http://{}:8081/cgi-bin/extra",
-        client.cluster.founder().addr()
-    );
+    let page = format!("http://{}:8081/cgi-bin/extra", client.cluster.founder().addr());
     client.cluster.wait("a page with the secret", || {
         let text = get_from(&client.cluster.client, &page).ok()?;
         text.contains("hunter2").then_some(())
@@ -192,10 +174,7 @@ fn a_stack_comes_and_goes(client: &Client<'_>, dir: &Path) -> anyhow::Result<()>
     ensure!(tasks()? == before, "a second deployment restarts nothing");
     let stacks = client.docker("stack ls --format {{.Name}}:{{.Services}}")?;
     ensure!(stacks.trim() == "shop:2", "{stacks}");
-    let own = client
-        .cluster
-        .founder()
-        .weft_ok(&["stack", "ls", "--format", "json"])?;
+    let own = client.cluster.founder().weft_ok(&["stack", "ls", "--format", "json"])?;
     ensure!(own.contains("shop"), "both tools see one stack: {own}");
 
     let removed = client.run(&["stack", "rm", "shop"])?;
@@ -210,12 +189,7 @@ fn prometheus_finds_tasks(client: &Client<'_>) -> anyhow::Result<()> {
     client.docker(&format!(
         "service create --name seen --network watched {SOON} --stop-grace-period 1s site:1"
     ))?;
-    let dir = client
-        .cluster
-        .rig
-        .layout()
-        .host_dir("n1")
-        .join("prometheus");
+    let dir = client.cluster.rig.layout().host_dir("n1").join("prometheus");
     fs::create_dir_all(&dir)?;
     let socket = manager.run_dir().join("docker.sock");
     let config = format!(
@@ -233,9 +207,7 @@ fn prometheus_finds_tasks(client: &Client<'_>) -> anyhow::Result<()> {
         .args(["--web.listen-address", "0.0.0.0:9090"])
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    let mut prometheus = manager
-        .spawn(&mut command)?
-        .context("prometheus is missing")?;
+    let mut prometheus = manager.spawn(&mut command)?.context("prometheus is missing")?;
     let targets = format!("http://{}:9090/api/v1/targets", manager.addr());
     let found = client.cluster.wait("the target of a task", || {
         let targets = get_from(&client.cluster.client, &targets).ok()?;
@@ -265,10 +237,7 @@ fn a_service_moves_over_from_swarm(cluster: &Cluster, docker: &Docker) -> anyhow
         ensure!(first.lines().any(made), "no {name} in {first}");
     }
     let second = manager.weft_ok_within(cluster.ceiling(), &import)?;
-    ensure!(
-        !second.contains("created") && !second.contains("updated"),
-        "{second}"
-    );
+    ensure!(!second.contains("created") && !second.contains("updated"), "{second}");
     docker.run(&["service", "rm", "moved"])?;
     // Returns when it runs.
     manager.weft_ok_within(cluster.ceiling(), &["service", "start", "moved"])?;
@@ -281,12 +250,8 @@ fn a_service_moves_over_from_swarm(cluster: &Cluster, docker: &Docker) -> anyhow
 fn services_and_stacks_live_and_end_by_dockers_own_command_lines() -> anyhow::Result<()> {
     let (cluster, docker) = with_docker()?;
     let clients = CLIENTS.into_iter().filter(|path| Path::new(path).exists());
-    let clients: Vec<Client<'_>> = clients
-        .map(|program| Client {
-            cluster: &cluster,
-            program,
-        })
-        .collect();
+    let clients: Vec<Client<'_>> =
+        clients.map(|program| Client { cluster: &cluster, program }).collect();
     let last = clients.last().context("docker is missing")?;
     let dir = cluster.rig.layout().host_dir("n1");
     for client in &clients {

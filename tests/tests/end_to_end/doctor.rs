@@ -1,8 +1,7 @@
 //! A person asks a node what is wrong with it: defects that are planted are found, and what is right is
 //! not complained of.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use serde_json::Value;
 use weft_rig::Host;
 use weft_tests::Cluster;
@@ -40,14 +39,11 @@ fn wait_graded(
     part: &str,
 ) -> anyhow::Result<()> {
     let mut last = Value::Null;
-    let found = cluster.wait(
-        &format!("{what} to be a {grade} on {}", host.name()),
-        || {
-            last = doctor(host).ok()?;
-            let (graded, says) = about(&last, what)?;
-            (graded == grade && says.contains(part)).then_some(())
-        },
-    );
+    let found = cluster.wait(&format!("{what} to be a {grade} on {}", host.name()), || {
+        last = doctor(host).ok()?;
+        let (graded, says) = about(&last, what)?;
+        (graded == grade && says.contains(part)).then_some(())
+    });
     found.with_context(|| format!("it was said: {last:#}"))
 }
 
@@ -65,10 +61,7 @@ fn defects_that_are_planted_are_found_and_a_healthy_cluster_has_no_problem() -> 
         let bad: Vec<_> = findings.iter().filter(bad).collect();
         ensure!(bad.is_empty(), "{}: {bad:#?}", host.name());
         for what in ["daemon", "managers", "clock", "certificate"] {
-            ensure!(
-                about(&said, what).is_some_and(|(grade, _)| grade == "ok"),
-                "{what}: {said:#}"
-            );
+            ensure!(about(&said, what).is_some_and(|(grade, _)| grade == "ok"), "{what}: {said:#}");
         }
     }
     wait_graded(&cluster, manager, "quorum", "ok", "3/3 managers reachable")?;
@@ -77,13 +70,7 @@ fn defects_that_are_planted_are_found_and_a_healthy_cluster_has_no_problem() -> 
     let rules = "add table ip filter; \
                  add chain ip filter FORWARD { type filter hook forward priority 0; policy drop; }";
     worker.sh(&["nft", rules])?;
-    wait_graded(
-        &cluster,
-        worker,
-        "firewall",
-        "problem",
-        "chain FORWARD of table ip filter",
-    )?;
+    wait_graded(&cluster, worker, "firewall", "problem", "chain FORWARD of table ip filter")?;
     worker.sh(&["nft", "delete table ip filter"])?;
     wait_graded(&cluster, worker, "firewall", "ok", "")?;
 
@@ -115,24 +102,12 @@ fn a_machine_without_a_daemon_is_looked_at_all_the_same() -> anyhow::Result<()> 
     // Somebody else has a port that weft needs.
     let outside = &cluster.client;
     let said = doctor(outside)?;
-    ensure!(
-        about(&said, "daemon").is_some_and(|(grade, _)| grade == "warning"),
-        "{said:#}"
-    );
-    ensure!(
-        about(&said, "ports").is_some_and(|(grade, _)| grade == "ok"),
-        "{said:#}"
-    );
+    ensure!(about(&said, "daemon").is_some_and(|(grade, _)| grade == "warning"), "{said:#}");
+    ensure!(about(&said, "ports").is_some_and(|(grade, _)| grade == "ok"), "{said:#}");
     let mut squatter = std::process::Command::new("python3");
     let listen = "import socket, time; s = socket.create_server(('', 2377)); time.sleep(600)";
     let mut squatter = outside.spawn(squatter.args(["-c", listen]))??;
-    let found = wait_graded(
-        &cluster,
-        outside,
-        "ports",
-        "problem",
-        "python3 listens on 2377/tcp",
-    );
+    let found = wait_graded(&cluster, outside, "ports", "problem", "python3 listens on 2377/tcp");
     squatter.kill()?;
     squatter.wait()?;
     found?;

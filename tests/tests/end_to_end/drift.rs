@@ -7,14 +7,7 @@ fn what_another_program_takes_away_is_made_again_and_the_node_says_so() -> anyho
     let cluster = Cluster::start("drift", 1, 1)?;
     let founder = cluster.founder();
     let there = format!("node.hostname=={}", cluster.workers[0].name());
-    let service = [
-        "service",
-        "create",
-        "--name",
-        "web",
-        "--publish",
-        "8000:8000",
-    ];
+    let service = ["service", "create", "--name", "web", "--publish", "8000:8000"];
     let place = ["--constraint", &there, "--", "weft", "whoami"];
     founder.weft_ok(&[&service[..], &place].concat())?;
     cluster.wait_answers(cluster.nodes(), 8000)?;
@@ -22,11 +15,7 @@ fn what_another_program_takes_away_is_made_again_and_the_node_says_so() -> anyho
         let node = cluster.ask(&["node", "inspect", founder.name()]).ok()?;
         node[0]["description"]["repairs"].as_u64()
     };
-    assert_eq!(
-        repairs(),
-        Some(0),
-        "what the daemon does itself is no repair"
-    );
+    assert_eq!(repairs(), Some(0), "what the daemon does itself is no repair");
 
     let namespace = |name: &str| format!("--net={}/netns/{name}", founder.run_dir().display());
     let (ingress, tunnel) = (namespace("ingress"), namespace("encryption"));
@@ -39,23 +28,16 @@ fn what_another_program_takes_away_is_made_again_and_the_node_says_so() -> anyho
             &["nsenter", &ingress, "ip", "link", "del", "vxi"],
             "namespace=ingress",
         ),
-        (
-            &["nsenter", &ingress, "nft", "flush", "ruleset"],
-            "nftables table weft",
-        ),
-        (
-            &["nsenter", &tunnel, "nft", "flush", "ruleset"],
-            "nftables table weft",
-        ),
+        (&["nsenter", &ingress, "nft", "flush", "ruleset"], "nftables table weft"),
+        (&["nsenter", &tunnel, "nft", "flush", "ruleset"], "nftables table weft"),
     ];
     for (theft, named) in thefts {
         let before = repairs();
         let said = founder.log().len();
         let output = founder.sh(theft)?;
         assert!(output.success(), "{theft:?}: {}", output.said());
-        cluster.wait(&format!("a repair after {theft:?}"), || {
-            (repairs() > before).then_some(())
-        })?;
+        cluster
+            .wait(&format!("a repair after {theft:?}"), || (repairs() > before).then_some(()))?;
         cluster.wait_answers(cluster.nodes(), 8000)?;
         let log = founder.log();
         let mut news = log[said..].lines();

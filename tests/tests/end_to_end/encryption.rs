@@ -3,15 +3,10 @@
 
 use serde_json::Value;
 use std::fs;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use weft_rig::Host;
-use weft_tests::Cluster;
-use weft_tests::Whoami;
-use weft_tests::get_from;
+use weft_tests::{Cluster, Whoami, get_from};
 
 /// Requests that say something about what a fault costs.
 const ENOUGH: usize = 40;
@@ -34,17 +29,7 @@ impl<'a> Tap<'a> {
         let mut command = Command::new("tcpdump");
         // What the kernel gathers for a second would be lost when it is ended.
         command
-            .args([
-                "-Z",
-                "root",
-                "-i",
-                "eth0",
-                "--immediate-mode",
-                "-U",
-                "-s",
-                "0",
-                "-w",
-            ])
+            .args(["-Z", "root", "-i", "eth0", "--immediate-mode", "-U", "-s", "0", "-w"])
             .arg(Self::file(host))
             .stdout(Stdio::null())
             .stderr(Stdio::null());
@@ -119,9 +104,7 @@ fn vip(cluster: &Cluster, task: &str) -> anyhow::Result<String> {
 
 /// What a node says of itself.
 fn description(cluster: &Cluster, host: &Host) -> anyhow::Result<Value> {
-    let node = cluster
-        .founder()
-        .weft_json(&["node", "inspect", host.name()])?;
+    let node = cluster.founder().weft_json(&["node", "inspect", host.name()])?;
     let described = node.pointer("/0/description");
     Ok(described.unwrap_or(&node["description"]).clone())
 }
@@ -148,14 +131,9 @@ fn networks_are_encrypted_unless_somebody_says_no_and_nothing_is_readable_betwee
     let encrypted = |name: &str| {
         let networks = networks.as_array().into_iter().flatten();
         let mut found = networks.filter(|network| network["name"] == name);
-        found
-            .next()
-            .and_then(|network| network["encrypted"].as_bool())
+        found.next().and_then(|network| network["encrypted"].as_bool())
     };
-    assert_eq!(
-        (encrypted("safe"), encrypted("open")),
-        (Some(true), Some(false))
-    );
+    assert_eq!((encrypted("safe"), encrypted("open")), (Some(true), Some(false)));
 
     // First that this test would see it.
     for (network, readable) in [("open", true), ("safe", false)] {
@@ -193,9 +171,8 @@ fn come_and_go(cluster: &Cluster, vip: &str) -> anyhow::Result<()> {
     founder.weft_ok_within(2 * cluster.ceiling(), &[&again[..], &at_once].concat())?;
     founder.weft_ok(&["service", "rm", "passes"])?;
     // Its last tasks may still end.
-    cluster.wait("the end of the network", || {
-        founder.weft_ok(&["network", "rm", "passes"]).ok()
-    })?;
+    cluster
+        .wait("the end of the network", || founder.weft_ok(&["network", "rm", "passes"]).ok())?;
     Ok(())
 }
 
@@ -261,14 +238,10 @@ fn requests_go_on_unreadable_while_keys_change_every_second_and_daemons_and_lead
                 cluster.wait_for_nodes(4)?;
             }
             come_and_go(&cluster, &vip)?;
-            cluster.wait("ten more keys", || {
-                newest().filter(|newest| *newest >= begun + 10)
-            })
+            cluster.wait("ten more keys", || newest().filter(|newest| *newest >= begun + 10))
         })();
         stop.store(true, Ordering::Relaxed);
-        let load = load
-            .join()
-            .map_err(|_| anyhow::anyhow!("the load panicked"))?;
+        let load = load.join().map_err(|_| anyhow::anyhow!("the load panicked"))?;
         outcome.map(|_| load)
     })?;
     assert_eq!(failed, Vec::<String>::new(), "of {answered} and these");
@@ -298,16 +271,8 @@ fn a_cluster_that_cannot_encrypt_says_so_and_tasks_only_go_where_it_can() -> any
     })?;
     let refused = manager.weft(&["network", "create", "safe"])?;
     assert!(!refused.success());
-    assert!(
-        refused.stderr.contains("cannot be encrypted"),
-        "{}",
-        refused.stderr
-    );
-    assert!(
-        refused.stderr.contains("encrypted=false"),
-        "{}",
-        refused.stderr
-    );
+    assert!(refused.stderr.contains("cannot be encrypted"), "{}", refused.stderr);
+    assert!(refused.stderr.contains("encrypted=false"), "{}", refused.stderr);
 
     cluster.join("able", "worker", &manager)?;
     cluster.wait_for_nodes(2)?;
@@ -327,10 +292,7 @@ fn a_cluster_that_cannot_encrypt_says_so_and_tasks_only_go_where_it_can() -> any
     ];
     manager.weft_ok(&words)?;
     let running = cluster.wait_running("talk", 3)?;
-    assert!(
-        running.iter().all(|(_, node)| node == "able"),
-        "{running:?}"
-    );
+    assert!(running.iter().all(|(_, node)| node == "able"), "{running:?}");
     cluster.down()
 }
 

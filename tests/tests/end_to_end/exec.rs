@@ -1,32 +1,20 @@
 //! People reach into running tasks from their own machines: programs of the node and containers, whichever
 //! node they are on and whichever manager is asked.
 
-use anyhow::Context;
-use anyhow::ensure;
-use nix::pty::Winsize;
-use nix::pty::openpty;
-use nix::sys::signal::Signal;
-use nix::sys::signal::kill;
+use anyhow::{Context, ensure};
+use nix::pty::{Winsize, openpty};
+use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs;
 use std::fs::File;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Read;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Child;
-use std::process::Stdio;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::process::{Child, Stdio};
+use std::sync::{Arc, Mutex, PoisonError};
 use weft_rig::contract;
-use weft_tests::Cluster;
-use weft_tests::Desk;
-use weft_tests::Docker;
-use weft_tests::get_from;
+use weft_tests::{Cluster, Desk, Docker, get_from};
 
 /// Size of the data that goes in and out again: several windows of the flow control.
 const DATA_BYTES: usize = 5_000_003;
@@ -46,9 +34,7 @@ fn world(name: &str) -> anyhow::Result<(Cluster, Docker)> {
     let web = [&create[..], &place, &["web", "--", "weft", "whoami"]].concat();
     cluster.founder().weft_ok(&web)?;
     let image = ["box", "--image", "box:1", "--", "sleep", "100000"];
-    cluster
-        .founder()
-        .weft_ok(&[&create[..], &place, &image].concat())?;
+    cluster.founder().weft_ok(&[&create[..], &place, &image].concat())?;
     for service in ["web", "box"] {
         cluster.wait_running(service, 1)?;
     }
@@ -60,24 +46,9 @@ fn a_command_has_its_own_exit_code_streams_and_settings(
     desk: &Desk,
     target: &str,
 ) -> anyhow::Result<()> {
-    desk.fails(
-        "ada",
-        &["exec", target, "--", "sh", "-c", "echo sad >&2; exit 7"],
-        7,
-        "sad\n",
-    )?;
-    desk.fails(
-        "ada",
-        &["exec", target, "--", "no-such-program"],
-        127,
-        "no-such-program",
-    )?;
-    desk.fails(
-        "ada",
-        &["exec", target, "--", "/etc/hosts"],
-        126,
-        "/etc/hosts",
-    )?;
+    desk.fails("ada", &["exec", target, "--", "sh", "-c", "echo sad >&2; exit 7"], 7, "sad\n")?;
+    desk.fails("ada", &["exec", target, "--", "no-such-program"], 127, "no-such-program")?;
+    desk.fails("ada", &["exec", target, "--", "/etc/hosts"], 126, "/etc/hosts")?;
     let settings = [
         "exec",
         "-e",
@@ -100,41 +71,27 @@ fn a_command_has_its_own_exit_code_streams_and_settings(
 fn data_passes_unchanged(desk: &Desk, target: &str) -> anyhow::Result<()> {
     let (sent, received) = (desk.path("sent"), desk.path("received"));
     let mut data = Vec::new();
-    File::open("/dev/urandom")?
-        .take(DATA_BYTES as u64)
-        .read_to_end(&mut data)?;
+    File::open("/dev/urandom")?.take(DATA_BYTES as u64).read_to_end(&mut data)?;
     fs::write(&sent, &data)?;
     let mut command = desk.command("ada", &["exec", "-i", target, "--", "cat"])?;
-    command
-        .stdin(File::open(&sent)?)
-        .stdout(File::create(&received)?);
+    command.stdin(File::open(&sent)?).stdout(File::create(&received)?);
     let output = desk.spawn(command)?.wait_with_output()?;
-    ensure!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     ensure!(fs::read(&received)? == data, "it came back changed");
     Ok(())
 }
 
 /// A shell in a terminal whose size changes.
 fn a_terminal_follows_its_size(desk: &Desk, target: &str) -> anyhow::Result<()> {
-    let size = |rows, columns| Winsize {
-        ws_row: rows,
-        ws_col: columns,
-        ws_xpixel: 0,
-        ws_ypixel: 0,
-    };
+    let size =
+        |rows, columns| Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     let terminal = openpty(&size(40, 100), None)?;
     let mut command = desk.command("ada", &["exec", "-it", target, "--", "sh"])?;
     let inside = || terminal.slave.try_clone().map(Stdio::from);
     command.stdin(inside()?).stdout(inside()?).stderr(inside()?);
     let mut child = desk.spawn(command)?;
-    let (mut keys, shown) = (
-        File::from(terminal.master.try_clone()?),
-        Screen::of(&terminal.master)?,
-    );
+    let (mut keys, shown) =
+        (File::from(terminal.master.try_clone()?), Screen::of(&terminal.master)?);
     keys.write_all(b"echo size $(stty size </dev/tty 2>/dev/null || echo none)\n")?;
     let done = shown.wait("size 40 100").and_then(|()| {
         resize(&terminal.master, 50, 120)?;
@@ -161,12 +118,8 @@ fn a_terminal_follows_its_size(desk: &Desk, target: &str) -> anyhow::Result<()> 
 }
 
 fn resize(terminal: &OwnedFd, rows: u16, columns: u16) -> anyhow::Result<()> {
-    let size = rustix::termios::Winsize {
-        ws_row: rows,
-        ws_col: columns,
-        ws_xpixel: 0,
-        ws_ypixel: 0,
-    };
+    let size =
+        rustix::termios::Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     Ok(rustix::termios::tcsetwinsize(terminal, size)?)
 }
 
@@ -245,9 +198,8 @@ fn a_command_ends_when_its_person_is_gone(
     desk.hire(cluster, &otto, &["--role", "operator"])?;
     let mut child = long(desk, &otto, target, numbers[1])?;
     cluster.founder().weft_ok(&["user", "rm", &otto])?;
-    let ended = cluster.wait("the end of a removed user's command", || {
-        child.try_wait().ok().flatten()
-    });
+    let ended =
+        cluster.wait("the end of a removed user's command", || child.try_wait().ok().flatten());
     if ended.is_err() {
         child.kill()?;
     }
@@ -287,9 +239,7 @@ fn use_ports(
     let (page, nothing) = (next(8000)?, next(9)?);
     // At the same time: each waits for the others' connections.
     let pages = std::thread::scope(|scope| {
-        let all: Vec<_> = (0..5)
-            .map(|_| scope.spawn(|| get_from(desk.host, &page)))
-            .collect();
+        let all: Vec<_> = (0..5).map(|_| scope.spawn(|| get_from(desk.host, &page))).collect();
         all.into_iter()
             .map(|one| one.join().map_err(|_| anyhow::anyhow!("a thread broke"))?)
             .collect::<anyhow::Result<Vec<_>>>()
@@ -298,8 +248,7 @@ fn use_ports(
     assert!(get_from(desk.host, &nothing).is_err());
     cluster.wait("the reason to be told", || {
         let told = fs::read_to_string(errors).ok()?;
-        told.contains("nothing listens on port 9 in the task; it listens on 8000")
-            .then_some(())
+        told.contains("nothing listens on port 9 in the task; it listens on 8000").then_some(())
     })
 }
 
@@ -315,10 +264,7 @@ fn files_are_copied(desk: &Desk, target: &str) -> anyhow::Result<()> {
     let place = |path: &str| format!("{target}:{path}");
     desk.ok(&["cp", "tree", &place("/etc")])?;
     desk.ok(&["cp", "tree", &place("/etc/other")])?;
-    assert_eq!(
-        desk.ok(&["exec", target, "--", "/etc/tree/link"])?,
-        "copied\n"
-    );
+    assert_eq!(desk.ok(&["exec", target, "--", "/etc/tree/link"])?, "copied\n");
     let back = desk.path(&format!("back-{target}"));
     let back_path = back.display().to_string();
     desk.ok(&["cp", &place("/etc/other"), &back_path])?;
@@ -330,19 +276,11 @@ fn files_are_copied(desk: &Desk, target: &str) -> anyhow::Result<()> {
     let mut command = desk.command("ada", &["cp", &place("/etc/tree/deep"), "-"])?;
     command.stdout(File::create(&archive)?);
     let output = desk.spawn(command)?.wait_with_output()?;
-    ensure!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let mut command = desk.command("ada", &["cp", "-", &place("/etc/unpacked")])?;
     command.stdin(File::open(&archive)?);
     let output = desk.spawn(command)?.wait_with_output()?;
-    ensure!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let run = ["exec", target, "--", "/etc/unpacked/deep/tool"];
     assert_eq!(desk.ok(&run)?, "copied\n");
     desk.fails("ada", &["cp", &place("/no/such"), "x"], 1, "/no/such")?;
@@ -356,26 +294,12 @@ fn rights_hold_and_uses_are_recorded(cluster: &Cluster, desk: &Desk) -> anyhow::
     desk.hire(cluster, "carol", &shop)?;
     desk.hire(cluster, "dave", &other)?;
     desk.hire(cluster, "vera", &["--role", "viewer"])?;
-    let run = [
-        "exec",
-        "-e",
-        "PASSWORD=hunter2",
-        "web.1",
-        "--",
-        "sh",
-        "-c",
-        "exit 9",
-    ];
+    let run = ["exec", "-e", "PASSWORD=hunter2", "web.1", "--", "sh", "-c", "exit 9"];
     assert_eq!(desk.weft("carol", &run)?.0, 9);
     desk.fails("dave", &run, 125, "there is no service")?;
     desk.fails("vera", &run, 125, "not permitted for users of role viewer")?;
     desk.fails("vera", &["cp", "web.1:/etc/hosts", "x"], 1, "not permitted")?;
-    desk.fails(
-        "dave",
-        &["forward", "web", "0:8000"],
-        1,
-        "there is no service",
-    )?;
+    desk.fails("dave", &["forward", "web", "0:8000"], 1, "there is no service")?;
 
     let mut audit = serde_json::Value::Null;
     cluster.wait("the audit log to tell of every use", || {
@@ -394,10 +318,7 @@ fn rights_hold_and_uses_are_recorded(cluster: &Cluster, desk: &Desk) -> anyhow::
         contract::rows(&audit).iter().any(is_told).then_some(())
     })?;
     let audit = audit.to_string();
-    assert!(
-        !audit.contains("hunter2") && !audit.contains("user/dave"),
-        "{audit}"
-    );
+    assert!(!audit.contains("hunter2") && !audit.contains("user/dave"), "{audit}");
     Ok(())
 }
 

@@ -1,12 +1,10 @@
 //! A person asks why a task does not reach a name, or somebody outside a published port: for each fault
 //! that is planted in a running cluster the hop that it breaks is named.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use serde_json::Value;
 use std::path::PathBuf;
-use weft_rig::Host;
-use weft_rig::contract;
+use weft_rig::{Host, contract};
 use weft_tests::Cluster;
 
 /// `ask` runs on the manager, `web` on every node, both on `front`; `db` on `back`; `far` on the last
@@ -18,19 +16,9 @@ fn world(name: &str) -> anyhow::Result<Cluster> {
         manager.weft_ok(&["network", "create", network])?;
     }
     for (service, network, replicas, options) in [
-        (
-            "ask",
-            "front",
-            "1",
-            &["--constraint", "node.hostname==n1"][..],
-        ),
+        ("ask", "front", "1", &["--constraint", "node.hostname==n1"][..]),
         ("web", "front", "3", &["--replicas-max-per-node", "1"][..]),
-        (
-            "far",
-            "front",
-            "1",
-            &["--constraint", "node.hostname==n3"][..],
-        ),
+        ("far", "front", "1", &["--constraint", "node.hostname==n3"][..]),
         ("db", "back", "1", &[][..]),
     ] {
         let mut words = vec!["service", "create", "--name", service];
@@ -141,10 +129,7 @@ fn each_fault_that_is_planted_is_named_by_the_hop_that_it_breaks() -> anyhow::Re
     // The same tasks are behind its IPv6 address.
     let vip6 = cluster.in_task_ok("ask.1", &["dig", "+short", "web", "AAAA"])?;
     let said = wait_works(&cluster, &format!("[{}]:8000", vip6.trim()))?;
-    ensure!(
-        said["backends"].as_array().map(Vec::len) == Some(3),
-        "{said:#}"
-    );
+    ensure!(said["backends"].as_array().map(Vec::len) == Some(3), "{said:#}");
 
     wait_broken(&cluster, "db:8000", ("network", "on back"), nothing)?;
     wait_broken(&cluster, "wbe", ("name", "wbe"), nothing)?;
@@ -164,12 +149,7 @@ fn each_fault_that_is_planted_is_named_by_the_hop_that_it_breaks() -> anyhow::Re
     wait_broken(&cluster, "far:8000", ("way", "VXLAN device"), || {
         in_network(&cluster, manager, "front", &down)
     })?;
-    in_network(
-        &cluster,
-        manager,
-        "front",
-        &["ip", "link", "set", "vx0", "up"],
-    )?;
+    in_network(&cluster, manager, "front", &["ip", "link", "set", "vx0", "up"])?;
     wait_works(&cluster, "far:8000")?;
 
     // A firewall that lets managers speak and tasks not.
@@ -220,10 +200,7 @@ fn each_fault_on_the_way_to_a_published_port_is_named_by_the_hop_that_it_breaks(
     for port in ["n1:8000", "n2:8000", "n1:9000/udp", "n2:8200", &by_addr] {
         let said = wait_works_on(&cluster, &[port])?;
         let backends = said["backends"].as_array().context("no backends")?;
-        ensure!(
-            backends.len() == 1 && backends[0]["takes"] == true,
-            "{said:#}"
-        );
+        ensure!(backends.len() == 1 && backends[0]["takes"] == true, "{said:#}");
         let findings = said["findings"].as_array().context("no findings")?;
         let about = findings.iter().filter_map(|one| one["about"].as_str());
         let hops = "node published firewall backends balancer way mesh port";

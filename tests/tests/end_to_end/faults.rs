@@ -1,12 +1,10 @@
 //! Daemons and machines die; services and state go on.
 
 use std::fs;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use weft_rig::Host;
-use weft_tests::Cluster;
-use weft_tests::Whoami;
+use weft_tests::{Cluster, Whoami};
 
 fn with_whoami(name: &str, replicas: u32) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(name, 3, 2)?;
@@ -53,10 +51,7 @@ fn killing_the_leaders_daemon_costs_no_request_and_it_comes_back_with_its_tasks(
     let before = cluster.wait_running("whoami", 5)?;
     let alive = processes(&cluster, &before)?;
     let leader = cluster.leader()?;
-    let others: Vec<&Host> = cluster
-        .nodes()
-        .filter(|n| n.name() != leader.name())
-        .collect();
+    let others: Vec<&Host> = cluster.nodes().filter(|n| n.name() != leader.name()).collect();
 
     let stop = AtomicBool::new(false);
     let (answered, failed) = std::thread::scope(|scope| -> anyhow::Result<_> {
@@ -76,9 +71,8 @@ fn killing_the_leaders_daemon_costs_no_request_and_it_comes_back_with_its_tasks(
         let outcome = (|| {
             leader.kill_daemon()?;
             // The others elect and accept writes again.
-            let writer = others
-                .iter()
-                .find(|n| cluster.managers.iter().any(|m| m.name() == n.name()));
+            let writer =
+                others.iter().find(|n| cluster.managers.iter().any(|m| m.name() == n.name()));
             let writer = writer.copied().expect("two managers are left");
             cluster.wait("a write after the leader's death", || {
                 writer.weft_ok(&["network", "create", "after"]).ok()
@@ -93,28 +87,16 @@ fn killing_the_leaders_daemon_costs_no_request_and_it_comes_back_with_its_tasks(
             cluster.wait_for_nodes(5)
         })();
         stop.store(true, Ordering::Relaxed);
-        let load = load
-            .join()
-            .map_err(|_| anyhow::anyhow!("the load panicked"))?;
+        let load = load.join().map_err(|_| anyhow::anyhow!("the load panicked"))?;
         outcome.map(|()| load)
     })?;
-    assert!(
-        answered > ENOUGH / 2,
-        "only {answered} requests were answered"
-    );
+    assert!(answered > ENOUGH / 2, "only {answered} requests were answered");
     assert_eq!(failed, Vec::<String>::new(), "of {answered} and these");
 
     let after = cluster.wait_running("whoami", 5)?;
-    assert_eq!(
-        processes(&cluster, &after)?,
-        alive,
-        "every task is the very process it was"
-    );
+    assert_eq!(processes(&cluster, &after)?, alive, "every task is the very process it was");
     let seen = leader.weft_ok(&["network", "ls"])?;
-    assert!(
-        seen.contains("after"),
-        "it caught up with what it missed: {seen}"
-    );
+    assert!(seen.contains("after"), "it caught up with what it missed: {seen}");
     cluster.down()
 }
 
@@ -166,18 +148,11 @@ fn tasks_of_a_machine_that_dies_run_elsewhere() -> anyhow::Result<()> {
     let dead = &cluster.workers[0];
     dead.cut()?;
     dead.kill_all()?;
-    cluster.rig.wait_for(
-        "five tasks on the nodes that live",
-        Duration::from_secs(30),
-        || {
-            let tasks = cluster.running("whoami").ok()?;
-            (tasks.len() == 5 && tasks.iter().all(|(_, node)| node != dead.name())).then_some(())
-        },
-    )?;
-    let alive: Vec<&Host> = cluster
-        .nodes()
-        .filter(|node| node.name() != dead.name())
-        .collect();
+    cluster.rig.wait_for("five tasks on the nodes that live", Duration::from_secs(30), || {
+        let tasks = cluster.running("whoami").ok()?;
+        (tasks.len() == 5 && tasks.iter().all(|(_, node)| node != dead.name())).then_some(())
+    })?;
+    let alive: Vec<&Host> = cluster.nodes().filter(|node| node.name() != dead.name()).collect();
     cluster.wait("three rounds without a failed request", || {
         let all = (0..3).all(|_| alive.iter().all(|node| cluster.get(node, 8000).is_ok()));
         all.then_some(())
@@ -221,9 +196,7 @@ fn a_cluster_that_was_stopped_as_a_whole_is_the_same_when_it_starts_again() -> a
     assert_eq!(processes(&cluster, &after)?, alive);
     assert_eq!(identity(cluster.founder())?["cluster_id"], cluster_id);
     // And it is no picture of itself: it still changes.
-    cluster
-        .founder()
-        .weft_ok(&["service", "scale", "whoami=5"])?;
+    cluster.founder().weft_ok(&["service", "scale", "whoami=5"])?;
     assert_eq!(cluster.running("whoami")?.len(), 5);
     cluster.down()
 }

@@ -1,33 +1,21 @@
 //! Storms of requests for certificates over real connections, from many machines at once: honest
 //! machines are served all the while, and the manager's memory has a bound.
 
-use anyhow::Context;
-use anyhow::ensure;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use anyhow::{Context, ensure};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
-use weft_pki::Expect;
-use weft_pki::JoinToken;
-use weft_pki::Keystore;
-use weft_pki::LiveCredentials;
-use weft_pki::PrivateKey;
-use weft_pki::TokenSecret;
-use weft_pki::certificate_request;
-use weft_pki::channel;
-use weft_pki::enrol_channel;
+use weft_pki::{
+    Expect, JoinToken, Keystore, LiveCredentials, PrivateKey, TokenSecret, certificate_request,
+    channel, enrol_channel,
+};
 use weft_proto::wire;
 use weft_proto::wire::ca_client::CaClient;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::Cluster;
-use weft_tests::resident;
+use weft_rig::{Host, contract};
+use weft_tests::{Cluster, resident};
 
 /// Connections that each machine of a storm holds at a time: more than a manager grants a source.
 const CONNECTIONS: usize = 80;
@@ -137,9 +125,7 @@ fn blow(
     blown: &Arc<Blown>,
     stop: &Arc<AtomicBool>,
 ) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     host.netns().run(|| {
         runtime.block_on(async {
             let mut storm = JoinSet::new();
@@ -209,9 +195,7 @@ fn storms_of_requests_for_certificates_shut_nobody_out_and_fill_no_memory() -> a
     let stop = Arc::new(AtomicBool::new(false));
     let blown: Vec<Arc<Blown>> = kinds.iter().map(|_| Arc::default()).collect();
     let enough = || {
-        let least = blown
-            .iter()
-            .map(|blown| blown.answered.load(Ordering::Relaxed));
+        let least = blown.iter().map(|blown| blown.answered.load(Ordering::Relaxed));
         least.min().is_some_and(|least| least >= ENOUGH)
     };
     let (mut most, mut served, mut joined, mut tries) = (before, 0, 0, 0);

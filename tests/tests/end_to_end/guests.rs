@@ -1,20 +1,11 @@
 //! Clusters of machines with kernels of their own: what namespaces of one kernel cannot show.
 
-use anyhow::Context;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context, bail, ensure};
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::time::Duration;
-use std::time::Instant;
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
 use weft_rig::Host;
-use weft_tests::Cluster;
-use weft_tests::FixedPortClient;
-use weft_tests::Machines;
-use weft_tests::Whoami;
-use weft_tests::datagram;
-use weft_tests::weft_binary;
+use weft_tests::{Cluster, FixedPortClient, Machines, Whoami, datagram, weft_binary};
 
 #[test]
 fn a_cluster_of_guests_serves_and_takes_one_back_after_a_power_failure() -> anyhow::Result<()> {
@@ -24,9 +15,7 @@ fn a_cluster_of_guests_serves_and_takes_one_back_after_a_power_failure() -> anyh
     for (name, replicas, publish) in [("web", "3", Some("8000:8000")), ("caller", "1", None)] {
         let mut create = vec!["service", "create", "--name", name, "--replicas", replicas];
         create.extend(["--network", "demo"]);
-        publish
-            .into_iter()
-            .for_each(|port| create.extend(["--publish", port]));
+        publish.into_iter().for_each(|port| create.extend(["--publish", port]));
         create.extend(["--", "weft", "whoami"]);
         manager.weft_ok(&create)?;
     }
@@ -48,12 +37,7 @@ fn a_cluster_of_guests_serves_and_takes_one_back_after_a_power_failure() -> anyh
     for node in cluster.nodes() {
         let page = cluster.wait("an answer", || cluster.get(node, 8000).ok())?;
         let client = cluster.client.addr().to_string();
-        assert_eq!(
-            Whoami::parse(&page)?.client,
-            client,
-            "through {}",
-            node.name()
-        );
+        assert_eq!(Whoami::parse(&page)?.client, client, "through {}", node.name());
     }
 
     // udev gives another address to a link that was made without one (NET_ADDR_SET is 3), while the other end of
@@ -68,10 +52,7 @@ fn a_cluster_of_guests_serves_and_takes_one_back_after_a_power_failure() -> anyh
     let lost = cluster.nodes().find(|node| node.name() != leader.name());
     let lost = lost.expect("three managers");
     lost.power_off()?;
-    let others: Vec<&Host> = cluster
-        .nodes()
-        .filter(|node| node.name() != lost.name())
-        .collect();
+    let others: Vec<&Host> = cluster.nodes().filter(|node| node.name() != lost.name()).collect();
     cluster.wait("three tasks on the guests that live", || {
         let tasks = cluster.running("web").ok()?;
         let elsewhere = tasks.iter().all(|(_, node)| node != lost.name());
@@ -111,12 +92,7 @@ fn nodes_that_balance_by_ipvs_and_by_nftables_serve_one_cluster() -> anyhow::Res
     assert!(["ipvs", "nftables"].contains(&other.as_str()), "{other:?}");
 
     manager.weft_ok(&["network", "create", "demo"])?;
-    for (name, scheduler) in [
-        ("turns", "rr"),
-        ("fewest", "lc"),
-        ("same", "sh"),
-        ("caller", "rr"),
-    ] {
+    for (name, scheduler) in [("turns", "rr"), ("fewest", "lc"), ("same", "sh"), ("caller", "rr")] {
         let create = [
             "service",
             "create",
@@ -134,15 +110,8 @@ fn nodes_that_balance_by_ipvs_and_by_nftables_serve_one_cluster() -> anyhow::Res
         ];
         let output = manager.weft(&create)?;
         assert!(output.success(), "{}", output.said());
-        let noted = output
-            .stderr
-            .contains("Note: round-robin (rr) is used on n2");
-        assert_eq!(
-            noted,
-            scheduler == "lc" && other == "nftables",
-            "{}",
-            output.stderr
-        );
+        let noted = output.stderr.contains("Note: round-robin (rr) is used on n2");
+        assert_eq!(noted, scheduler == "lc" && other == "nftables", "{}", output.stderr);
     }
     let callers = cluster.wait_running("caller", 2)?;
     for (caller, node) in &callers {
@@ -170,10 +139,9 @@ fn every_guest_answers_published_ports_by_all_families_and_protocols_and_the_tas
 -> anyhow::Result<()> {
     let cluster = Cluster::start_on(&Machines::guests()?, "guestports", 1, 2, &[])?;
     let manager = cluster.founder();
-    for (name, replicas, pages, datagrams) in [
-        ("web", "3", "8000:8000", "9000:9000/udp"),
-        ("one", "1", "8001:8000", "9001:9000/udp"),
-    ] {
+    for (name, replicas, pages, datagrams) in
+        [("web", "3", "8000:8000", "9000:9000/udp"), ("one", "1", "8001:8000", "9001:9000/udp")]
+    {
         let mut create = vec!["service", "create", "--name", name, "--replicas", replicas];
         create.extend(["--publish", pages, "--publish", datagrams]);
         create.extend(["--", "weft", "whoami", "--udp-page-port", "9000"]);
@@ -193,16 +161,11 @@ fn every_guest_answers_published_ports_by_all_families_and_protocols_and_the_tas
         for (at, own) in addresses(node).into_iter().zip(addresses(client)) {
             let (mut by_pages, mut by_datagrams) = (BTreeSet::new(), BTreeSet::new());
             cluster.wait(&format!("every task through {at}"), || {
-                let page = FixedPortClient::from(client, 0, SocketAddr::new(at, 8000))
-                    .ok()?
-                    .page();
+                let page = FixedPortClient::from(client, 0, SocketAddr::new(at, 8000)).ok()?.page();
                 let page = Whoami::parse(&page.ok()?).ok()?;
                 let said = datagram(client, 0, SocketAddr::new(at, 9000)).ok()?;
                 let said = Whoami::parse(&said).ok()?;
-                assert_eq!(
-                    [page.client, said.client],
-                    [own.to_string(), own.to_string()]
-                );
+                assert_eq!([page.client, said.client], [own.to_string(), own.to_string()]);
                 by_pages.insert(page.task);
                 by_datagrams.insert(said.task);
                 (by_pages.len() == 3 && by_datagrams.len() == 3).then_some(())
@@ -218,23 +181,14 @@ fn every_guest_answers_published_ports_by_all_families_and_protocols_and_the_tas
         let mut open = Vec::new();
         for (from, through) in calls {
             let at = addresses(through)[family];
-            open.push((
-                from,
-                FixedPortClient::from(from, SAME, SocketAddr::new(at, 8001))?,
-            ));
+            open.push((from, FixedPortClient::from(from, SAME, SocketAddr::new(at, 8001))?));
             let said = Whoami::parse(&datagram(from, SAME, SocketAddr::new(at, 9001))?)?;
-            ensure!(
-                said.client == addresses(from)[family].to_string(),
-                "{said:?}"
-            );
+            ensure!(said.client == addresses(from)[family].to_string(), "{said:?}");
         }
         for _ in 0..5 {
             for (from, caller) in &mut open {
                 let page = Whoami::parse(&caller.page()?)?;
-                ensure!(
-                    page.client == addresses(from)[family].to_string(),
-                    "{page:?}"
-                );
+                ensure!(page.client == addresses(from)[family].to_string(), "{page:?}");
             }
         }
     }
@@ -279,14 +233,7 @@ fn a_published_port_of_sctp_answers_on_every_guest_and_the_task_sees_the_client(
     let cluster = Cluster::start_on(&Machines::guests()?, "guestsctp", 1, 1, &[])?;
     let program = weft_binary()?.with_file_name("examples").join("sctp");
     let program = program.display().to_string();
-    let create = [
-        "service",
-        "create",
-        "--name",
-        "calls",
-        "--publish",
-        "9000:9000/sctp",
-    ];
+    let create = ["service", "create", "--name", "calls", "--publish", "9000:9000/sctp"];
     let serve = ["--", &program, "serve", "9000"];
     let manager = cluster.founder();
     manager.weft_ok(&[&create[..], &serve].concat())?;

@@ -1,13 +1,8 @@
 //! The cluster orders certificates for its routes. The only authority in these tests is their own.
 
-use anyhow::Context;
-use anyhow::ensure;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::CertificateAuthority;
-use weft_tests::Cluster;
-use weft_tests::NameServer;
-use weft_tests::http_request;
+use anyhow::{Context, ensure};
+use weft_rig::{Host, contract};
+use weft_tests::{CertificateAuthority, Cluster, NameServer, http_request};
 
 const URLS: [&str; 2] = ["https://shop.example.com/", "https://www.example.com/"];
 
@@ -120,9 +115,8 @@ fn certificates_are_ordered_renewed_and_refused_with_the_reason() -> anyhow::Res
     let reason = "of lost.example.com does not lead to this cluster";
     ensure!(refusal.contains(reason), "{refusal}");
 
-    cluster.wait("a renewed certificate", || {
-        serial(&cluster, worker).filter(|now| *now != first)
-    })?;
+    cluster
+        .wait("a renewed certificate", || serial(&cluster, worker).filter(|now| *now != first))?;
 
     // This one finds nothing over plain HTTP, and so has to look at the handshake.
     let other = CertificateAuthority::start(&cluster.rig, client, 24000, 81, &names)?;

@@ -1,8 +1,7 @@
 //! Clients that share no code with the router get along with it: Python's libraries for HTTP/2, gRPC and websockets.
 
 use anyhow::ensure;
-use weft_tests::Cluster;
-use weft_tests::self_signed_certificate;
+use weft_tests::{Cluster, self_signed_certificate};
 
 /// Debian's own, which finds the libraries of its packages.
 const PYTHON: &str = "/usr/bin/python3";

@@ -2,17 +2,10 @@
 
 use anyhow::ensure;
 use std::net::SocketAddr;
-use weft_tests::Cluster;
-use weft_tests::ROLLING_UPDATE_STEPS;
-use weft_tests::SLOW_TO_LISTEN;
+use weft_tests::{Cluster, ROLLING_UPDATE_STEPS, SLOW_TO_LISTEN};
 
 /// The name that the load asks for.
-const ROUTE: [&str; 4] = [
-    "--label",
-    "weft.http.host=weft",
-    "--label",
-    "weft.http.port=8000",
-];
+const ROUTE: [&str; 4] = ["--label", "weft.http.host=weft", "--label", "weft.http.port=8000"];
 
 #[test]
 fn requests_survive_updates_drains_and_crashes() -> anyhow::Result<()> {
@@ -23,9 +16,8 @@ fn requests_survive_updates_drains_and_crashes() -> anyhow::Result<()> {
     words.push("--");
     words.extend(SLOW_TO_LISTEN);
     founder.weft_ok(&words)?;
-    let targets: Vec<SocketAddr> = { cluster.nodes() }
-        .map(|node| (node.addr(), 80).into())
-        .collect();
+    let targets: Vec<SocketAddr> =
+        { cluster.nodes() }.map(|node| (node.addr(), 80).into()).collect();
     let load = cluster.load(&targets)?;
     let change = || {
         for step in ROLLING_UPDATE_STEPS {
@@ -49,10 +41,6 @@ fn requests_survive_updates_drains_and_crashes() -> anyhow::Result<()> {
     changed?;
     println!("{} answered", report.answered);
     assert_eq!(report.failed, Vec::<String>::new());
-    ensure!(
-        report.answered > 1_000,
-        "only {} were answered",
-        report.answered
-    );
+    ensure!(report.answered > 1_000, "only {} were answered", report.answered);
     cluster.down()
 }

@@ -1,18 +1,12 @@
 //! Services answer under their names on every node, as their labels say.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::Cluster;
-use weft_tests::HttpAnswer;
-use weft_tests::WEBSOCKET_SERVER;
-use weft_tests::WebSocket;
-use weft_tests::Whoami;
-use weft_tests::distinct;
-use weft_tests::http_request;
-use weft_tests::self_signed_certificate;
+use weft_rig::{Host, contract};
+use weft_tests::{
+    Cluster, HttpAnswer, WEBSOCKET_SERVER, WebSocket, Whoami, distinct, http_request,
+    self_signed_certificate,
+};
 
 const WHOAMI: &str = "exec weft whoami";
 /// Ends TLS connections itself, with a certificate of its own, and answers with a page about them.
@@ -71,10 +65,7 @@ fn every_node_serves_routes_as_the_labels_say() -> anyhow::Result<()> {
     let founder = cluster.founder();
     founder.kill_daemon()?;
     assert_eq!(socket.echo("still there")?, "still there");
-    assert_eq!(
-        ask(&cluster, founder, "http://shop.example.com/")?.status,
-        200
-    );
+    assert_eq!(ask(&cluster, founder, "http://shop.example.com/")?.status, 200);
     founder.start_daemon()?;
     founder.wait_ready(cluster.ceiling())?;
     assert_eq!(socket.echo("and now")?, "and now");
@@ -100,12 +91,7 @@ fn hosts_and_paths(cluster: &Cluster) -> anyhow::Result<()> {
         let other = ask(cluster, node, "http://other.example.com/")?;
         ensure!(other.status == 404, "{at}: {}", other.text);
     }
-    let api = [
-        host,
-        port,
-        "weft.http.path=/api",
-        "weft.http.strip-prefix=true",
-    ];
+    let api = [host, port, "weft.http.path=/api", "weft.http.strip-prefix=true"];
     create(cluster, "api", &api, &[], WHOAMI)?;
     for node in cluster.nodes() {
         let page = ask(cluster, node, "http://shop.example.com/api/v1")?.text;
@@ -125,9 +111,7 @@ fn hosts_and_paths(cluster: &Cluster) -> anyhow::Result<()> {
 fn a_route_has_one_owner(cluster: &Cluster) -> anyhow::Result<()> {
     let words = "service create --name thief --label weft.http.host=shop.example.com \
                  --label weft.http.port=8000 -- weft whoami";
-    let refused = cluster
-        .founder()
-        .weft(&words.split_whitespace().collect::<Vec<_>>())?;
+    let refused = cluster.founder().weft(&words.split_whitespace().collect::<Vec<_>>())?;
     let said = refused.said();
     ensure!(!refused.success(), "{said}");
     ensure!(said.contains("service shop"), "whose route? {said}");
@@ -171,11 +155,8 @@ fn labels_of_interlock(cluster: &Cluster) -> anyhow::Result<()> {
 }
 
 fn clients_stay_with_their_task(cluster: &Cluster) -> anyhow::Result<()> {
-    let labels = [
-        "weft.http.host=sticky.example.com",
-        "weft.http.port=8000",
-        "weft.http.sticky=true",
-    ];
+    let labels =
+        ["weft.http.host=sticky.example.com", "weft.http.port=8000", "weft.http.sticky=true"];
     create(cluster, "sticky", &labels, &["--replicas", "3"], WHOAMI)?;
     let url = "http://sticky.example.com/";
     let strangers = tasks(cluster, url, &[])?;
@@ -200,10 +181,7 @@ fn services_share_a_route(cluster: &Cluster) -> anyhow::Result<()> {
     let answered = tasks(cluster, "http://weight.example.com/", &[])?;
     assert_eq!(answered, ["blue.1", "green.1"]);
     for service in ["main", "canary"] {
-        let labels = [
-            "com.docker.lb.hosts=canary.example.com",
-            "com.docker.lb.port=8000",
-        ];
+        let labels = ["com.docker.lb.hosts=canary.example.com", "com.docker.lb.port=8000"];
         create(cluster, service, &labels, &[], WHOAMI)?;
     }
     let answered = tasks(cluster, "http://canary.example.com/", &[])?;
@@ -215,25 +193,18 @@ fn a_service_cluster_has_its_own_nodes(cluster: &Cluster) -> anyhow::Result<()> 
     let (founder, own) = (cluster.founder(), &cluster.workers[1]);
     let label = |change, label| founder.weft_ok(&["node", "update", own.name(), change, label]);
     label("--label-add", "http.cluster=eu")?;
-    let labels = [
-        "weft.http.host=eu.example.com",
-        "weft.http.port=8000",
-        "weft.http.service-cluster=eu",
-    ];
+    let labels =
+        ["weft.http.host=eu.example.com", "weft.http.port=8000", "weft.http.service-cluster=eu"];
     create(cluster, "eu", &labels, &[], WHOAMI)?;
     let status = |node: &Host, host: &str| {
         let answer = ask(cluster, node, &format!("http://{host}.example.com/"));
         answer.map(|answer| answer.status)
     };
     assert_eq!((status(own, "eu")?, status(own, "shop")?), (200, 404));
-    assert_eq!(
-        (status(founder, "eu")?, status(founder, "shop")?),
-        (404, 200)
-    );
+    assert_eq!((status(founder, "eu")?, status(founder, "shop")?), (404, 200));
     label("--label-rm", "http.cluster")?;
-    cluster.wait("the common routes on the node", || {
-        (status(own, "shop").ok()? == 200).then_some(())
-    })
+    cluster
+        .wait("the common routes on the node", || (status(own, "shop").ok()? == 200).then_some(()))
 }
 
 /// Serves the labels of a well-known example, and returns an open websocket.
@@ -293,11 +264,8 @@ fn certificates(cluster: &Cluster) -> anyhow::Result<()> {
     ensure!(frames.contains("grpc-status: 0"), "no trailer: {frames}");
 
     // A server with a certificate of its own.
-    let labels = [
-        "weft.http.host=inside.example.com",
-        "weft.http.port=8443",
-        "weft.http.passthrough=true",
-    ];
+    let labels =
+        ["weft.http.host=inside.example.com", "weft.http.port=8443", "weft.http.passthrough=true"];
     create(cluster, "inside", &labels, &[], TLS_SERVER)?;
     let url_inside = "https://inside.example.com/";
     let page = http_request(&cluster.client, &cluster.workers[1], url_inside, &["-k"])?;
@@ -344,9 +312,7 @@ fn without_routes_nobody_listens(cluster: &Cluster) -> anyhow::Result<()> {
     founder.weft_ok(&[&["service", "rm"], names.as_slice()].concat())?;
     for node in cluster.nodes() {
         cluster.wait("closed ports", || {
-            let listening = node
-                .sh(&["ss", "-Hltn", "sport = :80 or sport = :443"])
-                .ok()?;
+            let listening = node.sh(&["ss", "-Hltn", "sport = :80 or sport = :443"]).ok()?;
             listening.stdout.trim().is_empty().then_some(())
         })?;
     }

@@ -5,14 +5,10 @@
 
 use anyhow::Context;
 use serde_json::Value;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::time::Duration;
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 use weft_rig::Host;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
-use weft_tests::FakeAgent;
+use weft_tests::{CEILING, Cluster, FakeAgent};
 
 /// How long two nodes may take to share a key again after one of them or a leader was away. Sessions
 /// are found again within seconds; the rest is for a busy machine.
@@ -53,20 +49,13 @@ fn all_share(cluster: &Cluster, what: &str, consumers: &[&FakeAgent]) -> anyhow:
 fn a_new_key_is_used_when_it_was_asked_for_and_no_command_shows_it() -> anyhow::Result<()> {
     let cluster = Cluster::start("keysring", 3, 0)?;
     // The routing mesh has keys from the beginning.
-    cluster.wait("the first key", || {
-        (newest(&keys(&cluster).ok()?) == 1).then_some(())
-    })?;
-    cluster
-        .founder()
-        .weft_ok(&["cluster", "keys", "--rotate"])?;
+    cluster.wait("the first key", || (newest(&keys(&cluster).ok()?) == 1).then_some(()))?;
+    cluster.founder().weft_ok(&["cluster", "keys", "--rotate"])?;
     assert_eq!(newest(&keys(&cluster)?), 2);
     assert_eq!(phases(&keys(&cluster)?), ["retired", "active"]);
     let leader = cluster.leader()?;
     leader.kill_daemon()?;
-    let others = cluster
-        .managers
-        .iter()
-        .filter(|m| m.name() != leader.name());
+    let others = cluster.managers.iter().filter(|m| m.name() != leader.name());
     let other: Vec<&Host> = others.collect();
     other[0].weft_ok(&["cluster", "keys", "--rotate"])?;
     other[1].weft_ok(&["cluster", "keys", "--every", "1s"])?;
@@ -83,9 +72,7 @@ fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_sleeps() -
 {
     let cluster = Cluster::start("keyspairs", 3, 4)?;
     // On the routing mesh are all nodes; this is about who shares a network.
-    cluster
-        .founder()
-        .weft_ok(&["cluster", "update", "--ingress-encrypted", "false"])?;
+    cluster.founder().weft_ok(&["cluster", "update", "--ingress-encrypted", "false"])?;
     let managers: Vec<_> = cluster.managers.iter().map(Host::addr).collect();
     let mut consumers = Vec::new();
     for (host, number) in cluster.workers.iter().zip(1..) {
@@ -136,11 +123,8 @@ fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_sleeps() -
         sleeper.sleep(true);
         let leader = cluster.leader()?;
         leader.kill_daemon()?;
-        let rest: Vec<&FakeAgent> = members
-            .iter()
-            .filter(|c| c.node != sleeper.node)
-            .copied()
-            .collect();
+        let rest: Vec<&FakeAgent> =
+            members.iter().filter(|c| c.node != sleeper.node).copied().collect();
         cluster.wait("keys that go on without the leader and the sleeper", || {
             (newest(&keys(&cluster).ok()?) > before + 5).then_some(())
         })?;
@@ -148,9 +132,7 @@ fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_sleeps() -
         leader.start_daemon()?;
         leader.wait_ready(CEILING)?;
         sleeper.sleep(false);
-        cluster.wait("the sleeper's tunnels", || {
-            (sleeper.peers() == 2).then_some(())
-        })?;
+        cluster.wait("the sleeper's tunnels", || (sleeper.peers() == 2).then_some(()))?;
         all_share(&cluster, "after the sleep", &members)?;
     }
     let end = cluster.wait("what keys there are", || keys(&cluster).ok())?;
@@ -162,17 +144,11 @@ fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_sleeps() -
         for (peer, key) in consumer.received() {
             let holders = holders.entry(key).or_default();
             holders.insert(consumer.node);
-            assert!(
-                holders
-                    .iter()
-                    .all(|node| [consumer.node, peer].contains(node))
-            );
+            assert!(holders.iter().all(|node| [consumer.node, peer].contains(node)));
         }
     }
     assert!(holders.len() > 20, "{} keys", holders.len());
-    let outside = consumers
-        .iter()
-        .find(|c| members.iter().all(|m| m.node != c.node));
+    let outside = consumers.iter().find(|c| members.iter().all(|m| m.node != c.node));
     let outside = outside.context("a worker that is not on the network")?;
     assert_eq!(outside.received(), BTreeSet::new());
     drop(consumers);

@@ -1,10 +1,8 @@
 //! Machines come and go.
 
 use std::process::Command;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::Cluster;
-use weft_tests::weft_binary;
+use weft_rig::{Host, contract};
+use weft_tests::{Cluster, weft_binary};
 
 #[test]
 fn managers_and_workers_leave_and_may_come_back() -> anyhow::Result<()> {
@@ -37,11 +35,7 @@ fn managers_and_workers_leave_and_may_come_back() -> anyhow::Result<()> {
 
     // The last one leaves only if that is meant.
     let refused = stays.weft(&["cluster", "leave"])?;
-    assert!(
-        !refused.success() && refused.stderr.contains("--force"),
-        "{}",
-        refused.stderr
-    );
+    assert!(!refused.success() && refused.stderr.contains("--force"), "{}", refused.stderr);
 
     for (role, host) in [("manager", leaves), ("worker", worker)] {
         let token = stays.weft_ok(&contract::join_token(role))?;
@@ -57,21 +51,11 @@ fn managers_and_workers_leave_and_may_come_back() -> anyhow::Result<()> {
     cluster.wait_for_voters(2)?;
     stays.weft_ok(&["service", "scale", "web=5"])?;
     let tasks = cluster.wait_running("web", 5)?;
-    assert!(
-        tasks.iter().all(|(_, node)| node != leaves.name()),
-        "{tasks:?}"
-    );
+    assert!(tasks.iter().all(|(_, node)| node != leaves.name()), "{tasks:?}");
     stays.weft_ok(&["node", "update", "--availability", "active", leaves.name()])?;
     stays.weft_ok(&["service", "scale", "web=6"])?;
-    let nodes = cluster
-        .wait_running("web", 6)?
-        .into_iter()
-        .map(|(_, node)| node);
-    assert_eq!(
-        weft_tests::distinct(nodes).len(),
-        3,
-        "the returned nodes get tasks"
-    );
+    let nodes = cluster.wait_running("web", 6)?.into_iter().map(|(_, node)| node);
+    assert_eq!(weft_tests::distinct(nodes).len(), 3, "the returned nodes get tasks");
     cluster.down()
 }
 
@@ -85,9 +69,7 @@ fn leaves_unattended(cluster: &Cluster, node: &Host) -> anyhow::Result<()> {
     let mut leave = Command::new(weft_binary()?);
     leave.args(contract::socket_option(&node.socket()));
     let mut leave = node.spawn(leave.args(["cluster", "leave"]))??;
-    let gone = cluster.wait("the managers to let the node go", || {
-        (!listed()?).then_some(())
-    });
+    let gone = cluster.wait("the managers to let the node go", || (!listed()?).then_some(()));
     leave.kill()?;
     leave.wait()?;
     gone?;
@@ -110,11 +92,7 @@ fn a_removed_node_ends_its_tasks_by_itself_and_may_join_again() -> anyhow::Resul
     cluster.wait_running("web", 3)?;
     let addresses = addresses(&cluster)?;
     let refused = manager.weft(&["node", "rm", name])?;
-    assert!(
-        !refused.success() && refused.stderr.contains("--force"),
-        "{}",
-        refused.stderr
-    );
+    assert!(!refused.success() && refused.stderr.contains("--force"), "{}", refused.stderr);
     // Off while it is removed, it hears of it when it is back.
     worker.kill_daemon()?;
     manager.weft_ok(&["node", "rm", "--force", name])?;
@@ -124,10 +102,7 @@ fn a_removed_node_ends_its_tasks_by_itself_and_may_join_again() -> anyhow::Resul
     manager.weft_ok(&["node", "update", manager.name(), "--availability", "active"])?;
     cluster.wait_running("web", 3)?;
     for addr in self::addresses(&cluster)? {
-        assert!(
-            !addresses.contains(&addr),
-            "{addr} is used by a task that nobody ended"
-        );
+        assert!(!addresses.contains(&addr), "{addr} is used by a task that nobody ended");
     }
     worker.start_daemon()?;
     cluster.wait("the removed node on its own", || {
@@ -135,10 +110,7 @@ fn a_removed_node_ends_its_tasks_by_itself_and_may_join_again() -> anyhow::Resul
     })?;
     assert!(!has_processes(worker)?, "its tasks ended");
     let info = worker.weft_ok(&["cluster", "info"])?;
-    assert!(
-        info.contains("was removed") && info.contains("join again"),
-        "{info}"
-    );
+    assert!(info.contains("was removed") && info.contains("join again"), "{info}");
     let token = manager.weft_ok(&contract::join_token("worker"))?;
     let (addr, own) = (manager.addr().to_string(), worker.addr().to_string());
     worker.weft_ok(&contract::join(token.trim(), &addr, &own))?;
@@ -164,9 +136,7 @@ const SERVICE: [&str; 11] = [
 fn addresses(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
     let tasks = cluster.running("web")?;
     let address = |(task, _): &(String, String)| {
-        cluster
-            .in_task_ok(task, &["hostname", "-I"])
-            .map(|text| text.trim().to_owned())
+        cluster.in_task_ok(task, &["hostname", "-I"]).map(|text| text.trim().to_owned())
     };
     let lines: Result<Vec<String>, _> = tasks.iter().map(address).collect();
     let words = lines?;
@@ -223,10 +193,7 @@ fn nodes_become_managers_and_workers_again_while_their_tasks_go_on() -> anyhow::
 
     let said = founder.weft_ok(&["node", "promote", "n2", "n3"])?;
     assert!(said.contains("n2 is now a manager."), "{said}");
-    assert!(
-        said.contains("3/3 managers reachable; the cluster tolerates 1 failure"),
-        "{said}"
-    );
+    assert!(said.contains("3/3 managers reachable; the cluster tolerates 1 failure"), "{said}");
     cluster.managers.append(&mut cluster.workers);
     cluster.wait_for_voters(3)?;
     let ids = raft_ids(&cluster)?;
@@ -239,34 +206,21 @@ fn nodes_become_managers_and_workers_again_while_their_tasks_go_on() -> anyhow::
     let changed = leader.weft_json(&["node", "demote", "--format", "json", leader.name()])?;
     assert_eq!(changed[0]["done"], true, "{changed}");
     assert_eq!(changed[0]["before"]["may_fail"], 1, "{changed}");
-    cluster.wait("a worker", || {
-        (cluster.state_of(&leader)? == "worker").then_some(())
-    })?;
-    cluster.wait("no log on it", || {
-        (!leader.state_dir().join("raft").exists()).then_some(())
-    })?;
+    cluster.wait("a worker", || (cluster.state_of(&leader)? == "worker").then_some(()))?;
+    cluster.wait("no log on it", || (!leader.state_dir().join("raft").exists()).then_some(()))?;
     cluster.wait_for_voters(2)?;
     let refused = leader.weft(&["node", "ls"])?;
-    assert!(
-        refused.stderr.contains("is not a manager"),
-        "{}",
-        refused.stderr
-    );
+    assert!(refused.stderr.contains("is not a manager"), "{}", refused.stderr);
 
     // Of two neither is to be spared while the other is silent.
     let other = cluster.leader()?.clone();
-    let silent = cluster
-        .managers
-        .iter()
-        .find(|m| m.name() != other.name() && m.name() != leader.name());
+    let silent =
+        cluster.managers.iter().find(|m| m.name() != other.name() && m.name() != leader.name());
     let silent = silent.expect("three managers").clone();
     other.weft_ok(&["node", "promote", leader.name()])?;
     cluster.wait_for_voters(3)?;
     let again = raft_ids(&cluster)?;
-    assert!(
-        again[leader.name()] > *ids.values().max().unwrap(),
-        "{ids:?} {again:?}"
-    );
+    assert!(again[leader.name()] > *ids.values().max().unwrap(), "{ids:?} {again:?}");
     // Up to here: the tasks of a silent node run elsewhere soon.
     assert_eq!(cluster.processes(&tasks)?, alive, "no task was touched");
     silent.kill_daemon()?;
@@ -278,9 +232,7 @@ fn nodes_become_managers_and_workers_again_while_their_tasks_go_on() -> anyhow::
     })?;
     let refused = other.weft(&["node", "demote", leader.name()])?;
     assert!(
-        refused
-            .stderr
-            .contains("there is no quorum: 2/3 managers are reachable"),
+        refused.stderr.contains("there is no quorum: 2/3 managers are reachable"),
         "{}",
         refused.stderr
     );
@@ -288,9 +240,7 @@ fn nodes_become_managers_and_workers_again_while_their_tasks_go_on() -> anyhow::
     other.weft_ok(&["node", "demote", silent.name()])?;
     silent.start_daemon()?;
     silent.wait_ready(weft_tests::CEILING)?;
-    cluster.wait("a worker", || {
-        (cluster.state_of(&silent)? == "worker").then_some(())
-    })?;
+    cluster.wait("a worker", || (cluster.state_of(&silent)? == "worker").then_some(()))?;
     cluster.wait_for_nodes(3)?;
     cluster.down()
 }
@@ -315,10 +265,7 @@ fn a_daemon_killed_at_any_moment_of_a_change_of_role_finishes_it() -> anyhow::Re
             cluster.wait_for_voters(voters)?;
             if voters == 3 {
                 let id = raft_ids(&cluster)?[node.name()];
-                assert!(
-                    spent.insert(id),
-                    "raft id {id} was used before round {round}"
-                );
+                assert!(spent.insert(id), "raft id {id} was used before round {round}");
             } else {
                 cluster.wait("a worker's own record of it", || {
                     let nodes = founder.weft_json(&["node", "inspect", node.name()]).ok()?;
@@ -348,10 +295,7 @@ fn a_dead_manager_is_replaced_and_is_no_manager_when_it_comes_back() -> anyhow::
     let new = cluster.join("n4", "manager", &founder)?;
     cluster.wait_for_voters(3)?;
     let after = raft_ids(&cluster)?;
-    assert!(
-        after[new.name()] > before[dead.name()],
-        "{before:?} {after:?}"
-    );
+    assert!(after[new.name()] > before[dead.name()], "{before:?} {after:?}");
     // With the dead one back, none of the three may be missed by it.
     dead.heal()?;
     dead.start_daemon()?;
@@ -393,28 +337,18 @@ fn a_manager_follows_its_machine_to_another_address() -> anyhow::Result<()> {
     assert!(refused.stderr.contains("is not an address of this node"));
     cluster.wait("the others dial it anew", || {
         let nodes = founder.weft_json(&contract::node_ls()).ok()?;
-        let node = contract::rows(&nodes)
-            .iter()
-            .find(|node| node["hostname"] == moved.name())?;
+        let node = contract::rows(&nodes).iter().find(|node| node["hostname"] == moved.name())?;
         let there = node["address"] == format!("{new}:2377") && node["status"] == "ready";
         (there && node["manager"] != "unreachable").then_some(())
     })?;
     // It counts: with it and without another one the cluster decides.
     cluster.managers[2].kill_daemon()?;
     cluster.wait("a change", || {
-        founder
-            .weft(&["network", "create", "decided"])
-            .ok()?
-            .success()
-            .then_some(())
+        founder.weft(&["network", "create", "decided"]).ok()?.success().then_some(())
     })?;
     cluster.managers[2].start_daemon()?;
     let info = moved.weft_ok(&["cluster", "info"])?;
     assert!(!info.contains("update-addr"), "{info}");
-    assert_eq!(
-        cluster.processes(&tasks)?,
-        alive,
-        "no task of others was touched"
-    );
+    assert_eq!(cluster.processes(&tasks)?, alive, "no task of others was touched");
     cluster.down()
 }

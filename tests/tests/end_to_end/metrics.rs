@@ -1,21 +1,16 @@
 //! Prometheus watches a cluster: what it reads of each node is valid, follows what happens, and tells no
 //! secret; alert rules and dashboard fit it.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Command;
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use weft_proto::defaults::HEALTH_PORT;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::Cluster;
-use weft_tests::get_from;
+use weft_rig::{Host, contract};
+use weft_tests::{Cluster, get_from};
 
 /// In the environment and the command of a task.
 const CANARY: &str = "correct-horse-battery-staple";
@@ -85,14 +80,7 @@ fn every_node_tells_prometheus_what_happens_and_no_secret() -> anyhow::Result<()
     let cluster = Cluster::start("scraped", 1, 1)?;
     let (manager, worker) = (cluster.founder(), &cluster.workers[0]);
     let secret = format!("PASSWORD={CANARY}");
-    let create = [
-        "service",
-        "create",
-        "--name",
-        "web",
-        "--publish",
-        "8000:8000",
-    ];
+    let create = ["service", "create", "--name", "web", "--publish", "8000:8000"];
     let placed = ["--constraint", "node.role==worker", "--replicas", "2"];
     let limited = ["--limit-memory", "200M", "--env", &secret];
     let command = ["--", "sh", "-c", "exec weft whoami # $PASSWORD"];
@@ -148,10 +136,7 @@ fn expressions(dashboard: &Value) -> Vec<String> {
     let targets = panels.flat_map(|panel| panel["targets"].as_array().into_iter().flatten());
     let expressions = targets.filter_map(|target| target["expr"].as_str());
     expressions
-        .map(|text| {
-            text.replace("$__rate_interval", "5m")
-                .replace("$service", ".*")
-        })
+        .map(|text| text.replace("$__rate_interval", "5m").replace("$service", ".*"))
         .collect()
 }
 
@@ -159,19 +144,13 @@ fn expressions(dashboard: &Value) -> Vec<String> {
 fn metrics(text: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let names = words.filter(|word| word.starts_with("weft_") && *word != "weft_");
-    names
-        .map(|name| name.trim_end_matches("_bucket").to_owned())
-        .collect()
+    names.map(|name| name.trim_end_matches("_bucket").to_owned()).collect()
 }
 
 /// Names of the metrics that the source writes.
 fn written() -> anyhow::Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
-    let dirs = [
-        "worker/src/metrics",
-        "manager/src/metrics",
-        "proto/src/metrics",
-    ];
+    let dirs = ["worker/src/metrics", "manager/src/metrics", "proto/src/metrics"];
     for dir in dirs {
         for entry in fs::read_dir(root().join(dir)).context(dir)? {
             names.extend(written_in(&entry?.path())?);
@@ -192,10 +171,7 @@ fn written_in(file: &Path) -> anyhow::Result<BTreeSet<String>> {
 fn check_manual(page: &str, written: &BTreeSet<String>) -> anyhow::Result<()> {
     let manual = metrics(&fs::read_to_string(root().join(page))?);
     let differ: Vec<_> = written.symmetric_difference(&manual).collect();
-    ensure!(
-        differ.is_empty(),
-        "only in the source or in {page}: {differ:?}"
-    );
+    ensure!(differ.is_empty(), "only in the source or in {page}: {differ:?}");
     Ok(())
 }
 
@@ -216,10 +192,7 @@ fn alert_rules_dashboard_and_manual_fit_the_metrics() -> anyhow::Result<()> {
     fs::write(folder.path().join("panels.yml"), groups.to_string())?;
     promtool(&["check", "rules", "panels.yml"], folder.path(), "")?;
 
-    let (written, routed) = (
-        written()?,
-        written_in(&root().join("router/src/metrics.rs"))?,
-    );
+    let (written, routed) = (written()?, written_in(&root().join("router/src/metrics.rs"))?);
     let used = metrics(&fs::read_to_string(dir.join("weft.rules.yml"))?);
     let shown = metrics(&expressions.join("\n"));
     let unknown: Vec<_> = used

@@ -44,29 +44,12 @@ fn everyday_commands(cluster: &Cluster) -> anyhow::Result<()> {
     assert_eq!(cluster.running("web")?.len(), 0);
     manager.weft_ok(&["service", "start", "web"])?;
     assert_eq!(cluster.running("web")?.len(), 2);
-    let running = [
-        "service",
-        "ps",
-        "-q",
-        "--filter",
-        "desired-state=running",
-        "web",
-    ];
+    let running = ["service", "ps", "-q", "--filter", "desired-state=running", "web"];
     let before = manager.weft_ok(&running)?;
     manager.weft_ok(&["service", "restart", "web"])?;
     assert_ne!(manager.weft_ok(&running)?, before, "other tasks");
 
-    let words = [
-        "run",
-        "--like",
-        "web",
-        "-e",
-        "A=7",
-        "--",
-        "sh",
-        "-c",
-        "echo $A; exit 3",
-    ];
+    let words = ["run", "--like", "web", "-e", "A=7", "--", "sh", "-c", "echo $A; exit 3"];
     let once = manager.weft(&words)?;
     let ended = (once.status.code(), once.stdout.as_str());
     assert_eq!(ended, (Some(3), "7\n"), "{}", once.said());
@@ -98,25 +81,11 @@ fn a_node_that_joins_runs_global_services_and_gets_its_share_of_others_when_aske
 
     assert_eq!(cluster.running("web")?, before, "nothing moves by itself");
     let said = manager.weft(&["service", "update", "web", "--rebalance"])?;
-    assert!(
-        said.success() && said.stderr.contains("Moving 1 task of web."),
-        "{}",
-        said.said()
-    );
+    assert!(said.success() && said.stderr.contains("Moving 1 task of web."), "{}", said.said());
     let after = nodes(cluster.running("web")?);
-    assert_eq!(
-        (
-            after.len(),
-            after.iter().filter(|node| *node == "n3").count()
-        ),
-        (4, 1)
-    );
+    assert_eq!((after.len(), after.iter().filter(|node| *node == "n3").count()), (4, 1));
     let said = manager.weft(&["service", "update", "web", "--rebalance"])?;
-    assert!(
-        said.stderr.contains("web is balanced already"),
-        "{}",
-        said.said()
-    );
+    assert!(said.stderr.contains("web is balanced already"), "{}", said.said());
 
     manager.weft_ok(&["node", "update", "--availability", "drain", "n3"])?;
     assert_eq!(nodes(cluster.wait_running("agent", 2)?), ["n1", "n2"]);
@@ -129,10 +98,7 @@ fn a_job_completes_after_a_retry_and_a_scheduled_one_waits_for_its_time() -> any
     let cluster = Cluster::start("jobs", 1, 1)?;
     let manager = cluster.founder();
     // Tasks see this directory of their node: they fail until there is a file.
-    let go = Mark(PathBuf::from(format!(
-        "/var/tmp/weft-go-{}",
-        std::process::id()
-    )));
+    let go = Mark(PathBuf::from(format!("/var/tmp/weft-go-{}", std::process::id())));
     let command = format!("test -e {} || exit 3", go.0.display());
     let flags = [
         "--mode",
@@ -167,11 +133,7 @@ fn a_job_completes_after_a_retry_and_a_scheduled_one_waits_for_its_time() -> any
     manager.weft_ok(&["service", "update", "--force", "tidy"])?;
     assert_eq!(inspected(&cluster, "tidy")?["run"]["iteration"], 2);
     let refused = manager.weft(&["service", "update", "--restart-condition", "any", "tidy"])?;
-    assert!(
-        refused.stderr.contains("ended well is done"),
-        "{}",
-        refused.stderr
-    );
+    assert!(refused.stderr.contains("ended well is done"), "{}", refused.stderr);
     cluster.down()
 }
 
@@ -192,22 +154,14 @@ fn an_update_that_fails_goes_back_by_itself_and_says_why() -> anyhow::Result<()>
     create(manager, "web", &flags, "exec sleep 1000")?;
     let output = manager.weft(&["service", "update", "web", "--", "sh", "-c", "exit 7"])?;
     assert!(!output.status.success());
-    assert!(
-        output.stderr.contains("the update was rolled back"),
-        "{}",
-        output.stderr
-    );
+    assert!(output.stderr.contains("the update was rolled back"), "{}", output.stderr);
     assert!(output.stderr.contains("exit code 7"), "{}", output.stderr);
     let web = inspected(&cluster, "web")?;
     assert_eq!(web["update"]["state"], "rollback-completed", "{web}");
     assert_eq!(web["spec"]["task"]["command"][2], "exec sleep 1000");
     assert_eq!(cluster.running("web")?.len(), 3);
     let refused = manager.weft(&["service", "rollback", "web"])?;
-    assert!(
-        refused.stderr.contains("rolled back already"),
-        "{}",
-        refused.stderr
-    );
+    assert!(refused.stderr.contains("rolled back already"), "{}", refused.stderr);
 
     // By hand, after a change that works.
     manager.weft_ok(&["service", "update", "--env-add", "COLOUR=blue", "web"])?;
@@ -240,18 +194,13 @@ fn a_drained_node_gives_its_only_replica_away_before_it_stops() -> anyhow::Resul
     let (_, node) = cluster.wait_running("web", 1)?.remove(0);
     manager.weft_ok(&["node", "update", "--availability", "drain", &node])?;
     let mut answers = 0;
-    cluster.wait(
-        "the task to run elsewhere, with every request answered",
-        || {
-            // Whoever asks meanwhile is answered.
-            cluster
-                .get(manager, 8000)
-                .unwrap_or_else(|error| panic!("answer {answers}: {error}"));
-            answers += 1;
-            let tasks = cluster.running("web").ok()?;
-            (tasks.len() == 1 && tasks[0].1 != node).then_some(())
-        },
-    )?;
+    cluster.wait("the task to run elsewhere, with every request answered", || {
+        // Whoever asks meanwhile is answered.
+        cluster.get(manager, 8000).unwrap_or_else(|error| panic!("answer {answers}: {error}"));
+        answers += 1;
+        let tasks = cluster.running("web").ok()?;
+        (tasks.len() == 1 && tasks[0].1 != node).then_some(())
+    })?;
     for _ in 0..20 {
         cluster.get(manager, 8000)?;
     }

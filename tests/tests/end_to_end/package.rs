@@ -1,11 +1,9 @@
 //! The Debian package in a folder: its files, and what its scripts do to the state of a node. What they
 //! do to running daemons and tasks is tested with systemd.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 use weft_tests::debian_package;
@@ -58,19 +56,14 @@ fn a_daemon_that_can_never_start_is_given_up() -> anyhow::Result<()> {
     let unit = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/weft.service");
     let unit = fs::read_to_string(unit)?;
     let number = |before: &str, after: &str| -> anyhow::Result<f64> {
-        let found = unit
-            .split_once(before)
-            .and_then(|(_, rest)| rest.split_once(after));
+        let found = unit.split_once(before).and_then(|(_, rest)| rest.split_once(after));
         Ok(found.with_context(|| format!("no {before}"))?.0.parse()?)
     };
     let pause = number("RestartSec=", "ms")? / 1000.0 + number("|| sleep ", "'")?;
     let attempts = number("StartLimitBurst=", "\n")?;
     // systemd begins to count anew when the interval is over. Each attempt takes some time, too.
     let interval = 60.0 * number("StartLimitIntervalSec=", "min")?;
-    assert!(
-        attempts * pause < interval / 2.0,
-        "{attempts} attempts, {pause} s apart"
-    );
+    assert!(attempts * pause < interval / 2.0, "{attempts} attempts, {pause} s apart");
     Ok(())
 }
 

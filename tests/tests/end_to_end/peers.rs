@@ -4,17 +4,10 @@
 use anyhow::ensure;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 use weft_rig::Host;
-use weft_tests::Cluster;
-use weft_tests::ConnectionReuse;
-use weft_tests::Load;
-use weft_tests::LoadOptions;
-use weft_tests::Report;
-use weft_tests::Whoami;
+use weft_tests::{Cluster, ConnectionReuse, Load, LoadOptions, Report, Whoami};
 
 const PORT: u16 = 8000;
 
@@ -86,9 +79,8 @@ fn asked_during(
     let load = Load::start(cluster.client.netns(), &targets, manners)?;
     fault()?;
     let (dead, before) = (Instant::now(), load.answered());
-    cluster.wait("enough answers after it", || {
-        (load.answered() >= before + ENOUGH).then_some(())
-    })?;
+    cluster
+        .wait("enough answers after it", || (load.answered() >= before + ENOUGH).then_some(()))?;
     Ok((load.stop()?, dead))
 }
 
@@ -120,10 +112,8 @@ fn no_request_that_begins_after_a_machines_death_fails() -> anyhow::Result<()> {
 fn nodes_without_a_majority_of_managers_go_round_the_dead_and_take_them_back() -> anyhow::Result<()>
 {
     let cluster = everywhere("alone")?;
-    let alive: Vec<&Host> = ["n1", "n4"]
-        .map(|name| cluster.node(name))
-        .into_iter()
-        .collect::<Result<_, _>>()?;
+    let alive: Vec<&Host> =
+        ["n1", "n4"].map(|name| cluster.node(name)).into_iter().collect::<Result<_, _>>()?;
     wait_until_met(&cluster, &alive)?;
     let (report, dead) = asked_during(&cluster, &alive, || {
         // Two managers first: from then on nobody can say that anything is down.
@@ -146,12 +136,7 @@ fn a_machine_whose_processors_are_all_busy_takes_nobody_for_dead() -> anyhow::Re
     let cluster = everywhere("spins")?;
     let nodes: Vec<&Host> = cluster.nodes().collect();
     wait_until_met(&cluster, &nodes)?;
-    let said = || {
-        nodes
-            .iter()
-            .map(|node| node.log().matches(SILENT).count())
-            .sum::<usize>()
-    };
+    let said = || nodes.iter().map(|node| node.log().matches(SILENT).count()).sum::<usize>();
     let before = said();
     let busy = AtomicBool::new(true);
     let cores = std::thread::available_parallelism().map_or(2, usize::from);

@@ -1,17 +1,11 @@
 //! People who use a cluster from their own machines.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use serde_json::Value;
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
-use weft_tests::weft_binary;
+use std::process::{Child, Command, Stdio};
+use weft_rig::{Host, contract};
+use weft_tests::{CEILING, Cluster, weft_binary};
 
 /// A user's machine: a host outside of the cluster, with a directory for contexts.
 struct Desk<'a> {
@@ -61,10 +55,7 @@ impl Desk<'_> {
         let (done, _, err) = self.weft(args)?;
         ensure!(!done, "weft {args:?} was accepted");
         for word in words {
-            ensure!(
-                err.contains(word),
-                "weft {args:?} says {err:?}, without {word:?}"
-            );
+            ensure!(err.contains(word), "weft {args:?} says {err:?}, without {word:?}");
         }
         for inside in ["panicked", "Status {", "transport error"] {
             ensure!(!err.contains(inside), "weft {args:?} says {err:?}");
@@ -111,9 +102,8 @@ fn removal_cuts_what_is_open(cluster: &Cluster, desk: &Desk<'_>) -> anyhow::Resu
     }
     begun?;
     manager.weft_ok(&["user", "rm", "otto"])?;
-    let ended = cluster.rig.wait_for("the events to be cut", CEILING, || {
-        events.try_wait().ok().flatten()
-    });
+    let ended =
+        cluster.rig.wait_for("the events to be cut", CEILING, || events.try_wait().ok().flatten());
     if ended.is_err() {
         events.kill()?;
     }
@@ -164,20 +154,12 @@ fn docker_works_with_the_certificate_of_a_user(
 fn a_person_works_from_her_own_machine_as_far_as_her_role_goes() -> anyhow::Result<()> {
     let cluster = Cluster::start("people", 3, 0)?;
     let manager = cluster.founder();
-    let desk = Desk {
-        host: &cluster.client,
-        config: tempfile::tempdir()?,
-    };
+    let desk = Desk { host: &cluster.client, config: tempfile::tempdir()? };
     hired(&cluster, &desk, "vera", &["--role", "viewer"])?;
     docker_works_with_the_certificate_of_a_user(&cluster, &desk)?;
     hired(&cluster, &desk, "otto", &["--role", "operator"])?;
     hired(&cluster, &desk, "ada", &["--role", "admin", "--ttl", "1h"])?;
-    hired(
-        &cluster,
-        &desk,
-        "carol",
-        &["--role", "operator", "--stack", "shop"],
-    )?;
+    hired(&cluster, &desk, "carol", &["--role", "operator", "--stack", "shop"])?;
 
     roles_hold(&desk)?;
 
@@ -185,23 +167,15 @@ fn a_person_works_from_her_own_machine_as_far_as_her_role_goes() -> anyhow::Resu
     desk.ok(&["context", "use", "ada"])?;
     desk.ok(&["user", "renew"])?;
     let users = desk.ok(&["user", "ls", "-q"])?;
-    assert_eq!(
-        users.lines().collect::<Vec<_>>(),
-        ["ada", "carol", "otto", "vera"]
-    );
+    assert_eq!(users.lines().collect::<Vec<_>>(), ["ada", "carol", "otto", "vera"]);
     let audit = desk.ok(&["audit", "--actor", "user/otto"])?;
-    assert!(
-        audit.contains("user/otto") && audit.contains("created service web"),
-        "{audit}"
-    );
+    assert!(audit.contains("user/otto") && audit.contains("created service web"), "{audit}");
     desk.refused(&["--context", "nobody", "node", "ls"], &["weft context ls"])?;
 
     // Whichever manager is gone, the bundle knows another one.
     for host in &cluster.managers {
         host.kill_daemon()?;
-        cluster.wait("an answer of another manager", || {
-            desk.ok(&["node", "ls"]).ok()
-        })?;
+        cluster.wait("an answer of another manager", || desk.ok(&["node", "ls"]).ok())?;
         host.start_daemon()?;
         host.wait_ready(weft_tests::CEILING)?;
         cluster.wait_for_voters(cluster.managers.len())?;
@@ -255,39 +229,18 @@ fn roles_hold(desk: &Desk) -> anyhow::Result<()> {
         "json",
     ])?)?;
     assert_eq!(contract::ready_nodes(&nodes), 3);
-    let create = [
-        "service", "create", "-d", "--name", "web", "--", "sleep", "1000",
-    ];
+    let create = ["service", "create", "-d", "--name", "web", "--", "sleep", "1000"];
     let of = |context| [&["--context", context], &create[..]].concat();
     desk.refused(&of("vera"), &["role viewer", "operator or admin"])?;
     desk.ok(&of("otto"))?;
+    desk.refused(&["--context", "otto", "node", "demote", "n2"], &["only admins"])?;
+    desk.refused(&["--context", "otto", "cluster", "join-token", "worker"], &["ask an admin"])?;
     desk.refused(
-        &["--context", "otto", "node", "demote", "n2"],
-        &["only admins"],
-    )?;
-    desk.refused(
-        &["--context", "otto", "cluster", "join-token", "worker"],
-        &["ask an admin"],
-    )?;
-    desk.refused(
-        &[
-            "--context",
-            "otto",
-            "user",
-            "create",
-            "eve",
-            "--role",
-            "admin",
-            "--out",
-            "/tmp",
-        ],
+        &["--context", "otto", "user", "create", "eve", "--role", "admin", "--out", "/tmp"],
         &["ask an admin"],
     )?;
     desk.ok(&["--context", "ada", "cluster", "join-token", "worker", "-q"])?;
-    desk.refused(
-        &["--context", "ada", "cluster", "init"],
-        &["on the node itself"],
-    )?;
+    desk.refused(&["--context", "ada", "cluster", "init"], &["on the node itself"])?;
     desk.refused(&of("carol"), &["weft.stack=shop"])?;
     desk.refused(&["--context", "carol", "service", "rm", "web"], &["web"])?;
     desk.ok(&[

@@ -2,14 +2,10 @@
 
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use weft_rig::{Host, contract};
+use weft_tests::{CEILING, Cluster};
 
 const FORCE: [&str; 3] = ["cluster", "init", "--force-new-cluster"];
 
@@ -37,11 +33,7 @@ fn with_whoami(name: &str, managers: usize, workers: usize) -> anyhow::Result<Cl
 }
 
 fn kept<'a>(processes: &'a [String], hosts: &[&str]) -> Vec<&'a String> {
-    let on = |line: &&String| {
-        hosts
-            .iter()
-            .any(|host| line.contains(&format!(" on {host} ")))
-    };
+    let on = |line: &&String| hosts.iter().any(|host| line.contains(&format!(" on {host} ")));
     processes.iter().filter(on).collect()
 }
 
@@ -51,9 +43,7 @@ fn lose(host: &Host) -> anyhow::Result<()> {
 }
 
 fn networks(host: &Host) -> Option<Vec<String>> {
-    let networks = host
-        .weft_json(&["network", "ls", "--format", "json"])
-        .ok()?;
+    let networks = host.weft_json(&["network", "ls", "--format", "json"]).ok()?;
     let name = |row: &Value| contract::word(row, &["name"]).to_owned();
     Some(contract::rows(&networks).iter().map(name).collect())
 }
@@ -62,16 +52,9 @@ fn networks(host: &Host) -> Option<Vec<String>> {
 fn says_what_is_lost(survivor: &Host) -> anyhow::Result<()> {
     let list = survivor.weft(&["node", "ls"])?;
     let ways = ["1/3 managers answer", "--stale", "--force-new-cluster"];
-    assert!(
-        !list.success() && ways.iter().all(|way| list.stderr.contains(way)),
-        "{}",
-        list.stderr
-    );
+    assert!(!list.success() && ways.iter().all(|way| list.stderr.contains(way)), "{}", list.stderr);
     let known = survivor.weft_ok(&["node", "ls", "--stale"])?;
-    assert!(
-        known.contains("no quorum") && !known.contains("Leader"),
-        "{known}"
-    );
+    assert!(known.contains("no quorum") && !known.contains("Leader"), "{known}");
     let info = survivor.weft_ok(&["cluster", "info"])?;
     assert!(info.contains("no leader (1/3 managers"), "{info}");
     Ok(())
@@ -114,10 +97,7 @@ fn two_of_three_managers_are_lost_for_good_and_one_command_brings_the_cluster_ba
         says_what_is_lost(&survivor)?;
         let begun = Instant::now();
         let said = survivor.weft_ok(&FORCE);
-        println!(
-            "recovered in {:.1} s of work",
-            begun.elapsed().as_secs_f64()
-        );
+        println!("recovered in {:.1} s of work", begun.elapsed().as_secs_f64());
         stop.store(true, Ordering::Relaxed);
         let said = said?;
         assert!(said.contains("n2, n3"), "{said}");
@@ -142,23 +122,13 @@ fn two_of_three_managers_are_lost_for_good_and_one_command_brings_the_cluster_ba
         "those that were lost run elsewhere"
     );
     for line in kept(&alive, &names) {
-        assert!(
-            processes.contains(line),
-            "{line} was touched: {processes:?}"
-        );
+        assert!(processes.contains(line), "{line} was touched: {processes:?}");
     }
     // What nobody could acknowledge may have been in the survivor's log, and then it counts.
     let kept = networks(&survivor).unwrap_or_default();
-    assert!(
-        kept == ["demo"] || kept == ["demo", "undecided"],
-        "{kept:?}"
-    );
+    assert!(kept == ["demo"] || kept == ["demo", "undecided"], "{kept:?}");
     let again = survivor.weft(&FORCE)?;
-    assert!(
-        again.stderr.contains("needs no recovery"),
-        "{}",
-        again.stderr
-    );
+    assert!(again.stderr.contains("needs no recovery"), "{}", again.stderr);
 
     for name in ["n6", "n7"] {
         cluster.join(name, "manager", &survivor)?;
@@ -171,10 +141,7 @@ fn two_of_three_managers_are_lost_for_good_and_one_command_brings_the_cluster_ba
     cluster.wait("the old manager on its own", || {
         (cluster.state_of(&lost[0])? == "none").then_some(())
     })?;
-    assert!(
-        lost[0].state_dir().join("raft.old").exists(),
-        "its log is kept"
-    );
+    assert!(lost[0].state_dir().join("raft.old").exists(), "its log is kept");
     cluster.wait_for_voters(3)?;
     survivor.weft_ok(&["network", "create", "decided"])?;
     cluster.down()
@@ -238,11 +205,7 @@ fn a_backup_is_restored_where_the_manager_was_and_agents_come_home_by_themselves
     let there = manager.weft(&["cluster", "backup", file])?;
     assert!(there.stderr.contains("--force"), "{}", there.stderr);
     let worker = cluster.workers[0].weft(&["cluster", "backup", "--force", file])?;
-    assert!(
-        worker.stderr.contains("is not a manager"),
-        "{}",
-        worker.stderr
-    );
+    assert!(worker.stderr.contains("is not a manager"), "{}", worker.stderr);
     // Agents hear of more than the backup knows.
     manager.weft_ok(&["service", "scale", "whoami=6"])?;
     cluster.wait_running("whoami", 6)?;
@@ -256,10 +219,7 @@ fn a_backup_is_restored_where_the_manager_was_and_agents_come_home_by_themselves
     let whole = std::fs::read(&path)?;
     for (bytes, why) in [
         (whole[..whole.len() / 2].to_vec(), "truncated backup"),
-        (
-            [&whole[..whole.len() - 40], &[0; 40]].concat(),
-            "corrupt backup",
-        ),
+        ([&whole[..whole.len() - 40], &[0; 40]].concat(), "corrupt backup"),
         (b"weftbak2and so on".to_vec(), "backup version"),
         (b"something else".to_vec(), "not a backup"),
     ] {
@@ -267,11 +227,7 @@ fn a_backup_is_restored_where_the_manager_was_and_agents_come_home_by_themselves
         std::fs::write(&bad, bytes)?;
         let bad = bad.to_str().expect("a path in words");
         let refused = manager.weft(&["cluster", "restore", "--advertise-addr", &own, bad])?;
-        assert!(
-            !refused.success() && refused.stderr.contains(why),
-            "{why}: {}",
-            refused.stderr
-        );
+        assert!(!refused.success() && refused.stderr.contains(why), "{why}: {}", refused.stderr);
         assert_eq!(cluster.state_of(manager).as_deref(), Some("none"));
     }
     let begun = Instant::now();
@@ -291,10 +247,7 @@ fn a_backup_is_restored_where_the_manager_was_and_agents_come_home_by_themselves
     let now = cluster.wait_running("whoami", 5)?;
     let processes = cluster.processes(&now)?;
     for line in kept(&alive, &workers) {
-        assert!(
-            processes.contains(line),
-            "{line} was touched: {processes:?}"
-        );
+        assert!(processes.contains(line), "{line} was touched: {processes:?}");
     }
     cluster.wait_answers(cluster.nodes(), 8000)?;
     let twice = manager.weft(&["cluster", "restore", "--advertise-addr", &own, file])?;
@@ -321,11 +274,7 @@ fn a_backup_is_restored_on_new_machines_and_services_run_there() -> anyhow::Resu
     let said = new.weft_ok(&["cluster", "restore", "--advertise-addr", &own, file])?;
     assert!(said.contains("n1, n2, n3"), "{said}");
     cluster.managers.push(new.clone());
-    assert_eq!(
-        new.weft_ok(&contract::join_token("worker"))?,
-        token,
-        "tokens are as they were"
-    );
+    assert_eq!(new.weft_ok(&contract::join_token("worker"))?, token, "tokens are as they were");
     let joined = cluster.join("n5", "worker", &new)?;
     cluster.join("n6", "manager", &new)?;
     cluster.wait_for_nodes(3)?;

@@ -1,19 +1,13 @@
 //! What a released version left on disks, and what programs written for it rely on, goes on working.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use weft_rig::Host;
-use weft_rig::Rig;
-use weft_tests::CEILING;
-use weft_tests::released::Objects;
-use weft_tests::released::Release;
-use weft_tests::released::Script;
-use weft_tests::released::Shell;
-use weft_tests::weft_binary;
+use weft_rig::{Host, Rig};
+use weft_tests::released::{Objects, Release, Script, Shell};
+use weft_tests::{CEILING, weft_binary};
 
 /// What the stored service reads from its secret.
 const SECRET: &str = "released secret\n";
@@ -28,9 +22,7 @@ fn start(host: &Host, options: &[&str]) -> anyhow::Result<()> {
 fn tasks(host: &Host) -> BTreeSet<String> {
     let tasks = fs::read_dir(host.state_dir().join("tasks"));
     let names = tasks.into_iter().flatten().flatten();
-    names
-        .map(|task| task.file_name().to_string_lossy().into_owned())
-        .collect()
+    names.map(|task| task.file_name().to_string_lossy().into_owned()).collect()
 }
 
 /// What a program prints in the first task that begins and has an answer. Of `stored` tasks nothing runs: their
@@ -75,13 +67,7 @@ fn a_released_backup_comes_back_and_programs_and_people_go_on_with_it() -> anyho
         start(&manager, &[])?;
         let backup = release.file("cluster.backup");
         let own = manager.addr().to_string();
-        let restore = [
-            "cluster",
-            "restore",
-            "--advertise-addr",
-            &own,
-            text(&backup)?,
-        ];
+        let restore = ["cluster", "restore", "--advertise-addr", &own, text(&backup)?];
         manager.weft_ok(&restore)?;
         finds_everything(&rig, &release, &manager, &BTreeSet::new())?;
 

@@ -3,11 +3,9 @@
 use anyhow::Context;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use weft_rig::Host;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
+use weft_tests::{CEILING, Cluster};
 
 /// Found nowhere but in tasks that use it.
 const CANARY: &str = "canary-1f0e9d8c7b6a";
@@ -82,13 +80,7 @@ fn a_secret_is_a_file_in_memory_and_another_version_rolls_over() -> anyhow::Resu
     ])?;
     reads(&cluster, "web", "/run/secrets/db.pw", CANARY)?;
     reads(&cluster, "web", "/etc/weft-e2e/site.conf", "listen 80")?;
-    let modes = [
-        "stat",
-        "-c",
-        "%a %u:%g",
-        "/run/secrets/db.pw",
-        "/run/secrets/own",
-    ];
+    let modes = ["stat", "-c", "%a %u:%g", "/run/secrets/db.pw", "/run/secrets/own"];
     let modes = cluster.in_task_ok("web.1", &modes)?;
     assert_eq!(modes, "444 0:0\n400 65534:7\n");
 
@@ -103,11 +95,7 @@ fn a_secret_is_a_file_in_memory_and_another_version_rolls_over() -> anyhow::Resu
             spilt(&dir, &mut found);
         }
         assert_eq!(found, Vec::<PathBuf>::new(), "on {}", node.name());
-        assert!(
-            !node.log().contains(CANARY),
-            "in the journal of {}",
-            node.name()
-        );
+        assert!(!node.log().contains(CANARY), "in the journal of {}", node.name());
     }
     for words in [
         &["secret", "inspect", "db.pw"][..],
@@ -135,9 +123,8 @@ fn a_secret_is_a_file_in_memory_and_another_version_rolls_over() -> anyhow::Resu
     manager.weft_ok(&["service", "update", "web", "--secret-rm", "db.pw"])?;
     let gone = cluster.in_task("web.1", &["ls", "/run/secrets"])?;
     assert!(!gone.status.success());
-    cluster.wait("the secret to be removed", || {
-        manager.weft_ok(&["secret", "rm", "db.pw"]).ok()
-    })?;
+    cluster
+        .wait("the secret to be removed", || manager.weft_ok(&["secret", "rm", "db.pw"]).ok())?;
     cluster.down()
 }
 

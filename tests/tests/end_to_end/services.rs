@@ -1,10 +1,7 @@
 //! What people deploy a cluster for: services that answer, find each other, and keep apart.
 
 use std::collections::BTreeMap;
-use weft_tests::Cluster;
-use weft_tests::Whoami;
-use weft_tests::distinct;
-use weft_tests::get_from;
+use weft_tests::{Cluster, Whoami, distinct, get_from};
 
 /// Three managers, two workers, and `weft whoami` five times, published on 8000.
 fn five_nodes(name: &str) -> anyhow::Result<Cluster> {
@@ -23,16 +20,8 @@ fn whoami(
     publish: Option<&str>,
 ) -> anyhow::Result<()> {
     let replicas = replicas.to_string();
-    let mut words = vec![
-        "service",
-        "create",
-        "--name",
-        name,
-        "--replicas",
-        &replicas,
-        "--network",
-        network,
-    ];
+    let mut words =
+        vec!["service", "create", "--name", name, "--replicas", &replicas, "--network", network];
     if let Some(publish) = publish {
         words.extend(["--publish", publish]);
     }
@@ -62,10 +51,7 @@ fn every_node_answers_a_published_port_and_the_task_sees_the_client_outside() ->
 
     // From a node itself: by its own address and by loopback.
     let node = cluster.founder();
-    for url in [
-        format!("http://{}:8000/", node.addr()),
-        "http://127.0.0.1:8000/".to_owned(),
-    ] {
+    for url in [format!("http://{}:8000/", node.addr()), "http://127.0.0.1:8000/".to_owned()] {
         assert!(get_from(node, &url).is_ok(), "{url}");
     }
     cluster.down()
@@ -81,10 +67,7 @@ fn every_node_answers_over_ipv6_too_and_the_task_sees_the_ipv6_client() -> anyho
         assert_eq!(page.client, client, "through {}", node.name());
     }
     let node = cluster.founder();
-    for url in [
-        format!("http://[{}]:8000/", node.addr6()),
-        "http://[::1]:8000/".to_owned(),
-    ] {
+    for url in [format!("http://[{}]:8000/", node.addr6()), "http://[::1]:8000/".to_owned()] {
         assert!(get_from(node, &url).is_ok(), "{url}");
     }
     // The way out, with the node's address.
@@ -131,19 +114,12 @@ fn tasks_find_services_by_name() -> anyhow::Result<()> {
         let own = cluster.in_task_ok("whoami.3", &["dig", "+short", "whoami.3", kind])?;
         assert_eq!(Whoami::parse(&page)?.client, own.trim());
     }
-    let shown = cluster
-        .founder()
-        .weft_json(&["network", "inspect", "demo"])?;
+    let shown = cluster.founder().weft_json(&["network", "inspect", "demo"])?;
     let subnet6 = shown[0]["subnet6"].as_str().unwrap_or_default();
     assert!(subnet6.starts_with("fd"), "{shown}");
-    let shown = cluster
-        .founder()
-        .weft_json(&["service", "inspect", "whoami"])?;
+    let shown = cluster.founder().weft_json(&["service", "inspect", "whoami"])?;
     let vip6 = cluster.in_task_ok("whoami.1", &["dig", "+short", "whoami", "AAAA"])?;
-    assert!(
-        shown[0]["vips6"].to_string().contains(vip6.trim()),
-        "{shown}"
-    );
+    assert!(shown[0]["vips6"].to_string().contains(vip6.trim()), "{shown}");
     cluster.down()
 }
 
@@ -166,14 +142,7 @@ fn networks_do_not_reach_each_other() -> anyhow::Result<()> {
     }
     // Nor does a task reach its node's control port.
     let node = cluster.founder().addr().to_string();
-    let probe = [
-        "curl",
-        "-sS",
-        "-m",
-        "2",
-        "-k",
-        &format!("https://{node}:2377/"),
-    ];
+    let probe = ["curl", "-sS", "-m", "2", "-k", &format!("https://{node}:2377/")];
     let output = cluster.in_task("left.1", &probe)?;
     assert!(matches!(output.status.code(), Some(7 | 28)), "{output:?}");
     names_belong_to_networks(&cluster)?;
@@ -184,31 +153,12 @@ fn networks_do_not_reach_each_other() -> anyhow::Result<()> {
 fn names_belong_to_networks(cluster: &Cluster) -> anyhow::Result<()> {
     for (service, network) in [("Shop_db", "left"), ("blog_db", "right")] {
         let network = format!("name={network},alias=db.example");
-        let create = [
-            "service",
-            "create",
-            "--name",
-            service,
-            "--network",
-            &network,
-        ];
-        let rest = [
-            "--hostname",
-            "{{.Service.Name}}-{{.Task.Slot}}",
-            "--",
-            "weft",
-            "whoami",
-        ];
-        cluster
-            .founder()
-            .weft_ok(&[&create[..], &rest[..]].concat())?;
+        let create = ["service", "create", "--name", service, "--network", &network];
+        let rest = ["--hostname", "{{.Service.Name}}-{{.Task.Slot}}", "--", "weft", "whoami"];
+        cluster.founder().weft_ok(&[&create[..], &rest[..]].concat())?;
     }
     let networks = ["--network", "left", "--network", "right"];
-    let create = [
-        &["service", "create", "--name", "app"][..],
-        &networks,
-        &["--", "sleep", "1d"],
-    ];
+    let create = [&["service", "create", "--name", "app"][..], &networks, &["--", "sleep", "1d"]];
     cluster.founder().weft_ok(&create.concat())?;
     for (name, task) in [
         ("db.example", "Shop_db.1"),
@@ -244,10 +194,7 @@ fn a_cluster_with_ports_of_its_own_works_beside_one_that_has_the_usual_ones() ->
     for network in ["clear", "sealed"] {
         whoami(&cluster, network, network, 2, None)?;
         for task in 1..=2 {
-            let (from, to) = (
-                format!("{network}.{task}"),
-                format!("{network}.{}", 3 - task),
-            );
+            let (from, to) = (format!("{network}.{task}"), format!("{network}.{}", 3 - task));
             let url = format!("http://{to}:8000/");
             let page = cluster.in_task_ok(&from, &["curl", "-sS", "-m", "5", &url])?;
             assert_eq!(Whoami::parse(&page)?.task, to);
@@ -260,20 +207,9 @@ fn a_cluster_with_ports_of_its_own_works_beside_one_that_has_the_usual_ones() ->
         }
         assert!(!listening.contains(":51840 "), "{listening}");
     }
-    let taken = [
-        "service",
-        "create",
-        "--publish",
-        "7789:53/udp",
-        "--",
-        "weft",
-        "whoami",
-    ];
+    let taken = ["service", "create", "--publish", "7789:53/udp", "--", "weft", "whoami"];
     let refused = manager.weft(&taken)?;
-    assert!(
-        refused.stderr.contains("the cluster itself uses it"),
-        "{refused:?}"
-    );
+    assert!(refused.stderr.contains("the cluster itself uses it"), "{refused:?}");
     cluster.down()
 }
 

@@ -1,23 +1,15 @@
 //! Debian as people install it, with systemd as first process: the package and its units, crashes of
 //! the daemon, an upgrade, reboot, power failure, removal.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
-use std::time::Instant;
-use weft_rig::Host;
-use weft_rig::Rig;
-use weft_rig::contract;
-use weft_rig::guest::GuestConfig;
-use weft_rig::guest::INIT;
-use weft_rig::poll;
-use weft_tests::debian_package;
-use weft_tests::get_from;
-use weft_tests::weft_binary;
+use std::time::{Duration, Instant};
+use weft_rig::guest::{GuestConfig, INIT};
+use weft_rig::{Host, Rig, contract, poll};
+use weft_tests::{debian_package, get_from, weft_binary};
 
 /// Programs start slowly in a guest, and a machine may be busy.
 const CEILING: Duration = Duration::from_secs(120);
@@ -77,9 +69,7 @@ impl Machine {
             .iter()
             .filter(|task| task["state"] == "running" && task["desired_state"] == "running");
         let text = |text: &Value| text.as_str().unwrap_or_default().to_owned();
-        Ok(running
-            .map(|task| (text(&task["name"]), text(&task["id"])))
-            .collect())
+        Ok(running.map(|task| (text(&task["name"]), text(&task["id"]))).collect())
     }
 
     /// Checks that the database has every visit that it acknowledged.
@@ -133,15 +123,9 @@ fn debian_with_the_package_survives_crashes_an_upgrade_a_reboot_and_a_power_fail
 
     let old = machine.daemon()?;
     let said = machine.install(&package)?;
-    assert_ne!(
-        machine.daemon()?,
-        old,
-        "an upgrade starts the new daemon: {said}"
-    );
+    assert_ne!(machine.daemon()?, old, "an upgrade starts the new daemon: {said}");
     assert_eq!(machine.running()?, tasks, "after an upgrade");
-    machine
-        .sh("systemctl -q is-active visitor")
-        .context("a request failed")?;
+    machine.sh("systemctl -q is-active visitor").context("a request failed")?;
 
     // In order: the tasks within their grace periods, then the daemon, then the rest.
     // It may be off before it has answered. If it refused, it stays on.
@@ -154,11 +138,7 @@ fn debian_with_the_package_survives_crashes_an_upgrade_a_reboot_and_a_power_fail
     machine.keeps_visits()?;
     let ends = machine.sh("weft service ps polite deaf db --format json")?;
     assert_eq!(ends.matches("stopped: exit code 0").count(), 4, "{ends}");
-    assert_eq!(
-        ends.matches("stopped: killed by SIGKILL").count(),
-        1,
-        "{ends}"
-    );
+    assert_eq!(ends.matches("stopped: killed by SIGKILL").count(), 1, "{ends}");
     let journal = machine.sh("journalctl -b -1 -u weft -u weft-tasks")?;
     assert!(!journal.contains("timed out"), "{journal}");
 
@@ -197,29 +177,21 @@ const STACK: &str = "services:
 fn two_fresh_machines_with_docker_serve_a_stack_by_the_words_of_the_readme() -> anyhow::Result<()> {
     let rig = Rig::new("fresh", &weft_binary()?)?;
     let client = rig.client()?;
-    let [first, second] = [
-        Machine::start(&rig, "first")?,
-        Machine::start(&rig, "second")?,
-    ];
+    let [first, second] = [Machine::start(&rig, "first")?, Machine::start(&rig, "second")?];
     let package = debian_package(&first.host.dir())?;
     for machine in [&first, &second] {
         let dir = machine.host.dir();
         let own = dir.join("weft.deb");
         fs::copy(&package, &own)?;
         fs::copy("/bin/busybox", dir.join("busybox")).context("busybox-static is missing")?;
-        machine.sh(&format!(
-            "cp {}/busybox /bin; cd /tmp; {SITE}",
-            dir.display()
-        ))?;
+        machine.sh(&format!("cp {}/busybox /bin; cd /tmp; {SITE}", dir.display()))?;
     }
     let begun = Instant::now();
     for machine in [&first, &second] {
         machine.install(&machine.host.dir().join("weft.deb").display().to_string())?;
     }
     let said = first.sh("weft cluster init")?;
-    let join = said
-        .lines()
-        .find(|line| line.contains("weft cluster join --token"));
+    let join = said.lines().find(|line| line.contains("weft cluster join --token"));
     second.sh(join.context("no command for others")?)?;
     first.sh(&format!(
         "cat >/tmp/compose.yaml <<'END'\n{STACK}END\nweft stack deploy -c /tmp/compose.yaml shop"
@@ -229,9 +201,6 @@ fn two_fresh_machines_with_docker_serve_a_stack_by_the_words_of_the_readme() -> 
         let page = poll::until(CEILING, || get_from(&client, &url).ok());
         assert_eq!(page.context(url)?, "it works\n");
     }
-    println!(
-        "{:.0?} from the package to the answers of both machines",
-        begun.elapsed()
-    );
+    println!("{:.0?} from the package to the answers of both machines", begun.elapsed());
     Ok(())
 }

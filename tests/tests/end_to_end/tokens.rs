@@ -1,13 +1,9 @@
 //! Who gets in, and who is put out.
 
 use serde_json::Value;
-use std::time::Duration;
-use std::time::Instant;
-use std::time::SystemTime;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
-use weft_rig::Host;
-use weft_rig::contract;
+use std::time::{Duration, Instant, SystemTime};
+use weft_proto::time::{Clock, SystemClock};
+use weft_rig::{Host, contract};
 use weft_tests::Cluster;
 
 /// A machine that runs a daemon and is in no cluster.
@@ -47,18 +43,11 @@ fn tokens_admit_as_many_as_they_say_for_as_long_as_they_say() -> anyhow::Result<
     let nodes = cluster.ask(&["node", "inspect", "n3"])?;
     assert_eq!(nodes[0]["spec"]["labels"]["zone"], "a", "{nodes}");
 
-    let short = token(
-        &cluster,
-        &["--role", "worker", "--ttl", "1s", "--name", "short"],
-    )?;
+    let short = token(&cluster, &["--role", "worker", "--ttl", "1s", "--name", "short"])?;
     cluster.wait("an expired token", || {
-        let tokens = cluster
-            .ask(&["cluster", "join-token", "ls", "--format", "json"])
-            .ok()?;
+        let tokens = cluster.ask(&["cluster", "join-token", "ls", "--format", "json"]).ok()?;
         let rows = contract::rows(&tokens);
-        rows.iter()
-            .any(|row| row["name"] == "short" && row["state"] == "expired")
-            .then_some(())
+        rows.iter().any(|row| row["name"] == "short" && row["state"] == "expired").then_some(())
     })?;
     let refused = n4.weft(&join(&cluster, &n4, &short))?;
     assert!(refused.stderr.contains("expired"), "{}", refused.stderr);
@@ -97,9 +86,7 @@ fn a_machine_waits_until_it_is_let_in_also_while_the_leader_changes() -> anyhow:
                 let others = cluster.managers.iter();
                 let mut others = others.filter(|host| host.name() != leader.name());
                 others.find_map(|host| {
-                    host.weft(&["node", "accept", "n4"])
-                        .ok()
-                        .filter(|run| run.success())
+                    host.weft(&["node", "accept", "n4"]).ok().filter(|run| run.success())
                 })
             })?;
             leader.start_daemon()?;
@@ -122,13 +109,9 @@ fn a_machine_waits_until_it_is_let_in_also_while_the_leader_changes() -> anyhow:
     let (told4, told5) = (tell4.map_err(panicked)??, tell5.map_err(panicked)??);
     assert!(told4.success(), "{told4:?}");
     assert!(told4.stderr.contains("weft node accept"), "{told4:?}");
-    assert!(
-        !told5.success() && told5.stderr.contains("was rejected"),
-        "{told5:?}"
-    );
-    cluster.wait("the accepted node", || {
-        (row(&cluster, "n4")?["status"] == "ready").then_some(())
-    })?;
+    assert!(!told5.success() && told5.stderr.contains("was rejected"), "{told5:?}");
+    cluster
+        .wait("the accepted node", || (row(&cluster, "n4")?["status"] == "ready").then_some(()))?;
     assert!(row(&cluster, "n5").is_none());
     cluster.down()
 }
@@ -140,19 +123,13 @@ fn cut_by(cluster: &Cluster, managers: &[&Host], since: SystemTime) -> anyhow::R
         let what = format!("the word of {} that a node is refused", host.name());
         let lines = cluster.wait(&what, || {
             let lines = told_since(&host.log(), since);
-            let refused = lines
-                .iter()
-                .any(|(_, line)| line.contains("is refused from now on"));
+            let refused = lines.iter().any(|(_, line)| line.contains("is refused from now on"));
             refused.then_some(lines)
         })?;
         for (after, line) in lines {
             let said = ["a removed node is", "cut a connection"];
             let begin = said.iter().find_map(|words| line.find(words)).unwrap_or(0);
-            println!(
-                "{} {after:?} after the command: {}",
-                host.name(),
-                &line[begin..]
-            );
+            println!("{} {after:?} after the command: {}", host.name(), &line[begin..]);
         }
     }
     Ok(())
@@ -162,10 +139,7 @@ fn cut_by(cluster: &Cluster, managers: &[&Host], since: SystemTime) -> anyhow::R
 fn told_since(log: &str, since: SystemTime) -> Vec<(Duration, String)> {
     let line = |line: &str| {
         let about = ["is refused from now on", "this identity was revoked"];
-        about
-            .iter()
-            .any(|words| line.contains(words))
-            .then_some(())?;
+        about.iter().any(|words| line.contains(words)).then_some(())?;
         let at = humantime(line.split_ascii_whitespace().next()?)?;
         Some((at.duration_since(since).ok()?, line.to_owned()))
     };
@@ -178,10 +152,7 @@ fn humantime(text: &str) -> Option<SystemTime> {
     let mut parts = time.split(':');
     let mut part = || parts.next()?.parse::<f64>().ok();
     let of_day = part()? * 3600.0 + part()? * 60.0 + part()?;
-    let now = SystemClock
-        .now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .ok()?;
+    let now = SystemClock.now().duration_since(SystemTime::UNIX_EPOCH).ok()?;
     let midnight = now.as_secs() / 86_400 * 86_400;
     let of_day = Duration::try_from_secs_f64(of_day).ok()?;
     Some(SystemTime::UNIX_EPOCH + Duration::from_secs(midnight) + of_day)
@@ -215,21 +186,14 @@ fn a_revoked_node_is_cut_off_at_every_manager_and_by_every_peer() -> anyhow::Res
     let url = format!("http://{}:8000/", addr.trim());
     let reaches = || {
         let get = ["curl", "-sS", "-m", "1", url.as_str()];
-        cluster
-            .in_task(&ours, &get)
-            .is_ok_and(|output| output.status.success())
+        cluster.in_task(&ours, &get).is_ok_and(|output| output.status.success())
     };
     cluster.wait("a way between the two tasks", || reaches().then_some(()))?;
 
     let (begun, begun_at) = (Instant::now(), SystemClock.now());
     manager.weft_ok(&["node", "revoke", bad.name()])?;
-    cluster.wait("no way between the two tasks", || {
-        (!reaches()).then_some(())
-    })?;
-    println!(
-        "peers sent nothing any more {:?} after the command",
-        begun.elapsed()
-    );
+    cluster.wait("no way between the two tasks", || (!reaches()).then_some(()))?;
+    println!("peers sent nothing any more {:?} after the command", begun.elapsed());
     cluster.wait("no session of the revoked node", || {
         (cluster.state_of(bad)? == "none").then_some(())
     })?;
@@ -237,10 +201,7 @@ fn a_revoked_node_is_cut_off_at_every_manager_and_by_every_peer() -> anyhow::Res
     for host in &cluster.managers {
         let nodes = host.weft_json(&["node", "ls", "--format", "json"])?;
         let rows = contract::rows(&nodes);
-        assert!(
-            rows.iter().all(|row| row["hostname"] != bad.name()),
-            "{nodes}"
-        );
+        assert!(rows.iter().all(|row| row["hostname"] != bad.name()), "{nodes}");
     }
 
     let all: Vec<&Host> = cluster.managers.iter().collect();
@@ -273,9 +234,7 @@ fn of_two_machines_with_one_identity_the_second_is_refused_and_told_of() -> anyh
     cluster.wait("the word of a second machine", || {
         let row = row(&cluster, victim.name())?;
         let message = row["message"].as_str()?.to_owned();
-        message
-            .contains("another machine has its identity")
-            .then_some(())
+        message.contains("another machine has its identity").then_some(())
     })?;
     // A genuine restart is no double: the victim is back, and the thief still is not let in.
     victim.kill_daemon()?;
@@ -284,9 +243,7 @@ fn of_two_machines_with_one_identity_the_second_is_refused_and_told_of() -> anyh
     manager.weft_ok(&["node", "revoke", victim.name()])?;
     cluster.wait("both are out", || {
         let out = [victim, &thief].map(|host| cluster.state_of(host));
-        out.iter()
-            .all(|state| state.as_deref() == Some("none"))
-            .then_some(())
+        out.iter().all(|state| state.as_deref() == Some("none")).then_some(())
     })?;
     cluster.down()
 }

@@ -30,9 +30,7 @@ impl Data<'_> {
         let node = self.home.name();
         let words = format!("waits for node {node}, which has volume db and is {why}");
         self.cluster.wait(&words, || {
-            let tasks = self
-                .cluster
-                .ask(&["service", "ps", "db", "--format", "json"]);
+            let tasks = self.cluster.ask(&["service", "ps", "db", "--format", "json"]);
             tasks.ok()?.to_string().contains(&words).then_some(())
         })
     }
@@ -49,10 +47,7 @@ fn a_volume_keeps_its_data_and_its_task_through_everything() -> anyhow::Result<(
     let tasks = cluster.wait_running("db", 1)?;
     let home = cluster.node(&tasks[0].1)?;
     let name = home.name();
-    let data = Data {
-        cluster: &cluster,
-        home,
-    };
+    let data = Data { cluster: &cluster, home };
     data.holds(1, "its creation")?;
     manager.weft_ok(&["service", "update", "--force", "db"])?;
     data.holds(2, "an update")?;
@@ -77,20 +72,12 @@ fn a_volume_keeps_its_data_and_its_task_through_everything() -> anyhow::Result<(
     assert_eq!(listed[0]["name"], "db", "{listed}");
     assert_eq!(listed[0]["nodes"][0]["hostname"], name, "{listed}");
     let refused = manager.weft(&["node", "rm", name])?;
-    assert!(
-        refused.stderr.contains("only data of volume db"),
-        "{}",
-        refused.said()
-    );
+    assert!(refused.stderr.contains("only data of volume db"), "{}", refused.said());
     home.heal()?;
     data.holds(5, "the loss and return of its node")?;
 
     let refused = manager.weft(&["volume", "rm", "db"])?;
-    assert!(
-        refused.stderr.contains("in use by service db"),
-        "{}",
-        refused.said()
-    );
+    assert!(refused.stderr.contains("in use by service db"), "{}", refused.said());
     manager.weft_ok(&["service", "rm", "db"])?;
     let files = home.state_dir().join("volumes/db/data/lives");
     assert!(files.exists(), "a service leaves its volumes behind");
@@ -100,10 +87,7 @@ fn a_volume_keeps_its_data_and_its_task_through_everything() -> anyhow::Result<(
     })?;
     let said = manager.weft(&["volume", "rm", "db"])?;
     assert!(
-        said.success()
-            && said
-                .stderr
-                .contains(&format!("its data on {name} is deleted")),
+        said.success() && said.stderr.contains(&format!("its data on {name} is deleted")),
         "{}",
         said.said()
     );

@@ -2,13 +2,9 @@
 //! until its entry is deleted. So does an unanswered connection: each retry goes to the same
 //! backend.
 
-use crate::netns::Netns;
-use crate::netns::NetnsError;
+use crate::netns::{Netns, NetnsError};
 use crate::nft::wire;
-use crate::nft::wire::Attributes;
-use crate::nft::wire::Header;
-use crate::nft::wire::Message;
-use crate::nft::wire::Wire;
+use crate::nft::wire::{Attributes, Header, Message, Wire};
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_NETFILTER;
 use nix::errno::Errno;
@@ -93,9 +89,7 @@ impl Flow {
     /// Returns true for a TCP connection or SCTP association that was answered.
     fn is_established(&self) -> bool {
         let connections = [FlowKind::Unanswered, FlowKind::UnansweredSctp];
-        let of_connection = connections
-            .iter()
-            .any(|kind| kind.protocol() == self.protocol);
+        let of_connection = connections.iter().any(|kind| kind.protocol() == self.protocol);
         self.answered && of_connection
     }
 }
@@ -162,31 +156,23 @@ fn delete(
     let socket = socket.map_err(ConntrackError::Open)?;
     let mut picked = Vec::new();
     for (seq, family) in (1..).zip(families) {
-        ask(
-            &socket,
-            (GET, wire::DUMP, seq, *family),
-            &filter,
-            |message| {
-                let Some((family, attributes)) = message.object() else {
-                    return;
-                };
-                if read(attributes).is_some_and(|flow| which(&flow)) {
-                    let names = [ORIGINAL, IDENTIFIER, ZONE];
-                    let names = names
-                        .into_iter()
-                        .filter_map(|kind| Some((kind, attributes.get(kind)?.to_vec())));
-                    picked.push((family, names.collect::<Vec<_>>()));
-                }
-            },
-        )?;
+        ask(&socket, (GET, wire::DUMP, seq, *family), &filter, |message| {
+            let Some((family, attributes)) = message.object() else {
+                return;
+            };
+            if read(attributes).is_some_and(|flow| which(&flow)) {
+                let names = [ORIGINAL, IDENTIFIER, ZONE];
+                let names = names
+                    .into_iter()
+                    .filter_map(|kind| Some((kind, attributes.get(kind)?.to_vec())));
+                picked.push((family, names.collect::<Vec<_>>()));
+            }
+        })?;
     }
     let mut forgotten = 0;
     for (seq, (family, names)) in (10..).zip(picked) {
-        let name = |wire: &mut Wire| {
-            names
-                .iter()
-                .for_each(|(kind, value)| name(wire, *kind, value))
-        };
+        let name =
+            |wire: &mut Wire| names.iter().for_each(|(kind, value)| name(wire, *kind, value));
         match ask(&socket, (DELETE, wire::ACK, seq, family), name, |_| {}) {
             Ok(()) => forgotten += 1,
             // The flow expired meanwhile.
@@ -231,17 +217,9 @@ fn ask(
     mut each: impl FnMut(Message<'_>),
 ) -> Result<(), ConntrackError> {
     let mut request = Wire::default();
-    let header = Header {
-        kind,
-        flags: wire::REQUEST | flags,
-        seq,
-        family,
-        resource: 0,
-    };
+    let header = Header { kind, flags: wire::REQUEST | flags, seq, family, resource: 0 };
     request.message(header, attributes);
-    let request = request
-        .finish()
-        .map_err(|why| ConntrackError::Talk(io::Error::other(why)))?;
+    let request = request.finish().map_err(|why| ConntrackError::Talk(io::Error::other(why)))?;
     socket.send(&request, 0).map_err(ConntrackError::Talk)?;
     loop {
         let (answer, _) = socket.recv_from_full().map_err(ConntrackError::Talk)?;
@@ -249,9 +227,7 @@ fn ask(
             if message.kind == wire::KIND_DONE || message.kind == wire::KIND_ERROR {
                 return match message.code().unwrap_or(0) {
                     0 => Ok(()),
-                    code => Err(ConntrackError::Refused(Errno::from_raw(
-                        code.saturating_neg(),
-                    ))),
+                    code => Err(ConntrackError::Refused(Errno::from_raw(code.saturating_neg()))),
                 };
             }
             each(message);

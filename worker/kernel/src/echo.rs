@@ -2,24 +2,13 @@
 //! program: a reply tells that the host runs and that the path is open in both directions, however
 //! busy it is.
 
-use crate::netns::Netns;
-use crate::netns::NetnsError;
+use crate::netns::{Netns, NetnsError};
 use nix::errno::Errno;
-use nix::sys::socket::AddressFamily;
-use nix::sys::socket::MsgFlags;
-use nix::sys::socket::SockFlag;
-use nix::sys::socket::SockProtocol;
-use nix::sys::socket::SockType;
-use nix::sys::socket::SockaddrIn;
-use nix::sys::socket::recvfrom;
-use nix::sys::socket::sendto;
-use nix::sys::socket::socket;
-use std::net::Ipv4Addr;
-use std::net::SocketAddrV4;
-use std::os::fd::AsFd;
-use std::os::fd::AsRawFd;
-use std::os::fd::BorrowedFd;
-use std::os::fd::OwnedFd;
+use nix::sys::socket::{
+    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrIn, recvfrom, sendto, socket,
+};
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
 /// ICMP message types.
 const REPLY: u8 = 0;
@@ -155,11 +144,7 @@ fn read(packet: &[u8], identifier: u16) -> Option<Echo> {
     let header = usize::from(packet.first()? & 0xf) * 4;
     let message = packet.get(header..)?;
     let words = message.get(HEADER..)?;
-    let number = |at: usize| {
-        Some(u16::from_be_bytes(
-            message.get(at..at + 2)?.try_into().ok()?,
-        ))
-    };
+    let number = |at: usize| Some(u16::from_be_bytes(message.get(at..at + 2)?.try_into().ok()?));
     match *message.first()? {
         REPLY if number(4)? == identifier => Some(Echo::Reply(number(6)?)),
         REQUEST => Some(Echo::Request(words.to_vec())),
@@ -170,10 +155,7 @@ fn read(packet: &[u8], identifier: u16) -> Option<Echo> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use nix::poll::PollFd;
-    use nix::poll::PollFlags;
-    use nix::poll::PollTimeout;
-    use nix::poll::poll;
+    use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
     #[test]
     fn the_kernel_answers_a_question_and_whoever_listens_hears_it() {

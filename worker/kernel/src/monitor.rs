@@ -2,48 +2,28 @@
 //! monitor` and `nft monitor`: links, addresses, routes, rules, neighbours, forwarding entries and
 //! nftables. The kernel does not reliably report who made a change.
 
-use crate::netns::Netns;
-use crate::netns::NetnsError;
+use crate::netns::{Netns, NetnsError};
 use crate::nft::wire;
 use ipnet::IpNet;
-use netlink_packet_core::NetlinkMessage;
-use netlink_packet_core::NetlinkPayload;
-use netlink_packet_route::AddressFamily;
-use netlink_packet_route::RouteNetlinkMessage;
-use netlink_packet_route::address::AddressAttribute;
-use netlink_packet_route::address::AddressMessage;
-use netlink_packet_route::link::LinkAttribute;
-use netlink_packet_route::link::LinkFlags;
-use netlink_packet_route::link::LinkMessage;
-use netlink_packet_route::neighbour::NeighbourAttribute;
-use netlink_packet_route::neighbour::NeighbourMessage;
-use netlink_packet_route::neighbour::NeighbourState;
-use netlink_packet_route::route::RouteAddress;
-use netlink_packet_route::route::RouteAttribute;
-use netlink_packet_route::route::RouteMessage;
+use netlink_packet_core::{NetlinkMessage, NetlinkPayload};
+use netlink_packet_route::address::{AddressAttribute, AddressMessage};
+use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage};
+use netlink_packet_route::neighbour::{NeighbourAttribute, NeighbourMessage, NeighbourState};
+use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteMessage};
+use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_NETFILTER;
-use netlink_sys::protocols::NETLINK_ROUTE;
+use netlink_sys::protocols::{NETLINK_NETFILTER, NETLINK_ROUTE};
 use nix::errno::Errno;
-use nix::poll::PollFd;
-use nix::poll::PollFlags;
-use nix::poll::PollTimeout;
-use nix::poll::poll;
-use nix::sys::socket::MsgFlags;
-use nix::sys::socket::recv;
-use nix::sys::socket::setsockopt;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::sockopt::RcvBufForce;
-use std::fmt;
-use std::io;
+use nix::sys::socket::{MsgFlags, recv, setsockopt};
 use std::net::IpAddr;
-use std::os::fd::AsFd;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
+use std::{fmt, io};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-use crate::netlink::Mac;
-use crate::netlink::read_ip;
-use crate::netlink::read_mac;
+use crate::netlink::{Mac, read_ip, read_mac};
 
 /// Multicast groups of route netlink (`enum rtnetlink_groups`): links, neighbours; addresses, routes
 /// and rules of IPv4 and of IPv6.
@@ -243,10 +223,7 @@ fn messages(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "only what was subscribed to"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only what was subscribed to")]
 fn route(message: &[u8]) -> Option<KernelEvent> {
     use RouteNetlinkMessage as Message;
     let message = NetlinkMessage::<Message>::deserialize(message).ok()?;
@@ -312,11 +289,7 @@ fn way(message: &RouteMessage) -> Option<KernelObject> {
         }
     }
     let to = IpNet::new(to, message.header.destination_prefix_length).ok()?;
-    Some(KernelObject::Route(
-        table,
-        to,
-        message.header.protocol.into(),
-    ))
+    Some(KernelObject::Route(table, to, message.header.protocol.into()))
 }
 
 fn neighbour(message: &NeighbourMessage) -> Option<KernelObject> {
@@ -332,8 +305,7 @@ fn neighbour(message: &NeighbourMessage) -> Option<KernelObject> {
         return Some(KernelObject::Forwarding(mac?));
     }
     // Multicast entries are managed by the kernel.
-    ip.filter(|ip| !ip.is_multicast())
-        .map(KernelObject::Neighbour)
+    ip.filter(|ip| !ip.is_multicast()).map(KernelObject::Neighbour)
 }
 
 /// Parses an nftables message by its type (`enum nf_tables_msg_types`). The first attribute is
@@ -357,11 +329,7 @@ fn nft(message: &[u8]) -> Option<KernelEvent> {
         _ => return None,
     };
     // Types come in threes: new, get, delete.
-    Some(if kind % 3 == 0 {
-        KernelEvent::Added(thing)
-    } else {
-        KernelEvent::Removed(thing)
-    })
+    Some(if kind % 3 == 0 { KernelEvent::Added(thing) } else { KernelEvent::Removed(thing) })
 }
 
 #[cfg(test)]
@@ -383,10 +351,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ns");
         let netns = Netns::create(&path).unwrap();
-        run(
-            &netns,
-            "ip link add v0 type veth peer name v1; ip link set v0 up; ip link set v1 up",
-        );
+        run(&netns, "ip link add v0 type veth peer name v1; ip link set v0 up; ip link set v1 up");
         let mut monitor = Monitor::open(&netns).unwrap();
         let nothing = tokio::time::timeout(Duration::from_millis(1), monitor.readable()).await;
         assert!(nothing.is_err() || !monitor.take().is_empty());
@@ -413,10 +378,7 @@ mod tests {
             KernelObject::Elements(t(), "s".to_owned()),
         ];
         for thing in &objects {
-            assert!(
-                told.contains(&KernelEvent::Added(thing.clone())),
-                "{thing}: {told:?}"
-            );
+            assert!(told.contains(&KernelEvent::Added(thing.clone())), "{thing}: {told:?}");
         }
         run(
             &netns,
@@ -431,10 +393,7 @@ mod tests {
         let told = monitor.take();
         let links = ["v0", "v1"].map(|name| KernelObject::Link(name.to_owned()));
         for thing in objects.iter().chain(&links) {
-            assert!(
-                told.contains(&KernelEvent::Removed(thing.clone())),
-                "{thing}: {told:?}"
-            );
+            assert!(told.contains(&KernelEvent::Removed(thing.clone())), "{thing}: {told:?}");
         }
         let said: BTreeSet<_> = objects.iter().map(ToString::to_string).collect();
         assert_eq!(said.len(), objects.len());
@@ -452,16 +411,10 @@ mod tests {
         for socket in [&monitor.route, &monitor.nft] {
             setsockopt(socket.get_ref(), RcvBufForce, &2048).unwrap();
         }
-        run(
-            &netns,
-            "for i in $(seq 99); do ip link set v0 mtu $((1300 + i)); done",
-        );
+        run(&netns, "for i in $(seq 99); do ip link set v0 mtu $((1300 + i)); done");
         monitor.readable().await;
         let told = monitor.take();
-        assert!(
-            told.contains(&KernelEvent::Removed(KernelObject::Unknown)),
-            "{told:?}"
-        );
+        assert!(told.contains(&KernelEvent::Removed(KernelObject::Unknown)), "{told:?}");
         Netns::delete(&path).unwrap();
     }
 }

@@ -26,40 +26,17 @@ use tokio::task::AbortHandle;
 
 use crate::netns::Netns;
 
-pub use address::Address;
-pub use address::AddressOptions;
+pub use address::{Address, AddressOptions};
 pub use change::Device;
-pub use create::BridgeSpec;
-pub use create::VethEnd;
-pub use create::VxlanSpec;
-pub use create::vxlan_overhead;
-pub use error::Cause;
-pub use error::NetlinkError;
-pub use error::Operation;
-pub use fdb::FdbEntry;
-pub use fdb::FdbVia;
-pub use link::Counters;
-pub use link::Link;
-pub use link::LinkIndex;
-pub use link::LinkKind;
-pub use link::OperState;
-pub use link::VxlanState;
-pub use name::Alias;
-pub use name::BadName;
-pub use name::IfName;
-pub use name::Mac;
-pub use name::Vni;
+pub use create::{BridgeSpec, VethEnd, VxlanSpec, vxlan_overhead};
+pub use error::{Cause, NetlinkError, Operation};
+pub use fdb::{FdbEntry, FdbVia};
+pub use link::{Counters, Link, LinkIndex, LinkKind, OperState, VxlanState};
+pub use name::{Alias, BadName, IfName, Mac, Vni};
 pub use neighbour::Neighbour;
-pub(crate) use neighbour::read_ip;
-pub(crate) use neighbour::read_mac;
+pub(crate) use neighbour::{read_ip, read_mac};
 pub use port::PortFlags;
-pub use route::Family;
-pub use route::PROTOCOL_OURS;
-pub use route::Route;
-pub use route::RouteFilter;
-pub use route::RouteKind;
-pub use route::TABLE_LOCAL;
-pub use route::TABLE_MAIN;
+pub use route::{Family, PROTOCOL_OURS, Route, RouteFilter, RouteKind, TABLE_LOCAL, TABLE_MAIN};
 pub use route_lookup::RouteLookup;
 pub use rule::Rule;
 
@@ -107,11 +84,7 @@ impl Netlink {
         // The end of a listing may be what says that it was interrupted.
         connection.set_forward_done(true);
         let driver = Arc::new(Driver(runtime.spawn(connection).abort_handle()));
-        Ok(Self {
-            handle,
-            netns: netns.clone(),
-            _driver: driver,
-        })
+        Ok(Self { handle, netns: netns.clone(), _driver: driver })
     }
 
     /// Connects to the namespace of the process.
@@ -134,11 +107,7 @@ impl Netlink {
     }
 
     fn failed(&self, operation: Operation, cause: impl Into<Cause>) -> NetlinkError {
-        NetlinkError {
-            operation,
-            location: self.netns.location().clone(),
-            cause: cause.into(),
-        }
+        NetlinkError { operation, location: self.netns.location().clone(), cause: cause.into() }
     }
 
     /// Adds the operation to the error of `result`, if there is one.

@@ -13,32 +13,18 @@
 mod error;
 mod loopback;
 
-use std::fmt;
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
-use std::os::fd::AsFd;
-use std::os::fd::BorrowedFd;
-use std::os::fd::OwnedFd;
+use std::fs::{File, OpenOptions};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::panic::resume_unwind;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
+use std::{fmt, fs, io, thread};
 
 use nix::errno::Errno;
-use nix::mount::MntFlags;
-use nix::mount::MsFlags;
-use nix::mount::mount;
-use nix::mount::umount2;
-use nix::sched::CloneFlags;
-use nix::sched::setns;
-use nix::sched::unshare;
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::stat::fstat;
-use nix::sys::statfs::NSFS_MAGIC;
-use nix::sys::statfs::fstatfs;
-use nix::sys::statfs::statfs;
+use nix::sys::statfs::{NSFS_MAGIC, fstatfs, statfs};
 
 pub use error::NetnsError;
 
@@ -83,10 +69,7 @@ impl Netns {
     pub fn current() -> Result<Self, NetnsError> {
         let path = Path::new("/proc/self/ns/net");
         let file = File::open(path).map_err(|cause| open_failed(path, cause))?;
-        Ok(Self {
-            location: NetnsLocation::Process,
-            handle: Arc::new(file.into()),
-        })
+        Ok(Self { location: NetnsLocation::Process, handle: Arc::new(file.into()) })
     }
 
     /// Creates a namespace, mounts it at `path` and brings its loopback up. The parent directory
@@ -105,10 +88,7 @@ impl Netns {
             .create(true)
             .truncate(false)
             .open(path)
-            .map_err(|cause| NetnsError::PreparePath {
-                path: path.into(),
-                cause,
-            })?;
+            .map_err(|cause| NetnsError::PreparePath { path: path.into(), cause })?;
         let made = on_own_thread(|| make_here(path)).and_then(|made| made);
         made.and_then(|()| Self::open(path)).inspect_err(|_| {
             // The first error tells more than a failed clean-up could.
@@ -122,11 +102,7 @@ impl Netns {
     /// As [`Netns::create`] and [`Netns::open`].
     pub fn ensure(path: impl AsRef<Path>) -> Result<Self, NetnsError> {
         let path = path.as_ref();
-        if Self::exists(path) {
-            Self::open(path)
-        } else {
-            Self::create(path)
-        }
+        if Self::exists(path) { Self::open(path) } else { Self::create(path) }
     }
 
     /// Opens the namespace mounted at `path`; `/proc/<pid>/ns/net` works too.
@@ -140,10 +116,7 @@ impl Netns {
         if kind.filesystem_type() != NSFS_MAGIC {
             return Err(NetnsError::NotANamespace { path: path.into() });
         }
-        Ok(Self {
-            location: NetnsLocation::Path(path.into()),
-            handle: Arc::new(file.into()),
-        })
+        Ok(Self { location: NetnsLocation::Path(path.into()), handle: Arc::new(file.into()) })
     }
 
     /// Unmounts and removes `path`. Idempotent. The namespace itself ends when its last process,
@@ -153,10 +126,7 @@ impl Netns {
     /// When the mount or the file cannot be removed.
     pub fn delete(path: impl AsRef<Path>) -> Result<(), NetnsError> {
         let path = path.as_ref();
-        let failed = |cause: io::Error| NetnsError::Delete {
-            path: path.into(),
-            cause,
-        };
+        let failed = |cause: io::Error| NetnsError::Delete { path: path.into(), cause };
         // Only unmount namespaces, whatever path is given. Mounts stack: two processes may have
         // mounted at one path, so remove all of them.
         while Self::exists(path) {
@@ -185,10 +155,7 @@ impl Netns {
     /// When the directory cannot be read.
     pub fn list(dir: impl AsRef<Path>) -> Result<Vec<PathBuf>, NetnsError> {
         let dir = dir.as_ref();
-        let failed = |cause| NetnsError::List {
-            dir: dir.into(),
-            cause,
-        };
+        let failed = |cause| NetnsError::List { dir: dir.into(), cause };
         let entries = match fs::read_dir(dir) {
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.map_err(failed)?,
@@ -212,10 +179,8 @@ impl Netns {
     /// When the thread cannot start or the kernel refuses the entry.
     pub fn run_in<T: Send>(&self, work: impl FnOnce() -> T + Send) -> Result<T, NetnsError> {
         on_own_thread(|| {
-            setns(self, CloneFlags::CLONE_NEWNET).map_err(|cause| NetnsError::Enter {
-                location: self.location.clone(),
-                cause,
-            })?;
+            setns(self, CloneFlags::CLONE_NEWNET)
+                .map_err(|cause| NetnsError::Enter { location: self.location.clone(), cause })?;
             Ok(work())
         })?
     }
@@ -231,14 +196,9 @@ impl Netns {
     /// # Errors
     /// When the kernel refuses to describe the handle.
     pub fn id(&self) -> Result<NetnsId, NetnsError> {
-        let stat = fstat(self).map_err(|cause| NetnsError::Identify {
-            location: self.location.clone(),
-            cause,
-        })?;
-        Ok(NetnsId {
-            device: stat.st_dev,
-            inode: stat.st_ino,
-        })
+        let stat = fstat(self)
+            .map_err(|cause| NetnsError::Identify { location: self.location.clone(), cause })?;
+        Ok(NetnsId { device: stat.st_dev, inode: stat.st_ino })
     }
 }
 
@@ -249,31 +209,16 @@ impl AsFd for Netns {
 }
 
 fn open_failed(path: &Path, cause: io::Error) -> NetnsError {
-    NetnsError::Open {
-        path: path.into(),
-        cause,
-    }
+    NetnsError::Open { path: path.into(), cause }
 }
 
 fn make_here(path: &Path) -> Result<(), NetnsError> {
-    let made = |cause| NetnsError::Create {
-        path: path.into(),
-        cause,
-    };
+    let made = |cause| NetnsError::Create { path: path.into(), cause };
     unshare(CloneFlags::CLONE_NEWNET).map_err(made)?;
     // Before the mount, so that a visible namespace always has its loopback.
-    loopback::bring_up().map_err(|cause| NetnsError::Loopback {
-        path: path.into(),
-        cause,
-    })?;
-    mount(
-        Some("/proc/thread-self/ns/net"),
-        path,
-        None::<&str>,
-        MsFlags::MS_BIND,
-        None::<&str>,
-    )
-    .map_err(made)
+    loopback::bring_up().map_err(|cause| NetnsError::Loopback { path: path.into(), cause })?;
+    mount(Some("/proc/thread-self/ns/net"), path, None::<&str>, MsFlags::MS_BIND, None::<&str>)
+        .map_err(made)
 }
 
 fn on_own_thread<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, NetnsError> {

@@ -1,13 +1,9 @@
 //! Sends one request to rtnetlink and waits for its answer, without a runtime.
 
-use netlink_packet_core::NLM_F_ACK;
-use netlink_packet_core::NLM_F_REQUEST;
-use netlink_packet_core::NetlinkMessage;
-use netlink_packet_core::NetlinkPayload;
+use netlink_packet_core::{NLM_F_ACK, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use netlink_packet_route::RouteNetlinkMessage;
-use netlink_sys::Socket;
-use netlink_sys::SocketAddr;
 use netlink_sys::protocols::NETLINK_ROUTE;
+use netlink_sys::{Socket, SocketAddr};
 use std::io;
 
 /// Sends a request in the namespace of the calling thread, and blocks until the kernel has done it.

@@ -1,22 +1,14 @@
 //! Reads and writes network sysctls of a namespace. `/proc/sys/net` shows the namespace of the
 //! reading thread, so a temporary thread enters the namespace and accesses the file.
 
-use std::fs;
-use std::io;
-use std::path::Component;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Component, Path, PathBuf};
+use std::{fs, io};
 
-use crate::netns::Netns;
-use crate::netns::NetnsError;
-use crate::netns::NetnsLocation;
+use crate::netns::{Netns, NetnsError, NetnsLocation};
 
 /// Error of a sysctl: one variant per operation.
 #[derive(Debug, thiserror::Error)]
-#[allow(
-    missing_docs,
-    reason = "the message of each variant says what it is and names its fields"
-)]
+#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
 pub enum SysctlError {
     #[error("`{key}` is no network sysctl: write it with slashes, as net/ipv4/ip_forward")]
     BadKey { key: String },
@@ -57,10 +49,7 @@ pub fn get(netns: &Netns, key: &str) -> Result<String, SysctlError> {
     let path = file_of(key)?;
     netns
         .run_in(|| fs::read_to_string(&path))
-        .map_err(|cause| SysctlError::Enter {
-            key: key.to_owned(),
-            cause,
-        })?
+        .map_err(|cause| SysctlError::Enter { key: key.to_owned(), cause })?
         .map(|value| value.trim_end().to_owned())
         .map_err(|cause| SysctlError::Read {
             key: key.to_owned(),
@@ -83,10 +72,7 @@ pub fn set(netns: &Netns, key: &str, value: &str) -> Result<bool, SysctlError> {
             }
             fs::write(&path, value).map(|()| true)
         })
-        .map_err(|cause| SysctlError::Enter {
-            key: key.to_owned(),
-            cause,
-        })?
+        .map_err(|cause| SysctlError::Enter { key: key.to_owned(), cause })?
         .map_err(|cause| SysctlError::Write {
             key: key.to_owned(),
             value: value.to_owned(),
@@ -97,15 +83,11 @@ pub fn set(netns: &Netns, key: &str, value: &str) -> Result<bool, SysctlError> {
 
 fn file_of(key: &str) -> Result<PathBuf, SysctlError> {
     let relative = Path::new(key);
-    let plain = relative
-        .components()
-        .all(|part| matches!(part, Component::Normal(_)));
+    let plain = relative.components().all(|part| matches!(part, Component::Normal(_)));
     if plain && relative.starts_with("net") {
         Ok(Path::new("/proc/sys").join(relative))
     } else {
-        Err(SysctlError::BadKey {
-            key: key.to_owned(),
-        })
+        Err(SysctlError::BadKey { key: key.to_owned() })
     }
 }
 
@@ -115,16 +97,9 @@ mod tests {
 
     #[test]
     fn a_key_outside_the_network_tree_is_refused() {
-        for key in [
-            "kernel/hostname",
-            "/net/ipv4/ip_forward",
-            "net/../kernel/hostname",
-            "net.ipv4",
-        ] {
-            assert!(
-                matches!(file_of(key), Err(SysctlError::BadKey { .. })),
-                "{key}"
-            );
+        for key in ["kernel/hostname", "/net/ipv4/ip_forward", "net/../kernel/hostname", "net.ipv4"]
+        {
+            assert!(matches!(file_of(key), Err(SysctlError::BadKey { .. })), "{key}");
         }
         assert!(file_of("net/ipv4/conf/eth0.5/rp_filter").is_ok());
     }

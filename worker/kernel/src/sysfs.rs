@@ -5,27 +5,15 @@ use std::fs::File;
 use std::io;
 use std::io::Write;
 
-use rustix::fs::Mode;
-use rustix::fs::OFlags;
-use rustix::fs::openat;
-use rustix::mount::FsMountFlags;
-use rustix::mount::FsOpenFlags;
-use rustix::mount::MountAttrFlags;
-use rustix::mount::fsconfig_create;
-use rustix::mount::fsmount;
-use rustix::mount::fsopen;
+use rustix::fs::{Mode, OFlags, openat};
+use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen};
 
 use crate::netlink::IfName;
-use crate::netns::Netns;
-use crate::netns::NetnsError;
-use crate::netns::NetnsLocation;
+use crate::netns::{Netns, NetnsError, NetnsLocation};
 
 /// Error while writing a setting.
 #[derive(Debug, thiserror::Error)]
-#[allow(
-    missing_docs,
-    reason = "the message of each variant says what it is and names its fields"
-)]
+#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
 pub enum SysfsError {
     #[error("failed to reach the settings of link {link}")]
     Enter {
@@ -57,26 +45,18 @@ pub fn set(
 ) -> Result<(), SysfsError> {
     let written = netns.run_in(|| {
         let path = format!("class/net/{link}/{attribute}");
-        let file = openat(
-            mount()?,
-            path,
-            OFlags::WRONLY | OFlags::CLOEXEC,
-            Mode::empty(),
-        )?;
+        let file = openat(mount()?, path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
         File::from(file).write_all(value.to_string().as_bytes())
     });
-    written
-        .map_err(|cause| SysfsError::Enter {
-            link: link.clone(),
-            cause,
-        })?
-        .map_err(|cause| SysfsError::Write {
+    written.map_err(|cause| SysfsError::Enter { link: link.clone(), cause })?.map_err(|cause| {
+        SysfsError::Write {
             link: link.clone(),
             attribute,
             value,
             location: netns.location().clone(),
             cause,
-        })
+        }
+    })
 }
 
 /// Mounts the sysfs of the calling thread's namespace; it is unmounted with the handle.

@@ -8,13 +8,9 @@ use crate::nft::wire;
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_SOCK_DIAG;
 use nix::errno::Errno;
-use nix::libc::AF_INET;
-use nix::libc::AF_INET6;
+use nix::libc::{AF_INET, AF_INET6};
 use std::io;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// The request for sockets (`SOCK_DIAG_BY_FAMILY`), its number for TCP, and the state of a socket that listens
 /// as a bit (`TCPF_LISTEN`).
@@ -92,17 +88,14 @@ fn read(message: &[u8]) -> Option<SocketAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::TcpListener;
-    use std::net::TcpStream;
+    use std::net::{TcpListener, TcpStream};
 
     #[test]
     fn sockets_that_listen_are_listed_and_connections_are_not() {
         // Entering a namespace takes root, as all of this crate does.
         let Ok(netns) = Netns::current() else { return };
         let listeners = ["127.0.0.1:0", "[::1]:0"].map(|addr| TcpListener::bind(addr).unwrap());
-        let addrs = listeners
-            .each_ref()
-            .map(|listener| listener.local_addr().unwrap());
+        let addrs = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
         let open = TcpStream::connect(addrs[0]).unwrap();
         let found = match list(&netns) {
             Ok(found) => found,

@@ -2,23 +2,15 @@
 //! itself is created by [`Netlink::ensure_wireguard`](crate::netlink::Netlink::ensure_wireguard).
 
 use crate::netlink::IfName;
-use crate::netns::Netns;
-use crate::netns::NetnsError;
+use crate::netns::{Netns, NetnsError};
 use crate::nft::wire;
-use crate::nft::wire::Attributes;
-use crate::nft::wire::Header;
-use crate::nft::wire::Message;
-use crate::nft::wire::Wire;
-use crate::nft::wire::attributes;
+use crate::nft::wire::{Attributes, Header, Message, Wire, attributes};
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_GENERIC;
 use nix::errno::Errno;
 use std::io;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Bytes of a key.
 pub const KEY_LEN: usize = 32;
@@ -137,23 +129,13 @@ impl Wireguard {
         let socket = socket.map_err(WireguardError::Open)?;
         let mut found = None;
         let name = |wire: &mut Wire| wire.text(FAMILY_NAME, "wireguard");
-        let asked = talk(
-            &socket,
-            (CONTROL, GET_FAMILY, wire::ACK),
-            1,
-            name,
-            |message| {
-                let object = message.object();
-                let id = object.and_then(|(_, attributes)| attributes.get(FAMILY_ID));
-                found = id.and_then(|id| id.try_into().ok()).map(u16::from_ne_bytes);
-            },
-        );
+        let asked = talk(&socket, (CONTROL, GET_FAMILY, wire::ACK), 1, name, |message| {
+            let object = message.object();
+            let id = object.and_then(|(_, attributes)| attributes.get(FAMILY_ID));
+            found = id.and_then(|id| id.try_into().ok()).map(u16::from_ne_bytes);
+        });
         match (asked.map_err(WireguardError::Talk)?, found) {
-            (None, Some(family)) => Ok(Self {
-                socket,
-                family,
-                seq: 2,
-            }),
+            (None, Some(family)) => Ok(Self { socket, family, seq: 2 }),
             (Some(_), _) | (None, None) => Err(WireguardError::Missing),
         }
     }
@@ -227,10 +209,7 @@ impl Wireguard {
                 return Ok(whole);
             }
         }
-        Err(WireguardError::Refused {
-            link: link.clone(),
-            source: Errno::EBUSY,
-        })
+        Err(WireguardError::Refused { link: link.clone(), source: Errno::EBUSY })
     }
 
     /// Lists the peers once; `None` if they changed meanwhile.
@@ -240,9 +219,8 @@ impl Wireguard {
         let name = |wire: &mut Wire| wire.text(DEVICE_NAME, link.as_str());
         self.ask(link, (GET_DEVICE, wire::DUMP), name, |message| {
             interrupted |= message.flags & wire::DUMP_INTERRUPTED != 0;
-            let peers = message
-                .object()
-                .and_then(|(_, attributes)| attributes.nested(DEVICE_PEERS));
+            let peers =
+                message.object().and_then(|(_, attributes)| attributes.nested(DEVICE_PEERS));
             for (_, peer) in peers.into_iter().flatten() {
                 let Some(peer) = read_peer(attributes(peer)) else {
                     continue;
@@ -284,10 +262,7 @@ impl Wireguard {
         let asked = talk(&self.socket, kind, seq, body, each);
         match asked.map_err(WireguardError::Talk)? {
             None => Ok(()),
-            Some(source) => Err(WireguardError::Refused {
-                link: link.clone(),
-                source,
-            }),
+            Some(source) => Err(WireguardError::Refused { link: link.clone(), source }),
         }
     }
 }
@@ -304,13 +279,7 @@ fn talk(
     let mut request = Wire::default();
     // A generic header has the command where netfilter's has the family; the kernel does not look
     // at the version behind it.
-    let header = Header {
-        kind,
-        flags: wire::REQUEST | flags,
-        seq,
-        family: command,
-        resource: 0,
-    };
+    let header = Header { kind, flags: wire::REQUEST | flags, seq, family: command, resource: 0 };
     request.message(header, body);
     socket.send(&request.finish().map_err(io::Error::other)?, 0)?;
     loop {
@@ -420,13 +389,7 @@ mod tests {
     /// The peer that the kernel would read.
     fn written(address: Option<IpAddr>) -> Option<PeerState> {
         let mut wire = Wire::default();
-        let header = Header {
-            kind: 99,
-            flags: 0,
-            seq: 1,
-            family: SET_DEVICE,
-            resource: 0,
-        };
+        let header = Header { kind: 99, flags: 0, seq: 1, family: SET_DEVICE, resource: 0 };
         let peer = Peer {
             public_key: &[1; KEY_LEN],
             preshared_key: &[2; KEY_LEN],
@@ -454,11 +417,7 @@ mod tests {
     fn a_peer_that_is_written_is_read_back_and_its_address_is_left_alone_unless_told() {
         let address = IpAddr::from([169, 254, 0, 9]);
         let known = |addresses| {
-            Some(PeerState {
-                public_key: [1; KEY_LEN],
-                addresses,
-                last_handshake: None,
-            })
+            Some(PeerState { public_key: [1; KEY_LEN], addresses, last_handshake: None })
         };
         assert_eq!(written(Some(address)), known(vec![address]));
         assert_eq!(written(None), known(Vec::new()));

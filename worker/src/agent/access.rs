@@ -6,13 +6,8 @@
 mod drive;
 
 use crate::agent::Dial;
-use crate::runtime::AccessError;
-use crate::runtime::FilesOrder;
-use crate::runtime::OpenProgram;
-use crate::runtime::Runtime;
-use crate::runtime::access::Ending;
-use crate::runtime::access::access_of;
-use crate::runtime::connect_to_port;
+use crate::runtime::access::{Ending, access_of};
+use crate::runtime::{AccessError, FilesOrder, OpenProgram, Runtime, connect_to_port};
 use drive::drive;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -20,23 +15,18 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Code;
-use tonic::Status;
-use tonic::Streaming;
 use tonic::transport::Channel;
+use tonic::{Code, Status, Streaming};
 use tracing::debug;
-use weft_proto::TaskId;
-use weft_proto::access::AccessOrder;
-use weft_proto::access::FRAMES;
-use weft_proto::wire;
+use weft_proto::access::{AccessOrder, FRAMES};
 use weft_proto::wire::AccessFrame;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
+use weft_proto::{TaskId, wire};
 
 /// Maximum number of open streams on a node: commands, transfers, and forwarded connections.
 const MAX_OPEN: usize = 256;
@@ -167,15 +157,9 @@ async fn open(runtime: &dyn Runtime, start: wire::AccessStart) -> Result<OpenPro
             return Err(AccessError::new("a forwarding is not for agents"));
         }
         AccessOrder::ReadFiles { path, prefix } => FilesOrder::Read { path, prefix },
-        AccessOrder::WriteFiles {
-            path,
-            source,
-            owners,
-        } => FilesOrder::Write {
-            path,
-            source,
-            owners,
-        },
+        AccessOrder::WriteFiles { path, source, owners } => {
+            FilesOrder::Write { path, source, owners }
+        }
     };
     access_of(runtime, task)?.files(task, &files).await
 }

@@ -8,23 +8,17 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use tokio_stream::wrappers::ReceiverStream;
-use tokio_stream::wrappers::TcpListenerStream;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use tonic::Streaming;
+use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::transport::Server;
+use tonic::{Request, Response, Status, Streaming};
 use weft_pki::LiveCredentials;
-use weft_proto::TaskId;
 use weft_proto::assignment::Assignments;
 use weft_proto::object::Task;
 use weft_proto::task_state::TaskState;
-use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as Up;
-use weft_proto::wire::dispatcher_server::Dispatcher;
-use weft_proto::wire::dispatcher_server::DispatcherServer;
+use weft_proto::wire::dispatcher_server::{Dispatcher, DispatcherServer};
 use weft_proto::wire::manager_message::Kind as Down;
+use weft_proto::{TaskId, wire};
 
 pub(crate) const CEILING: Duration = Duration::from_secs(30);
 
@@ -81,11 +75,7 @@ impl FakeManager {
                 .await
                 .unwrap();
         });
-        FakeManager {
-            addr,
-            sessions,
-            server,
-        }
+        FakeManager { addr, sessions, server }
     }
 
     /// Starts a manager with a certificate, like a real one.
@@ -101,11 +91,7 @@ impl FakeManager {
                 .await
                 .unwrap();
         });
-        FakeManager {
-            addr,
-            sessions,
-            server,
-        }
+        FakeManager { addr, sessions, server }
     }
 
     pub(crate) async fn session(&mut self) -> ManagerSession {
@@ -170,10 +156,7 @@ impl ManagerSession {
     }
 
     pub(crate) async fn delta(&self, revision: u64, upserts: impl IntoIterator<Item = Task>) {
-        let step = Assignments {
-            snapshot: false,
-            ..desired(revision, upserts).to_snapshot()
-        };
+        let step = Assignments { snapshot: false, ..desired(revision, upserts).to_snapshot() };
         self.say(Down::Assignments((&step).into())).await;
     }
 

@@ -1,33 +1,19 @@
 //! Streams task logs to a manager that subscribed to them, with backpressure from the session.
 
 use crate::desired::Desired;
-use crate::runtime::LogLine;
-use crate::runtime::LogLines;
-use crate::runtime::LogQuery;
-use crate::runtime::LogStream;
-use crate::runtime::Runtime;
-use crate::runtime::RuntimeError;
-use crate::runtime::Tail;
-use futures::FutureExt;
-use futures::StreamExt;
+use crate::runtime::{LogLine, LogLines, LogQuery, LogStream, Runtime, RuntimeError, Tail};
 use futures::future::ready;
-use futures::stream;
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use futures::{FutureExt, StreamExt, stream};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::UNIX_EPOCH;
-use tokio::sync::Semaphore;
-use tokio::sync::mpsc;
-use tokio::task::AbortHandle;
-use tokio::task::JoinSet;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::{AbortHandle, JoinSet};
 use tracing::warn;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
 use weft_proto::log_order::in_order;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind;
+use weft_proto::{NodeId, TaskId, wire};
 
 /// Maximum number of log subscriptions in one session. Users watch a handful; a faulty manager must
 /// not exhaust the node's memory.
@@ -90,8 +76,7 @@ impl LogSubscriptions {
     /// Starts streaming the logs that `request` asks for. Skips tasks that are not on this node.
     pub(super) fn open(&mut self, request: wire::LogRequest, desired: &Desired) {
         while self.running.try_join_next().is_some() {}
-        self.subscriptions
-            .retain(|_, subscription| !subscription.handle.is_finished());
+        self.subscriptions.retain(|_, subscription| !subscription.handle.is_finished());
         let subscription = request.subscription;
         self.cancel(subscription);
         let up = self.up.clone();
@@ -101,10 +86,7 @@ impl LogSubscriptions {
         };
         let window = Arc::new(Semaphore::new(window));
         let handle = if self.subscriptions.len() >= MAX_SUBSCRIPTIONS {
-            warn!(
-                subscription,
-                "refused to send logs: too many are being sent already"
-            );
+            warn!(subscription, "refused to send logs: too many are being sent already");
             self.running.spawn(async move {
                 // The session is over if this fails.
                 let _ = up.send(chunk(subscription, Vec::new(), true)).await;
@@ -116,8 +98,7 @@ impl LogSubscriptions {
             let window = Arc::clone(&window);
             self.running.spawn(send(lines, subscription, window, up))
         };
-        self.subscriptions
-            .insert(subscription, Subscription { handle, window });
+        self.subscriptions.insert(subscription, Subscription { handle, window });
     }
 
     /// Lets a subscription send this many more messages.
@@ -176,10 +157,7 @@ async fn read(
         let wanted = match until_ms {
             0 => query,
             // The last lines of all are not the last ones before that time.
-            _ => LogQuery {
-                tail: Tail::All,
-                ..query
-            },
+            _ => LogQuery { tail: Tail::All, ..query },
         };
         match runtime.logs(source.task, wanted).await {
             Ok(lines) if until_ms > 0 => {
@@ -289,13 +267,7 @@ impl Source {
 }
 
 fn chunk(subscription: u64, lines: Vec<wire::LogLine>, end: bool) -> wire::AgentMessage {
-    wire::AgentMessage {
-        kind: Some(Kind::Log(wire::LogChunk {
-            subscription,
-            lines,
-            end,
-        })),
-    }
+    wire::AgentMessage { kind: Some(Kind::Log(wire::LogChunk { subscription, lines, end })) }
 }
 
 #[cfg(test)]
@@ -304,10 +276,7 @@ mod tests {
 
     #[test]
     fn long_lines_are_spread_over_messages() {
-        let line = |length| wire::LogLine {
-            line: vec![b'x'; length],
-            ..wire::LogLine::default()
-        };
+        let line = |length| wire::LogLine { line: vec![b'x'; length], ..wire::LogLine::default() };
         let sent = messages([7, MESSAGE_BYTES, 7, MESSAGE_BYTES - 7, 7].map(line).into());
         assert_eq!(sent.iter().map(Vec::len).collect::<Vec<_>>(), [2, 2, 1]);
         assert_eq!(messages(Vec::new()), Vec::<Vec<_>>::new());

@@ -29,13 +29,7 @@ impl Managers {
     /// Starts with the configured addresses. `preferred` comes first in every cycle: on a manager,
     /// its own address.
     pub fn new(configured: Vec<SocketAddr>, preferred: Option<SocketAddr>) -> Self {
-        Managers {
-            preferred,
-            configured,
-            told: Vec::new(),
-            queue: VecDeque::new(),
-            failures: 0,
-        }
+        Managers { preferred, configured, told: Vec::new(), queue: VecDeque::new(), failures: 0 }
     }
 
     /// Replaces the addresses learned from managers. Ignores an empty list.
@@ -46,19 +40,14 @@ impl Managers {
         self.told = told.to_vec();
         let stale: Vec<_> = self.queue.drain(..).collect();
         let known = self.known();
-        self.queue
-            .extend(stale.into_iter().filter(|addr| known.contains(addr)));
+        self.queue.extend(stale.into_iter().filter(|addr| known.contains(addr)));
     }
 
     /// Lists all known managers, those learned from a manager first; the configured ones stay as a
     /// last resort.
     pub fn known(&self) -> Vec<SocketAddr> {
         let mut known = Vec::new();
-        let all = self
-            .preferred
-            .iter()
-            .chain(&self.told)
-            .chain(&self.configured);
+        let all = self.preferred.iter().chain(&self.told).chain(&self.configured);
         for addr in all {
             if !known.contains(addr) {
                 known.push(*addr);

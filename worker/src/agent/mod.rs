@@ -20,20 +20,13 @@ mod session_loop;
 mod trace;
 
 pub use managers::Managers;
-pub use node_role::Membership;
-pub use node_role::NodeAssignment;
-pub use outbox::Outbox;
-pub use outbox::keep_outbox;
+pub use node_role::{Membership, NodeAssignment};
+pub use outbox::{Outbox, keep_outbox};
 pub use persist::persist_assignments;
 pub use renew::Renewal;
-pub use revision_check::RevisionCheck;
-pub use revision_check::check_revision;
-pub use session_loop::Agent;
-pub use session_loop::CertificateValidity;
-pub use session_loop::Dial;
-pub use session_loop::Hello;
-pub use trace::NodeSnapshot;
-pub use trace::Tracer;
+pub use revision_check::{RevisionCheck, check_revision};
+pub use session_loop::{Agent, CertificateValidity, Dial, Hello};
+pub use trace::{NodeSnapshot, Tracer};
 
 use std::error::Error;
 

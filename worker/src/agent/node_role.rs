@@ -1,8 +1,7 @@
 //! Tracks the role, drain state and membership that managers assign to this node; the daemon acts
 //! on them.
 
-use weft_proto::Role;
-use weft_proto::wire;
+use weft_proto::{Role, wire};
 
 /// The node's membership in the cluster, as managers last reported it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,8 +4,7 @@ use crate::desired::Desired;
 use crate::observed::TaskReport;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use weft_proto::TaskId;
 use weft_proto::object::TaskStatus;
 
@@ -39,9 +38,7 @@ pub async fn keep_outbox(
 
 fn add(outbox: &watch::Sender<Outbox>, report: TaskReport) {
     outbox.send_modify(|outbox| {
-        let known = outbox
-            .entry(report.task)
-            .or_insert_with(|| report.status.clone());
+        let known = outbox.entry(report.task).or_insert_with(|| report.status.clone());
         if known.state < report.status.state {
             *known = report.status;
         }
@@ -62,10 +59,7 @@ fn remove_acknowledged(outbox: &mut Outbox, desired: &Desired) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::desired;
-    use crate::fixture::status;
-    use crate::fixture::task;
-    use crate::fixture::task_id;
+    use crate::fixture::{desired, status, task, task_id};
     use weft_proto::task_state::TaskState;
 
     #[test]
@@ -77,10 +71,7 @@ mod tests {
         ]);
         let mut known = task(2);
         known.status.state = TaskState::Running;
-        assert!(remove_acknowledged(
-            &mut outbox,
-            &desired(1, [task(1), known])
-        ));
+        assert!(remove_acknowledged(&mut outbox, &desired(1, [task(1), known])));
         assert_eq!(outbox.keys().collect::<Vec<_>>(), [&task_id(1)]);
         assert!(!remove_acknowledged(&mut outbox, &desired(2, [task(1)])));
     }
@@ -88,15 +79,8 @@ mod tests {
     #[test]
     fn a_later_state_replaces_an_earlier_one_and_never_the_other_way() {
         let outbox = watch::Sender::new(Outbox::new());
-        for state in [
-            TaskState::Preparing,
-            TaskState::Running,
-            TaskState::Starting,
-        ] {
-            let report = TaskReport {
-                task: task_id(1),
-                status: status(state),
-            };
+        for state in [TaskState::Preparing, TaskState::Running, TaskState::Starting] {
+            let report = TaskReport { task: task_id(1), status: status(state) };
             add(&outbox, report);
         }
         assert_eq!(outbox.borrow()[&task_id(1)].state, TaskState::Running);

@@ -7,8 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing::error;
-use tracing::info;
+use tracing::{error, info};
 
 /// Changes within this period are written together: an fsync takes milliseconds, and after a lost
 /// write the cluster only sends the assignments again.
@@ -93,8 +92,7 @@ async fn save(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::desired;
-    use crate::fixture::task;
+    use crate::fixture::{desired, task};
 
     #[tokio::test]
     async fn the_last_change_is_on_disk_after_an_orderly_end() {
@@ -102,12 +100,8 @@ mod tests {
         let db = Db::new(dir.path());
         let (sender, receiver) = watch::channel(Arc::default());
         let stop = CancellationToken::new();
-        let keeper = tokio::spawn(persist_assignments(
-            db.clone(),
-            receiver,
-            Arc::default(),
-            stop.clone(),
-        ));
+        let keeper =
+            tokio::spawn(persist_assignments(db.clone(), receiver, Arc::default(), stop.clone()));
         sender.send_replace(Arc::new(desired(1, [])));
         sender.send_replace(Arc::new(desired(2, [task(1)])));
         stop.cancel();
@@ -132,9 +126,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(20), saved)
-            .await
-            .unwrap();
+        tokio::time::timeout(Duration::from_secs(20), saved).await.unwrap();
         keeper.abort();
     }
 
@@ -146,12 +138,7 @@ mod tests {
         db.save(Arc::clone(&first)).unwrap();
         let (sender, receiver) = watch::channel(Arc::clone(&first));
         let stop = CancellationToken::new();
-        let keeper = tokio::spawn(persist_assignments(
-            db.clone(),
-            receiver,
-            first,
-            stop.clone(),
-        ));
+        let keeper = tokio::spawn(persist_assignments(db.clone(), receiver, first, stop.clone()));
         for revision in 2..20 {
             sender.send_replace(Arc::new(desired(revision, [task(1)])));
             tokio::time::sleep(DEBOUNCE * 2).await;

@@ -1,39 +1,24 @@
 //! Renews the node's certificate and follows rotations of the cluster's root certificates.
 
-use crate::agent::Dial;
-use crate::agent::status_message;
+use crate::agent::{Dial, status_message};
 use crate::desired::Desired;
-use rand::Rng;
-use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
+use rand::{Rng, SeedableRng};
 use std::error::Error;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tracing::error;
-use tracing::info;
-use tracing::warn;
-use weft_pki::CertificateChain;
-use weft_pki::ChainError;
-use weft_pki::Credentials;
-use weft_pki::CredentialsError;
-use weft_pki::KeyError;
-use weft_pki::Keystore;
-use weft_pki::KeystoreError;
-use weft_pki::LiveCredentials;
-use weft_pki::PrivateKey;
-use weft_pki::RequestError;
-use weft_pki::TrustBundleError;
-use weft_pki::certificate_request;
-use weft_pki::renewal::Policy;
-use weft_pki::renewal::RenewalAction;
-use weft_pki::renewal::renewal_action;
+use tracing::{error, info, warn};
+use weft_pki::renewal::{Policy, RenewalAction, renewal_action};
+use weft_pki::{
+    CertificateChain, ChainError, Credentials, CredentialsError, KeyError, Keystore, KeystoreError,
+    LiveCredentials, PrivateKey, RequestError, TrustBundleError, certificate_request,
+};
 use weft_proto::time::Clock;
 use weft_proto::wire;
 use weft_proto::wire::ca_client::CaClient;
@@ -76,9 +61,7 @@ pub struct Renewal {
 
 impl fmt::Debug for Renewal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Renewal")
-            .field("live", &self.live)
-            .finish_non_exhaustive()
+        f.debug_struct("Renewal").field("live", &self.live).finish_non_exhaustive()
     }
 }
 
@@ -241,19 +224,14 @@ impl Renewal {
     ) -> Result<wire::RenewResponse, RenewError> {
         let mut managers = self.desired.borrow().managers.clone();
         managers.shuffle(rng);
-        let rest = self
-            .configured
-            .iter()
-            .filter(|addr| !managers.contains(addr));
+        let rest = self.configured.iter().filter(|addr| !managers.contains(addr));
         let rest: Vec<_> = rest.copied().collect();
         managers.extend(rest);
         let limit = REQUEST_TIMEOUT.min(lifetime(&self.live.current()) / 4);
         let mut last = RenewError::NoManager;
         for addr in managers {
             let mut client = CaClient::new((self.dial)(addr));
-            let request = wire::RenewRequest {
-                csr_der: csr_der.clone(),
-            };
+            let request = wire::RenewRequest { csr_der: csr_der.clone() };
             let reason = match timeout(limit, client.renew(request)).await {
                 Ok(Ok(response)) => return Ok(response.into_inner()),
                 Ok(Err(status)) => status_message(&status),
@@ -273,10 +251,7 @@ fn lifetime(held: &Credentials) -> Duration {
 
 /// Applies a newer policy, and returns true if it was one.
 pub(super) fn learn(known: &mut Option<Policy>, said: Policy) -> bool {
-    if known
-        .as_ref()
-        .is_some_and(|known| known.version >= said.version)
-    {
+    if known.as_ref().is_some_and(|known| known.version >= said.version) {
         return false;
     }
     *known = Some(said);

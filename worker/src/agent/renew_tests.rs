@@ -3,29 +3,19 @@ use crate::fixture::node_id;
 use std::time::SystemTime;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use tonic::transport::Endpoint;
-use tonic::transport::Server;
-use weft_pki::NodeIdentity;
-use weft_pki::Root;
-use weft_proto::ClusterId;
-use weft_proto::Role;
+use tonic::transport::{Endpoint, Server};
+use tonic::{Request, Response, Status};
+use weft_pki::{NodeIdentity, Root};
 use weft_proto::time::SystemClock;
-use wire::ca_server::Ca;
-use wire::ca_server::CaServer;
+use weft_proto::{ClusterId, Role};
+use wire::ca_server::{Ca, CaServer};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 struct FakeCa(Root);
 
 fn identity(root: &Root) -> NodeIdentity {
-    NodeIdentity {
-        cluster: root.cert().cluster(),
-        role: Role::Worker,
-        node: node_id(),
-    }
+    NodeIdentity { cluster: root.cert().cluster(), role: Role::Worker, node: node_id() }
 }
 
 fn credentials(root: &Root, at: SystemTime) -> Credentials {

@@ -1,38 +1,24 @@
 //! Runs one session with one manager: heartbeats, assignments, status reports, logs and traces.
 
-use crate::agent::Agent;
-use crate::agent::NodeAssignment;
-use crate::agent::Outbox;
-use crate::agent::RevisionCheck;
 use crate::agent::access::AccessStreams;
-use crate::agent::check_revision;
 use crate::agent::logs::LogSubscriptions;
 use crate::agent::renew::learn;
-use crate::agent::status_message;
 use crate::agent::trace::RunningTraces;
-use crate::describe::ipv4_nets;
-use crate::describe::ipv6_addrs;
+use crate::agent::{Agent, NodeAssignment, Outbox, RevisionCheck, check_revision, status_message};
+use crate::describe::{ipv4_nets, ipv6_addrs};
 use crate::desired::Desired;
 use crate::keys::KeyTable;
-use crate::runtime::engine::ImageAnswer;
-use crate::runtime::engine::ImageQuestion;
+use crate::runtime::engine::{ImageAnswer, ImageQuestion};
 use crate::volumes::VolumeRemovals;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
-use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::MissedTickBehavior;
-use tokio::time::sleep_until;
-use tokio::time::timeout;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, MissedTickBehavior, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
-use tracing::debug;
-use tracing::info;
-use tracing::warn;
+use tracing::{debug, info, warn};
 use weft_pki::renewal::Policy;
 use weft_proto::assignment::Assignments;
 use weft_proto::convert::ConvertError;
@@ -194,9 +180,8 @@ impl<'a> Session<'a> {
             let welcome = welcome(&mut down).await?;
             Ok::<_, SessionEnd>((down, welcome))
         };
-        let (mut down, welcome) = timeout(WELCOME_TIMEOUT, begin)
-            .await
-            .map_err(|_| SessionEnd::NoWelcome)??;
+        let (mut down, welcome) =
+            timeout(WELCOME_TIMEOUT, begin).await.map_err(|_| SessionEnd::NoWelcome)??;
         self.named = addresses(&welcome.manager_addrs);
         let period = heartbeat_period(&welcome);
         info!(manager = %addr, ?period, "session with this manager");
@@ -335,9 +320,7 @@ impl<'a> Session<'a> {
             }
             Some(Down::Standing(standing)) => {
                 if let Some(standing) = NodeAssignment::read(standing) {
-                    self.agent
-                        .membership
-                        .send_if_modified(|known| known.learn(standing));
+                    self.agent.membership.send_if_modified(|known| known.learn(standing));
                 }
                 Ok(())
             }
@@ -394,11 +377,7 @@ impl<'a> Session<'a> {
             Some(known) => known.after(step),
         };
         if known.revision < self.agent.desired.borrow().revision {
-            self.successor = Some(Successor {
-                known: Some(known),
-                keys,
-                ..successor
-            });
+            self.successor = Some(Successor { known: Some(known), keys, ..successor });
             return Ok(());
         }
         self.synced = true;
@@ -417,17 +396,12 @@ impl<'a> Session<'a> {
     fn apply(&mut self, step: Assignments) -> Result<(), SessionEnd> {
         let present = Arc::clone(&self.agent.desired.borrow());
         match check_revision(&present, &step, self.synced) {
-            RevisionCheck::ManagerBehind => Err(SessionEnd::Behind {
-                theirs: step.revision,
-                ours: present.revision,
-            }),
+            RevisionCheck::ManagerBehind => {
+                Err(SessionEnd::Behind { theirs: step.revision, ours: present.revision })
+            }
             RevisionCheck::NoSnapshot => Err(SessionEnd::OutOfOrder),
             RevisionCheck::Stale => {
-                warn!(
-                    theirs = step.revision,
-                    ours = present.revision,
-                    "ignored an old change"
-                );
+                warn!(theirs = step.revision, ours = present.revision, "ignored an old change");
                 Ok(())
             }
             RevisionCheck::Accept => {
@@ -444,11 +418,7 @@ impl<'a> Session<'a> {
                     // only sent while the cluster's state changes.
                     self.answers |= delta;
                 } else {
-                    debug!(
-                        revision = next.revision,
-                        tasks = next.tasks.len(),
-                        "assigned"
-                    );
+                    debug!(revision = next.revision, tasks = next.tasks.len(), "assigned");
                     self.agent.desired.send_replace(Arc::new(next));
                 }
                 Ok(())
@@ -476,9 +446,7 @@ impl<'a> Session<'a> {
         up: &mpsc::Sender<wire::AgentMessage>,
     ) -> Result<(), SessionEnd> {
         let now = outbox.borrow().clone();
-        let fresh = now
-            .iter()
-            .filter(|(task, status)| self.sent.get(*task) != Some(*status));
+        let fresh = now.iter().filter(|(task, status)| self.sent.get(*task) != Some(*status));
         let tasks: Vec<_> = fresh
             .map(|(task, status)| wire::TaskReport {
                 task_id: task.to_string(),
@@ -531,9 +499,7 @@ async fn ask_about_images(
 }
 
 fn heartbeat(applied: &watch::Receiver<u64>) -> Up {
-    Up::Heartbeat(wire::Heartbeat {
-        applied_revision: *applied.borrow(),
-    })
+    Up::Heartbeat(wire::Heartbeat { applied_revision: *applied.borrow() })
 }
 
 fn certificate(node_certificate: &mut watch::Receiver<NodeCertificate>) -> Up {

@@ -1,49 +1,33 @@
 //! Runs sessions one after the other and moves them between managers without a gap (failover,
 //! rebalancing).
 
-use crate::agent::Managers;
-use crate::agent::Membership;
-use crate::agent::Outbox;
-use crate::agent::Tracer;
 use crate::agent::access::AccessStreams;
-use crate::agent::session::Session;
-use crate::agent::session::SessionControl;
-use crate::agent::session::SessionEnd;
-use crate::agent::session::Successor;
+use crate::agent::session::{Session, SessionControl, SessionEnd, Successor};
+use crate::agent::{Managers, Membership, Outbox, Tracer};
 use crate::desired::Desired;
 use crate::keys::KeyTable;
 use crate::runtime::Runtime;
-use crate::runtime::engine::ImageLink;
-use crate::runtime::engine::ImageSupport;
+use crate::runtime::engine::{ImageLink, ImageSupport};
 use crate::volumes::VolumeLink;
-use rand::Rng;
-use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
-use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
-use tracing::debug;
-use tracing::info;
-use tracing::warn;
+use tracing::{debug, info, warn};
 use weft_pki::renewal::Policy;
-use weft_proto::NodeId;
 use weft_proto::key::TunnelKey;
 use weft_proto::metrics::OpenCount;
-use weft_proto::object::NodeCertificate;
-use weft_proto::object::NodeDescription;
+use weft_proto::object::{NodeCertificate, NodeDescription};
 use weft_proto::time::Clock;
-use weft_proto::wire;
+use weft_proto::{NodeId, wire};
 
 /// Minimum duration of a session that counts as working. One that ends sooner is a failed attempt,
 /// so that a manager whose every session breaks at once is not tried ten times a second.
@@ -157,17 +141,10 @@ impl Agent {
                 () = shutdown.cancelled() => return,
                 past = self.hold(addr, &access, &mut rng) => past,
             };
-            let EndedSession {
-                addr,
-                synced,
-                begun_at,
-                named,
-                ended,
-            } = past;
+            let EndedSession { addr, synced, begun_at, named, ended } = past;
             self.managers.learn(&named);
             if let SessionEnd::Removed(why) = &ended {
-                self.membership
-                    .send_replace(Membership::Removed(why.clone()));
+                self.membership.send_replace(Membership::Removed(why.clone()));
             }
             // The same failure of the same manager is logged once.
             let reason = ended.to_string();
@@ -272,13 +249,7 @@ impl Agent {
         let mut session = Session::new(self, control, successor);
         let begun_at = Instant::now();
         let ended = session.run(addr).await;
-        EndedSession {
-            addr,
-            synced: session.synced,
-            begun_at,
-            named: session.named,
-            ended,
-        }
+        EndedSession { addr, synced: session.synced, begun_at, named: session.named, ended }
     }
 }
 

@@ -3,10 +3,7 @@
 use super::*;
 
 fn move_to(manager: &FakeManager) -> Down {
-    Down::Move(wire::Move {
-        manager_addrs: vec![manager.addr.to_string()],
-        within_ms: 1,
-    })
+    Down::Move(wire::Move { manager_addrs: vec![manager.addr.to_string()], within_ms: 1 })
 }
 
 #[tokio::test]

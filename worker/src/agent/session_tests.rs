@@ -1,47 +1,26 @@
 use super::*;
-use crate::agent::Hello;
-use crate::agent::Managers;
-use crate::agent::Membership;
-use crate::agent::NodeSnapshot;
-use crate::agent::Tracer;
-use crate::agent::fake_manager::CEILING;
-use crate::agent::fake_manager::FakeManager;
-use crate::agent::fake_manager::ManagerSession;
+use crate::agent::fake_manager::{CEILING, FakeManager, ManagerSession};
+use crate::agent::{Hello, Managers, Membership, NodeSnapshot, Tracer};
 use crate::desired::Desired;
-use crate::fixture::desired;
-use crate::fixture::node_id;
-use crate::fixture::status;
-use crate::fixture::task;
-use crate::fixture::task_id;
-use crate::fixture::tunnel_key;
+use crate::fixture::{desired, node_id, status, task, task_id, tunnel_key};
 use crate::keys::KeyTable;
-use crate::runtime::Runtime;
-use crate::runtime::TaskLaunch;
-use crate::runtime::engine::ImageLink;
-use crate::runtime::engine::ImageQuestion;
-use crate::runtime::engine::ImageSupport;
+use crate::runtime::engine::{ImageLink, ImageQuestion, ImageSupport};
 use crate::runtime::fake::FakeRuntime;
+use crate::runtime::{Runtime, TaskLaunch};
 use crate::volumes::VolumeLink;
 use bytes::Bytes;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Endpoint;
 use weft_proto::NodeId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::EpochsRecord;
-use weft_proto::assignment::TunnelRecord;
+use weft_proto::assignment::{Assignment, EpochsRecord, TunnelRecord};
 use weft_proto::key::SecretKey;
 use weft_proto::metrics::OpenCount;
 use weft_proto::object::Fingerprint;
 use weft_proto::spec::Protocol;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Clock;
-use weft_proto::trace::ConnectionQuery;
-use weft_proto::trace::NameAnswer;
-use weft_proto::trace::PortQuery;
-use weft_proto::trace::PortTrace;
-use weft_proto::trace::Trace;
+use weft_proto::trace::{ConnectionQuery, NameAnswer, PortQuery, PortTrace, Trace};
 
 struct Node {
     desired: watch::Receiver<Arc<Desired>>,
@@ -168,9 +147,7 @@ impl Node {
     }
 
     async fn reaches(&mut self, revision: u64) -> Arc<Desired> {
-        let reached = self
-            .desired
-            .wait_for(|desired| desired.revision == revision);
+        let reached = self.desired.wait_for(|desired| desired.revision == revision);
         let reached = timeout(CEILING, reached).await.expect("in time");
         Arc::clone(&reached.unwrap())
     }
@@ -223,13 +200,9 @@ async fn keys_are_held_acknowledged_in_every_session_and_never_saved() {
     let node = Node::start(None, vec![manager.addr]);
     let mut session = manager.session().await;
     session.welcome().await;
-    session
-        .say(Down::Assignments((&keys(true, 1, 1)).into()))
-        .await;
+    session.say(Down::Assignments((&keys(true, 1, 1)).into())).await;
     assert_eq!(held(&mut session).await, 1);
-    session
-        .say(Down::Assignments((&keys(false, 1, 2)).into()))
-        .await;
+    session.say(Down::Assignments((&keys(false, 1, 2)).into())).await;
     assert_eq!(held(&mut session).await, 2);
     let table = Arc::clone(&node.keys.borrow());
     assert_eq!(table.epochs.active, 1);
@@ -241,9 +214,7 @@ async fn keys_are_held_acknowledged_in_every_session_and_never_saved() {
     drop(session);
     let mut session = manager.session().await;
     session.welcome().await;
-    session
-        .say(Down::Assignments((&keys(true, 1, 2)).into()))
-        .await;
+    session.say(Down::Assignments((&keys(true, 1, 2)).into())).await;
     assert_eq!(held(&mut session).await, 2, "the new session knows nothing");
 }
 
@@ -300,11 +271,7 @@ async fn it_moves_to_another_manager_when_its_own_dies_and_says_everything_again
     drop((one, session));
     let died = Instant::now();
     let mut session = two.session().await;
-    assert!(
-        died.elapsed() < Duration::from_secs(1),
-        "{:?}",
-        died.elapsed()
-    );
+    assert!(died.elapsed() < Duration::from_secs(1), "{:?}", died.elapsed());
     session.welcome().await;
     session.snapshot(4, [task(1)]).await;
     session.told(task_id(1), TaskState::Running).await;
@@ -383,9 +350,7 @@ async fn what_it_is_to_be_is_passed_on_and_so_is_its_removal_but_no_other_refusa
     let heard = timeout(CEILING, membership.wait_for(|told| *told == member)).await;
     heard.unwrap().unwrap();
 
-    session
-        .refuse(tonic::Status::permission_denied("not now"))
-        .await;
+    session.refuse(tonic::Status::permission_denied("not now")).await;
     let session = manager.session().await;
     assert_eq!(*node.membership.borrow(), member);
     session.refuse(weft_pki::removed_status("gone")).await;
@@ -416,9 +381,7 @@ async fn it_learns_managers_from_a_manager() {
     session.welcome().await;
     let mut known = desired(3, []);
     known.managers = vec![one.addr, two.addr];
-    session
-        .say(Down::Assignments((&known.to_snapshot()).into()))
-        .await;
+    session.say(Down::Assignments((&known.to_snapshot()).into())).await;
     node.reaches(3).await;
     drop((one, session));
     two.session().await;
@@ -457,10 +420,7 @@ async fn output_of_a_task_is_sent_to_whom_asked() {
     let chunk = session.logs().await;
     assert_eq!((chunk.subscription, chunk.end), (7, false));
     let line = &chunk.lines[0];
-    assert_eq!(
-        (line.line.as_slice(), line.task_name.as_str()),
-        (&b"hello"[..], "web.1")
-    );
+    assert_eq!((line.line.as_slice(), line.task_name.as_str()), (&b"hello"[..], "web.1"));
     assert_eq!((line.at_ms, line.stderr), (5, true));
     let chunk = session.logs().await;
     assert!(chunk.end && chunk.lines.is_empty());
@@ -509,10 +469,7 @@ async fn output_is_sent_in_the_order_of_time_as_fast_as_it_is_read() {
     let last: Vec<i64> = times(&session.logs().await);
     assert_eq!(last, [47, 48, 49, 50]);
     assert!(session.logs().await.end);
-    let credit = wire::LogCredit {
-        subscription: 7,
-        chunks: 1,
-    };
+    let credit = wire::LogCredit { subscription: 7, chunks: 1 };
     session.say(Down::LogCredit(credit)).await;
     let rest: Vec<i64> = times(&session.logs().await);
     assert_eq!(rest, (103..203).collect::<Vec<_>>());
@@ -527,11 +484,7 @@ async fn a_connection_is_followed_for_the_manager_that_asks() {
     session.welcome().await;
     session.snapshot(4, [task(1)]).await;
     node.reaches(4).await;
-    let order = ConnectionQuery {
-        task: task_id(1),
-        name: "web".to_owned(),
-        port: None,
-    };
+    let order = ConnectionQuery { task: task_id(1), name: "web".to_owned(), port: None };
     // An invalid request does not end the session.
     let nonsense = wire::TraceRequest::default();
     session.say(Down::Trace(nonsense)).await;
@@ -546,11 +499,7 @@ async fn a_connection_is_followed_for_the_manager_that_asks() {
     assert_eq!(trace.applied, 4);
     assert_eq!(trace.answer, NameAnswer::Failed("web".to_owned()));
 
-    let order = PortQuery {
-        protocol: Protocol::Tcp,
-        port: 8080,
-        called: true,
-    };
+    let order = PortQuery { protocol: Protocol::Tcp, port: 8080, called: true };
     session.say(Down::Trace(order.with_id(4))).await;
     let report = loop {
         if let Up::Trace(report) = session.next().await {
@@ -568,10 +517,7 @@ async fn a_manager_says_which_images_have_to_stay() {
     let node = Node::start(None, vec![manager.addr]);
     let images = ["old:1", "web:1"].map(str::to_owned);
     // Before there is a session.
-    node.images.question.send_replace(ImageQuestion {
-        number: 1,
-        images: images.into(),
-    });
+    node.images.question.send_replace(ImageQuestion { number: 1, images: images.into() });
     let mut session = manager.session().await;
     session.welcome().await;
     let question = loop {

@@ -9,11 +9,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tracing::warn;
-use weft_proto::trace::ConnectionQuery;
-use weft_proto::trace::PortQuery;
-use weft_proto::trace::PortTrace;
-use weft_proto::trace::Trace;
-use weft_proto::trace::TraceQuery;
+use weft_proto::trace::{ConnectionQuery, PortQuery, PortTrace, Trace, TraceQuery};
 use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind;
 
@@ -53,11 +49,7 @@ pub(super) struct RunningTraces {
 
 impl RunningTraces {
     pub(super) fn new(tracer: Arc<dyn Tracer>, up: mpsc::Sender<wire::AgentMessage>) -> Self {
-        RunningTraces {
-            tracer,
-            up,
-            running: JoinSet::new(),
-        }
+        RunningTraces { tracer, up, running: JoinSet::new() }
     }
 
     /// Starts a trace. A refused request gets no reply: the manager times out.
@@ -80,10 +72,7 @@ impl RunningTraces {
                 TraceQuery::Connection(order) => (&tracer.trace(order, &known).await).into(),
                 TraceQuery::Port(order) => (&tracer.trace_port(order, &known).await).into(),
             };
-            let report = wire::TraceReport {
-                id,
-                trace: Some(trace),
-            };
+            let report = wire::TraceReport { id, trace: Some(trace) };
             let kind = Some(Kind::Trace(report));
             // The session is over if this fails.
             let _ = up.send(wire::AgentMessage { kind }).await;

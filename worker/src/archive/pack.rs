@@ -1,18 +1,12 @@
 //! Packs a file or directory into a tar archive.
 
-use std::fs;
-use std::fs::File;
-use std::fs::Metadata;
-use std::io;
-use std::io::Read;
-use std::io::Write;
+use std::fs::{File, Metadata};
+use std::io::{Read, Write};
 use std::os::unix::fs::FileTypeExt;
-use std::path::Path;
-use std::path::PathBuf;
-use tar::Builder;
-use tar::Header;
-use weft_proto::access::CopySource;
-use weft_proto::access::SourceKind;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+use tar::{Builder, Header};
+use weft_proto::access::{CopySource, SourceKind};
 
 /// Describes a path that is to be copied: `DIR/.` means what is in the directory.
 ///
@@ -32,14 +26,8 @@ pub fn describe(path: &Path) -> io::Result<CopySource> {
         None => path.canonicalize()?.file_name().map(ToOwned::to_owned),
     };
     match name {
-        Some(name) => Ok(CopySource {
-            kind,
-            name: name.to_string_lossy().into_owned(),
-        }),
-        None => Ok(CopySource {
-            kind: SourceKind::Contents,
-            name: String::new(),
-        }),
+        Some(name) => Ok(CopySource { kind, name: name.to_string_lossy().into_owned() }),
+        None => Ok(CopySource { kind: SourceKind::Contents, name: String::new() }),
     }
 }
 

@@ -1,11 +1,8 @@
 //! Decides where a copy goes, as `docker cp` does.
 
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
-use weft_proto::access::CopySource;
-use weft_proto::access::SourceKind;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+use weft_proto::access::{CopySource, SourceKind};
 
 /// What is at the destination before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,13 +81,8 @@ mod tests {
 
     #[test]
     fn copies_go_where_docker_puts_them() {
-        use Existing::Directory;
-        use Existing::File;
-        use Existing::Nothing;
-        let source = |kind| CopySource {
-            kind,
-            name: "a".to_owned(),
-        };
+        use Existing::{Directory, File, Nothing};
+        let source = |kind| CopySource { kind, name: "a".to_owned() };
         let to = |kind, destination: &str, existing| {
             place(destination, existing, &source(kind)).map_err(|error| error.to_string())
         };

@@ -3,15 +3,11 @@
 use super::*;
 use std::fs;
 use std::fs::Permissions;
-use std::os::unix::fs::MetadataExt;
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
-use std::time::Duration;
-use std::time::SystemTime;
-use tar::EntryType;
-use tar::Header;
+use std::time::{Duration, SystemTime};
+use tar::{EntryType, Header};
 
 fn packed(path: &Path, prefix: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -44,16 +40,10 @@ fn directories_arrive_with_modes_times_and_links() {
     }
     copy(&from, &to);
     assert_eq!(fs::read_to_string(to.join("link/file")).unwrap(), "text");
-    assert_eq!(
-        fs::read_link(to.join("link")).unwrap(),
-        Path::new("closed/deep")
-    );
+    assert_eq!(fs::read_link(to.join("link")).unwrap(), Path::new("closed/deep"));
     let tool = fs::metadata(to.join("tool")).unwrap();
     assert_eq!(tool.mode() & 0o7777, 0o755, "without setuid");
-    assert_eq!(
-        fs::metadata(to.join("closed")).unwrap().mode() & 0o777,
-        0o555
-    );
+    assert_eq!(fs::metadata(to.join("closed")).unwrap().mode() & 0o777, 0o555);
     for name in [".", "closed", "tool"] {
         let modified = fs::metadata(to.join(name)).unwrap().modified();
         assert_eq!(modified.unwrap(), then, "{name}");
@@ -86,9 +76,7 @@ fn names_in_an_archive_for_others_begin_with_the_prefix() {
     let bytes = packed(dir.path(), "etc");
     let mut archive = tar::Archive::new(bytes.as_slice());
     let names = archive.entries().unwrap();
-    let names: Vec<_> = names
-        .map(|entry| entry.unwrap().path().unwrap().into_owned())
-        .collect();
+    let names: Vec<_> = names.map(|entry| entry.unwrap().path().unwrap().into_owned()).collect();
     assert_eq!(names, [Path::new("etc"), Path::new("etc/file")]);
 }
 
@@ -128,10 +116,8 @@ fn no_archive_writes_outside_of_its_destination() {
         let placement = Placement::Directory(to.clone());
         let refused = unpack(hostile(&entries).as_slice(), &placement, Unpack::default());
         assert!(refused.is_err(), "{entries:?}");
-        let mut outside: Vec<_> = fs::read_dir(dir.path())
-            .unwrap()
-            .map(|entry| entry.unwrap().file_name())
-            .collect();
+        let mut outside: Vec<_> =
+            fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         outside.sort();
         assert_eq!(outside, ["precious", "to"], "{entries:?}");
         assert!(!Path::new("/tmp/weft-outside").exists());
@@ -154,10 +140,7 @@ fn a_file_that_is_a_directory_or_a_foreign_link_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let to = dir.path().join("to");
     let placement = Placement::File(to.clone());
-    for entry in [
-        (EntryType::Directory, "a", ""),
-        (EntryType::Link, "a", "/etc/passwd"),
-    ] {
+    for entry in [(EntryType::Directory, "a", ""), (EntryType::Link, "a", "/etc/passwd")] {
         let refused = unpack(hostile(&[entry]).as_slice(), &placement, Unpack::default());
         assert!(refused.is_err() && !to.exists(), "{entry:?}");
     }
@@ -174,18 +157,13 @@ fn a_copy_that_breaks_off_leaves_what_was_there() {
     }
     let file = packed(&from.join("file"), "");
     let directory = packed(&from, "");
-    for (whole, placement) in [
-        (file, Placement::File(to.join("file"))),
-        (directory, Placement::Directory(to.clone())),
-    ] {
+    for (whole, placement) in
+        [(file, Placement::File(to.join("file"))), (directory, Placement::Directory(to.clone()))]
+    {
         let cut = &whole[..whole.len() / 2];
         assert!(unpack(cut, &placement, Unpack::default()).is_err());
         assert_eq!(fs::read_to_string(to.join("file")).unwrap(), "old");
-        assert_eq!(
-            fs::read_dir(&to).unwrap().count(),
-            1,
-            "nothing else is left"
-        );
+        assert_eq!(fs::read_dir(&to).unwrap().count(), 1, "nothing else is left");
         unpack(whole.as_slice(), &placement, Unpack::default()).unwrap();
         assert_eq!(fs::read(to.join("file")).unwrap().len(), 6_000);
         fs::write(to.join("file"), "old").unwrap();

@@ -2,23 +2,14 @@
 //! written beside their places, so a copy that breaks off leaves what was there.
 
 use super::Placement;
-use std::fs;
-use std::fs::File;
-use std::fs::FileTimes;
-use std::fs::Permissions;
-use std::io;
+use std::fs::{File, FileTimes, Permissions};
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Component;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::SystemTime;
-use tar::Archive;
-use tar::Entry;
-use tar::EntryType;
+use std::path::{Component, Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
+use std::{fs, io};
+use tar::{Archive, Entry, EntryType};
 
 /// What is unpacked beside directories: no devices and pipes, and nothing unknown.
 const UNPACKED: [EntryType; 5] = [
@@ -188,9 +179,7 @@ fn place_inside(entry: &Entry<'_, impl Read>, root: &Path) -> io::Result<PathBuf
 
 fn leads_out(entry: &Entry<'_, impl Read>) -> io::Error {
     let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-    invalid(format!(
-        "the archive contains {name:?}, which leads out of it"
-    ))
+    invalid(format!("the archive contains {name:?}, which leads out of it"))
 }
 
 fn is_root(entry: &Entry<'_, impl Read>) -> io::Result<bool> {

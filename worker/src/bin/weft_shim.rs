@@ -13,10 +13,7 @@ fn main() -> ExitCode {
     weft_worker::runtime::shim::main(args, real_now)
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the edge of the program: here the clock is chosen"
-)]
+#[expect(clippy::disallowed_methods, reason = "the edge of the program: here the clock is chosen")]
 fn real_now() -> SystemTime {
     SystemTime::now()
 }

@@ -1,7 +1,6 @@
 //! Defines the configuration of the data plane, and the errors of opening it.
 
-use crate::dns::NamesOfTasks;
-use crate::dns::ResolvConf;
+use crate::dns::{NamesOfTasks, ResolvConf};
 use crate::encryption::EncryptionConfig;
 use crate::peers::PeerHealth;
 use std::io;

@@ -2,18 +2,15 @@
 //! applied last.
 
 use crate::dns::Upstreams;
-use crate::network::NetworkError;
-use crate::network::node_networks::Overlay;
-use crate::network::node_networks::TaskNet;
+use crate::network::node_networks::{Overlay, TaskNet};
 use crate::network::overlay::OverlayDevices;
-use crate::network::task;
 use crate::network::task::Resolver;
+use crate::network::{NetworkError, task};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_kernel::netns::Netns;
-use weft_proto::NetworkId;
-use weft_proto::TaskId;
 use weft_proto::object::VipBackend;
+use weft_proto::{NetworkId, TaskId};
 
 #[derive(Debug)]
 pub(super) struct OverlayHandle {

@@ -7,8 +7,7 @@ use std::future::Future;
 use std::net::IpAddr;
 use weft_kernel::netlink::Netlink;
 use weft_kernel::netns::Netns;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
+use weft_proto::{NodeId, TaskId};
 
 /// The network that carries the routing mesh's packets between nodes.
 #[derive(Clone, Debug)]

@@ -7,21 +7,14 @@ mod ingress;
 mod plane;
 mod retained;
 
-pub use config::CHECK_EVERY;
-pub use config::DataPlaneConfig;
-pub use config::OpenError;
-pub use ingress::IngressPlane;
-pub use ingress::MeshUnderlay;
-pub use ingress::NoIngress;
-pub use ingress::TunnelUnderlay;
+pub use config::{CHECK_EVERY, DataPlaneConfig, OpenError};
+pub use ingress::{IngressPlane, MeshUnderlay, NoIngress, TunnelUnderlay};
 pub use plane::DataPlane;
 
-pub use crate::network::task::vip::NoBackend;
-pub use crate::network::task::vip::VipChoice;
+pub use crate::network::task::vip::{NoBackend, VipChoice};
 
 use crate::desired::Desired;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::path::PathBuf;
 use weft_proto::TaskId;

@@ -2,12 +2,10 @@
 //! cluster has already deleted them.
 
 use crate::desired::Desired;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use weft_proto::NetworkId;
-use weft_proto::TaskId;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::assignment::NetworkRecord;
 use weft_proto::object::Task;
+use weft_proto::{NetworkId, TaskId};
 
 /// The active tasks and their networks, as last assigned.
 #[derive(Debug, Default)]
@@ -21,16 +19,11 @@ impl RetainedTasks {
     pub(super) fn update(&mut self, desired: &Desired, active: &BTreeSet<TaskId>) {
         self.tasks.retain(|id, _| active.contains(id));
         let told = desired.tasks.iter().filter(|(id, _)| active.contains(id));
-        self.tasks
-            .extend(told.map(|(id, task)| (*id, task.clone())));
+        self.tasks.extend(told.map(|(id, task)| (*id, task.clone())));
         let attached = self.tasks.values().flat_map(|task| &task.spec.networks);
         let needed: BTreeSet<_> = attached.map(|network| network.id).collect();
         self.networks.retain(|id, _| needed.contains(id));
-        let told = desired
-            .networks
-            .iter()
-            .filter(|(id, _)| needed.contains(id));
-        self.networks
-            .extend(told.map(|(id, network)| (*id, network.clone())));
+        let told = desired.networks.iter().filter(|(id, _)| needed.contains(id));
+        self.networks.extend(told.map(|(id, network)| (*id, network.clone())));
     }
 }

@@ -65,9 +65,7 @@ pub(super) fn next(key: Option<&LocalKey>, journal: &[u8], at: usize) -> Next {
         return if blank { Next::Torn } else { Next::Damaged };
     }
     let length = usize::try_from(u32::from_le_bytes(length)).unwrap_or(usize::MAX);
-    let message = rest
-        .get(..length)
-        .and_then(|body| open(key, context(before), body));
+    let message = rest.get(..length).and_then(|body| open(key, context(before), body));
     match message {
         Some(message) => Next::Message(message, at + HEADER + length),
         // Frames are written one after the other, each when the one before is on disk.

@@ -1,9 +1,7 @@
 //! Tests of the saved assignments.
 
 use super::*;
-use crate::fixture::desired;
-use crate::fixture::routed;
-use crate::fixture::task;
+use crate::fixture::{desired, routed, task};
 use std::process::Command;
 use weft_proto::SecretOrConfigId;
 use weft_proto::assignment::SecretOrConfigRecord;
@@ -99,11 +97,7 @@ fn what_was_sealed_opens_with_its_key_only_and_a_plain_file_is_read_as_it_is() {
 
 /// Saves three revisions, and returns the file after each.
 fn three(db: &Db) -> ([Desired; 3], [Vec<u8>; 3]) {
-    let states = [
-        desired(1, [task(1)]),
-        desired(2, [task(1), task(2)]),
-        desired(3, [task(2)]),
-    ];
+    let states = [desired(1, [task(1)]), desired(2, [task(1), task(2)]), desired(3, [task(2)])];
     let files = states.each_ref().map(|state| {
         save(db, state);
         fs::read(db.file()).unwrap()
@@ -196,22 +190,15 @@ fn after_a_full_disk_everything_is_saved_again() {
 #[test]
 fn the_file_of_a_release_is_read_and_then_replaced() {
     let dir = tempfile::tempdir().unwrap();
-    let state = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../tests/released/v1/worker.tar.gz"
-    );
+    let state = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/released/v1/worker.tar.gz");
     let mut tar = Command::new("tar");
-    tar.args(["--no-same-owner", "-xzf", state, "-C"])
-        .arg(dir.path());
+    tar.args(["--no-same-owner", "-xzf", state, "-C"]).arg(dir.path());
     assert!(tar.status().unwrap().success());
     let key = fs::read_to_string(dir.path().join("agent.key")).unwrap();
     let db = Db::new(dir.path()).sealed_with(LocalKey::parse(&key));
     assert!(fs::read(db.file()).unwrap().starts_with(&released::SEALED));
     let mut known = db.load().unwrap().unwrap();
-    let services = known
-        .tasks
-        .values()
-        .map(|task| task.service_name.to_string());
+    let services = known.tasks.values().map(|task| task.service_name.to_string());
     assert!(services.collect::<Vec<_>>().contains(&"cache".to_owned()));
     known.revision += 1;
     save(&db, &known);
@@ -266,9 +253,7 @@ fn the_data_of_secrets_is_on_no_disk_and_that_of_configs_comes_back() {
         assert!(!bytes.windows(7).any(|part| part == b"hunter2"));
         let loaded = db.load().unwrap().unwrap();
         let mut configs = all.clone();
-        configs
-            .secrets_and_configs
-            .retain(|_, record| record.kind == SecretOrConfigKind::Config);
+        configs.secrets_and_configs.retain(|_, record| record.kind == SecretOrConfigKind::Config);
         assert_eq!(loaded, configs);
     }
 }

@@ -1,21 +1,13 @@
 //! Decides how to answer a DNS packet, and encodes messages within the client's size limit. Pure.
 
 use hickory_proto::ProtoError;
-use hickory_proto::op::Edns;
-use hickory_proto::op::Header;
-use hickory_proto::op::Message;
-use hickory_proto::op::MessageType;
-use hickory_proto::op::Metadata;
-use hickory_proto::op::OpCode;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::op::emit_message_parts;
+use hickory_proto::op::{
+    Edns, Header, Message, MessageType, Metadata, OpCode, ResponseCode, emit_message_parts,
+};
 use hickory_proto::rr::DNSClass;
-use hickory_proto::serialize::binary::BinDecodable;
-use hickory_proto::serialize::binary::BinDecoder;
-use hickory_proto::serialize::binary::BinEncoder;
+use hickory_proto::serialize::binary::{BinDecodable, BinDecoder, BinEncoder};
 
-use super::table::DnsTable;
-use super::table::Outcome;
+use super::table::{DnsTable, Outcome};
 
 /// Largest UDP answer to a client without EDNS, in bytes (RFC 1035 s.4.2.1).
 const PLAIN_UDP_LIMIT: u16 = 512;
@@ -169,10 +161,7 @@ fn emit(message: &Message, limit: u16, out: &mut Vec<u8>) -> Result<(usize, bool
         None,
         &mut encoder,
     )?;
-    Ok((
-        usize::from(header.counts.answers),
-        header.metadata.truncation,
-    ))
+    Ok((usize::from(header.counts.answers), header.metadata.truncation))
 }
 
 fn empty_reply(request: &Message) -> Message {

@@ -4,15 +4,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hickory_proto::ProtoError;
-use hickory_proto::rr::LowerName;
-use hickory_proto::rr::Name;
 use hickory_proto::rr::rdata::SRV;
+use hickory_proto::rr::{LowerName, Name};
 use ipnet::IpNet;
 
 use super::DEFAULT_TTL_SECONDS;
-use super::table::DnsTable;
-use super::table::Entry;
-use super::table::NetworkNames;
+use super::table::{DnsTable, Entry, NetworkNames};
 
 /// Name that cannot be encoded in DNS. The rest of the table is unaffected; leave the name out.
 #[derive(Debug, thiserror::Error)]
@@ -49,10 +46,7 @@ impl Default for DnsTableBuilder {
 impl DnsTableBuilder {
     /// Returns an empty builder with the default TTL.
     pub fn new() -> Self {
-        let table = NetworkNames {
-            ttl: DEFAULT_TTL_SECONDS,
-            ..NetworkNames::default()
-        };
+        let table = NetworkNames { ttl: DEFAULT_TTL_SECONDS, ..NetworkNames::default() };
         Self { table }
     }
 
@@ -107,10 +101,7 @@ impl DnsTableBuilder {
     pub fn reverse(&mut self, addresses: &[IpAddr], name: &str) -> Result<&mut Self, InvalidName> {
         let target = parse(name)?;
         for &address in addresses {
-            push_new(
-                self.table.reverse.entry(address).or_default(),
-                target.clone(),
-            );
+            push_new(self.table.reverse.entry(address).or_default(), target.clone());
         }
         Ok(self)
     }
@@ -146,10 +137,7 @@ impl DnsTableBuilder {
     /// Returns the names as those of the network `network`. One that cannot be written in DNS is
     /// left out.
     pub fn of_network(self, network: &str) -> NetworkNames {
-        NetworkNames {
-            network: parse(network).ok(),
-            ..self.table
-        }
+        NetworkNames { network: parse(network).ok(), ..self.table }
     }
 
     /// Returns a table of these names alone.
@@ -167,10 +155,7 @@ impl DnsTableBuilder {
 }
 
 fn parse(name: &str) -> Result<Name, InvalidName> {
-    let invalid = |source| InvalidName {
-        name: name.to_owned(),
-        source,
-    };
+    let invalid = |source| InvalidName { name: name.to_owned(), source };
     // A backslash starts an escape sequence in the presentation format: refuse it, rather than
     // serve another name than the written one.
     if name.contains('\\') {

@@ -2,32 +2,21 @@
 //! own namespace.
 
 use std::io;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use hickory_proto::op::Header;
-use hickory_proto::op::MessageType;
-use hickory_proto::op::OpCode;
-use hickory_proto::op::Query;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::serialize::binary::BinDecodable;
-use hickory_proto::serialize::binary::BinDecoder;
+use hickory_proto::op::{Header, MessageType, OpCode, Query, ResponseCode};
+use hickory_proto::serialize::binary::{BinDecodable, BinDecoder};
 use parking_lot::Mutex;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
-use tokio::net::UdpSocket;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::resolv_conf::DNS_PORT;
-use super::resolv_conf::ResolvConf;
+use super::resolv_conf::{DNS_PORT, ResolvConf};
 
 /// Time limits of a forwarded query.
 #[derive(Clone, Copy, Debug)]
@@ -96,10 +85,7 @@ impl Upstreams {
     /// Uses these resolvers always, in this order.
     pub fn fixed(servers: impl IntoIterator<Item = IpAddr>) -> Self {
         let nameservers = servers.into_iter().map(|server| (server, DNS_PORT).into());
-        let conf = ResolvConf {
-            nameservers: nameservers.collect(),
-            ..ResolvConf::default()
-        };
+        let conf = ResolvConf { nameservers: nameservers.collect(), ..ResolvConf::default() };
         Self::new(watch::Sender::new(conf).subscribe())
     }
 
@@ -111,11 +97,7 @@ impl Upstreams {
 
     /// As [`Upstreams::new`], with other time limits.
     pub(super) fn with_patience(node: watch::Receiver<ResolvConf>, patience: Patience) -> Self {
-        Self {
-            node,
-            preferred: Mutex::default(),
-            patience,
-        }
+        Self { node, preferred: Mutex::default(), patience }
     }
 
     /// Asks the resolvers in turn, and takes the first answer, whichever of them it comes from. The
@@ -136,11 +118,7 @@ impl Upstreams {
         let numbered = among.iter().copied().enumerate();
         let mut waiting = numbered.cycle().skip(first).take(among.len());
         let mut refusal = None;
-        let Patience {
-            resend,
-            turn,
-            total,
-        } = self.patience;
+        let Patience { resend, turn, total } = self.patience;
         let all_tries = async {
             let mut asked = FuturesUnordered::new();
             loop {
@@ -176,10 +154,7 @@ impl Upstreams {
         let node = self.node.borrow();
         let mut preferred = self.preferred.lock();
         if preferred.among != node.nameservers {
-            *preferred = Preferred {
-                among: node.nameservers.clone(),
-                first: 0,
-            };
+            *preferred = Preferred { among: node.nameservers.clone(), first: 0 };
         }
         preferred.clone()
     }
@@ -312,11 +287,7 @@ fn accept(bytes: &[u8], id: u16, question: &Query) -> Option<UpstreamAnswer> {
         1 => same_question(&Query::read(&mut decoder).ok()?, question),
         _ => false,
     };
-    echoes.then(|| UpstreamAnswer {
-        bytes: bytes.to_vec(),
-        truncated: metadata.truncation,
-        failed,
-    })
+    echoes.then(|| UpstreamAnswer { bytes: bytes.to_vec(), truncated: metadata.truncation, failed })
 }
 
 fn same_question(answer: &Query, question: &Query) -> bool {

@@ -23,31 +23,14 @@ mod udp;
 #[cfg(test)]
 mod tests;
 
-pub use builder::DnsTableBuilder;
-pub use builder::InvalidName;
-pub use builder::SrvTarget;
-pub use forward::Forwarding;
-pub use forward::Upstreams;
-pub use names::NamesOfTasks;
-pub use names::Outside;
-pub use names::TaskNames;
-pub use names::load_names;
-pub use names::save_names;
+pub use builder::{DnsTableBuilder, InvalidName, SrvTarget};
+pub use forward::{Forwarding, Upstreams};
+pub use names::{NamesOfTasks, Outside, TaskNames, load_names, save_names};
 pub use node_resolvers::NodeResolvers;
-pub use resolv_conf::ResolvConf;
-pub use resolv_conf::host_resolv_conf;
-pub use resolv_conf::task_resolv_conf;
-pub use server::DnsHandle;
-pub use server::DnsServer;
-pub use server::StartError;
-pub use sockets::BindError;
-pub use sockets::Sockets;
-pub use sockets::bind;
-pub use sockets::bind_in;
-pub use table::Answer;
-pub use table::DnsTable;
-pub use table::NetworkNames;
-pub use table::Outcome;
+pub use resolv_conf::{ResolvConf, host_resolv_conf, task_resolv_conf};
+pub use server::{DnsHandle, DnsServer, StartError};
+pub use sockets::{BindError, Sockets, bind, bind_in};
+pub use table::{Answer, DnsTable, NetworkNames, Outcome};
 
 use std::net::Ipv4Addr;
 

@@ -1,13 +1,10 @@
 //! Keeps what the resolvers of a node's tasks answer with in a file. Networks are in it once, however many
 //! tasks they have.
 
-use super::table::DnsTable;
-use super::table::NetworkNames;
+use super::table::{DnsTable, NetworkNames};
 use crate::durable;
-use serde::Deserialize;
-use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io;
 use std::io::BufReader;

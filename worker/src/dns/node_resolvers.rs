@@ -51,11 +51,7 @@ impl NodeResolvers {
             loop {
                 sleep(POLL_INTERVAL).await;
                 let conf = parse(tokio::fs::read_to_string(&self.path).await);
-                empty_for = if conf.nameservers.is_empty() {
-                    empty_for + 1
-                } else {
-                    0
-                };
+                empty_for = if conf.nameservers.is_empty() { empty_for + 1 } else { 0 };
                 if (1..EMPTY_POLLS).contains(&empty_for) {
                     continue;
                 }

@@ -1,10 +1,7 @@
 //! Parses the node's resolv.conf and writes a task's. Pure.
 
 use std::fmt::Write;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::SocketAddrV6;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV6};
 
 use super::RESOLVER_ADDRESS;
 
@@ -29,19 +26,15 @@ impl ResolvConf {
         for line in text.lines() {
             // A comment starts with either character (resolv.conf(5)), in the first column; libc
             // also takes it to end a list of words.
-            let mut words = line
-                .split_whitespace()
-                .take_while(|word| !word.starts_with(['#', ';']));
+            let mut words =
+                line.split_whitespace().take_while(|word| !word.starts_with(['#', ';']));
             match words.next() {
                 Some("nameserver") => {
                     let server = words.next().and_then(|word| nameserver(word, interface));
                     conf.nameservers.extend(server);
                 }
                 Some("search" | "domain") => {
-                    conf.search = words
-                        .filter(|word| is_domain(word))
-                        .map(str::to_owned)
-                        .collect();
+                    conf.search = words.filter(|word| is_domain(word)).map(str::to_owned).collect();
                 }
                 Some(_) | None => {}
             }
@@ -54,8 +47,7 @@ impl ResolvConf {
     #[must_use]
     pub fn or_local(mut self) -> Self {
         if self.nameservers.is_empty() {
-            self.nameservers
-                .push((Ipv4Addr::LOCALHOST, DNS_PORT).into());
+            self.nameservers.push((Ipv4Addr::LOCALHOST, DNS_PORT).into());
         }
         self
     }

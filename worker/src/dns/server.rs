@@ -2,26 +2,19 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::ArcSwap;
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
-use tokio::net::TcpListener;
-use tokio::net::UdpSocket;
+use hickory_proto::op::{Message, ResponseCode};
+use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::answer;
-use super::answer::Decision;
-use super::answer::Transport;
-use super::forward;
+use super::answer::{Decision, Transport};
 use super::forward::Forwarding;
 use super::sockets::Sockets;
 use super::table::DnsTable;
-use super::tcp;
-use super::udp;
+use super::{answer, forward, tcp, udp};
 
 /// Concurrent forwarded queries of one task. Each holds a socket per resolver for up to 9.5 s, so
 /// the limit keeps one task from using up the agent's descriptors. Beyond it the answer is SERVFAIL
@@ -88,10 +81,7 @@ impl DnsServer {
         let mut loops = JoinSet::new();
         loops.spawn(udp::serve(Arc::new(udp), Arc::clone(&responder)));
         loops.spawn(tcp::serve(tcp, responder));
-        Ok(Self {
-            handle: DnsHandle { view },
-            _loops: loops,
-        })
+        Ok(Self { handle: DnsHandle { view }, _loops: loops })
     }
 
     /// Returns a handle for updates.
@@ -145,10 +135,7 @@ impl Responder {
             Decision::Reply(mut reply) => encoded(&mut reply, transport, out),
             Decision::Forward(request) => {
                 let forwarding = view.forwarding.clone();
-                Next::Forward(Pending {
-                    request,
-                    forwarding,
-                })
+                Next::Forward(Pending { request, forwarding })
             }
         }
     }
@@ -162,20 +149,11 @@ impl Responder {
         transport: Transport,
         out: &mut Vec<u8>,
     ) -> bool {
-        let Pending {
-            request,
-            forwarding,
-        } = pending;
-        let answer = match (
-            &forwarding,
-            request.queries.first(),
-            self.forwards.try_acquire(),
-        ) {
+        let Pending { request, forwarding } = pending;
+        let answer = match (&forwarding, request.queries.first(), self.forwards.try_acquire()) {
             (Forwarding::To(upstreams), Some(question), Ok(_permit)) => {
                 let asked = upstreams.ask(packet, question).await;
-                asked
-                    .inspect_err(|error| tracing::debug!(%error, "dns question failed"))
-                    .ok()
+                asked.inspect_err(|error| tracing::debug!(%error, "dns question failed")).ok()
             }
             _ => None,
         };

@@ -1,29 +1,17 @@
 //! Binds the sockets of one task's resolver inside its network namespace.
 
-use std::io;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::SocketAddrV4;
-use std::net::TcpListener;
-use std::net::UdpSocket;
-use std::os::fd::AsFd;
-use std::os::fd::OwnedFd;
-use std::thread;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, UdpSocket};
+use std::os::fd::{AsFd, OwnedFd};
+use std::{io, thread};
 
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
-use nix::sched::CloneFlags;
-use nix::sched::setns;
+use nix::sched::{CloneFlags, setns};
 
-use rustix::net::AddressFamily;
-use rustix::net::SocketFlags;
-use rustix::net::SocketType;
-use rustix::net::socket_with;
-use rustix::net::sockopt::set_socket_reuseaddr;
-use rustix::net::sockopt::set_socket_reuseport;
+use rustix::net::sockopt::{set_socket_reuseaddr, set_socket_reuseport};
+use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 
-use super::RESOLVER_ADDRESS;
-use super::RESOLVER_PORT;
+use super::{RESOLVER_ADDRESS, RESOLVER_PORT};
 
 /// Connections that wait to be accepted, as for a listener of the standard library.
 const BACKLOG: i32 = 128;
@@ -112,12 +100,10 @@ pub fn bind_in(netns: impl AsFd) -> Result<Sockets, BindError> {
 }
 
 fn enter_and_bind(netns: &OwnedFd) -> Result<Sockets, BindError> {
-    setns(netns, CloneFlags::CLONE_NEWNET).map_err(|errno| BindError::EnterNamespace {
-        source: errno.into(),
-    })?;
-    let mut interfaces = getifaddrs().map_err(|errno| BindError::ReadInterfaces {
-        source: errno.into(),
-    })?;
+    setns(netns, CloneFlags::CLONE_NEWNET)
+        .map_err(|errno| BindError::EnterNamespace { source: errno.into() })?;
+    let mut interfaces =
+        getifaddrs().map_err(|errno| BindError::ReadInterfaces { source: errno.into() })?;
     let up = InterfaceFlags::IFF_UP | InterfaceFlags::IFF_LOOPBACK;
     if !interfaces.any(|interface| interface.flags.contains(up)) {
         return Err(BindError::LoopbackDown);
@@ -128,16 +114,10 @@ fn enter_and_bind(netns: &OwnedFd) -> Result<Sockets, BindError> {
 /// Binds in the calling thread's namespace. Port 0 takes a free one, the same for both sockets.
 pub fn bind(address: Ipv4Addr, port: u16) -> Result<Sockets, BindError> {
     let address = SocketAddr::V4(SocketAddrV4::new(address, port));
-    let (udp, address) = bind_udp(address).map_err(|source| BindError::Bind {
-        protocol: "udp",
-        address,
-        source,
-    })?;
-    let tcp = bind_tcp(address).map_err(|source| BindError::Bind {
-        protocol: "tcp",
-        address,
-        source,
-    })?;
+    let (udp, address) =
+        bind_udp(address).map_err(|source| BindError::Bind { protocol: "udp", address, source })?;
+    let tcp =
+        bind_tcp(address).map_err(|source| BindError::Bind { protocol: "tcp", address, source })?;
     Ok(Sockets { udp, tcp })
 }
 

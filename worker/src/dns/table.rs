@@ -1,24 +1,14 @@
 //! Holds the names that one task can see, and answers queries as a pure function of them.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use hickory_proto::op::Query;
-use hickory_proto::rr::LowerName;
-use hickory_proto::rr::Name;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::Record;
-use hickory_proto::rr::RecordType;
-use hickory_proto::rr::rdata::A;
-use hickory_proto::rr::rdata::AAAA;
-use hickory_proto::rr::rdata::PTR;
-use hickory_proto::rr::rdata::SRV;
+use hickory_proto::rr::rdata::{A, AAAA, PTR, SRV};
+use hickory_proto::rr::{LowerName, Name, RData, Record, RecordType};
 use ipnet::IpNet;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::builder::DnsTableBuilder;
 
@@ -153,10 +143,7 @@ impl DnsTable {
                 .map(|name| RData::PTR(PTR(self.name_on(network, name))))
                 .map(|data| Record::from_rdata(question.name().clone(), network.ttl, data))
                 .collect();
-            return Outcome::Answer(Answer {
-                records,
-                additionals: Vec::new(),
-            });
+            return Outcome::Answer(Answer { records, additionals: Vec::new() });
         }
         // Loopback addresses belong to each machine; the node's resolver could only answer for
         // itself.
@@ -208,10 +195,7 @@ fn answer_from(
     if records.is_empty() {
         return Outcome::NoData;
     }
-    Outcome::Answer(Answer {
-        records,
-        additionals,
-    })
+    Outcome::Answer(Answer { records, additionals })
 }
 
 /// Matches names that can only be of a cluster, so that asking for them outside would be of no use
@@ -232,11 +216,7 @@ fn exists_nowhere(name: &LowerName) -> bool {
 /// Parses the address out of a complete reverse name; `None` for zones and other names.
 fn reverse_address(name: &Name) -> Option<IpAddr> {
     // Cheap check first: most unknown names are not reverse names.
-    if !name
-        .iter()
-        .next_back()
-        .is_some_and(|label| label.eq_ignore_ascii_case(b"arpa"))
-    {
+    if !name.iter().next_back().is_some_and(|label| label.eq_ignore_ascii_case(b"arpa")) {
         return None;
     }
     let net = name.parse_arpa_name().ok()?;
@@ -251,20 +231,12 @@ fn rotated<T>(items: &[T], rotation: usize) -> impl Iterator<Item = &T> {
 
 fn push_v4(records: &mut Vec<Record>, owner: &Name, entry: &Entry, rotation: usize) {
     for &address in rotated(&entry.v4, rotation) {
-        records.push(Record::from_rdata(
-            owner.clone(),
-            entry.ttl,
-            RData::A(A(address)),
-        ));
+        records.push(Record::from_rdata(owner.clone(), entry.ttl, RData::A(A(address))));
     }
 }
 
 fn push_v6(records: &mut Vec<Record>, owner: &Name, entry: &Entry, rotation: usize) {
     for &address in rotated(&entry.v6, rotation) {
-        records.push(Record::from_rdata(
-            owner.clone(),
-            entry.ttl,
-            RData::AAAA(AAAA(address)),
-        ));
+        records.push(Record::from_rdata(owner.clone(), entry.ttl, RData::AAAA(AAAA(address))));
     }
 }

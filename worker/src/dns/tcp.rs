@@ -5,17 +5,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::answer::Transport;
-use super::server::Next;
-use super::server::Responder;
+use super::server::{Next, Responder};
 
 /// Idle timeout of a connection that neither sends a whole query nor takes a whole answer. RFC 7766
 /// s.6.2.3 asks for a few seconds.
@@ -60,9 +56,7 @@ async fn serve_connection(mut stream: TcpStream, responder: &Responder) -> io::R
             Next::Nothing => false,
             Next::Send => true,
             Next::Forward(pending) => {
-                responder
-                    .forward(pending, &query, Transport::Tcp, &mut out)
-                    .await
+                responder.forward(pending, &query, Transport::Tcp, &mut out).await
             }
         };
         // After a message that gets no answer, the rest of the stream is garbage too.

@@ -10,9 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::answer::Transport;
-use super::server::Next;
-use super::server::Pending;
-use super::server::Responder;
+use super::server::{Next, Pending, Responder};
 
 /// Largest accepted query, in bytes. Real ones have under 300; the kernel cuts a longer one, which
 /// is then refused as malformed.
@@ -58,10 +56,7 @@ async fn forward(
     client: SocketAddr,
 ) {
     let mut out = Vec::new();
-    if responder
-        .forward(pending, &query, Transport::Udp, &mut out)
-        .await
-    {
+    if responder.forward(pending, &query, Transport::Udp, &mut out).await {
         send(&socket, &out, client).await;
     }
 }

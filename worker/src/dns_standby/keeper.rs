@@ -1,26 +1,20 @@
 //! The daemon's side: keeps the process and its file of names in step with the node's tasks.
 
-use super::COMMAND;
-use super::SOCKET;
+use super::{COMMAND, SOCKET};
 use crate::companion::CompanionConfig;
-use crate::dns::NamesOfTasks;
-use crate::dns::TaskNames;
-use crate::dns::save_names;
+use crate::dns::{NamesOfTasks, TaskNames, save_names};
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
-use tokio::process::Child;
-use tokio::process::ChildStdin;
+use tokio::process::{Child, ChildStdin};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use weft_proto::TaskId;
@@ -81,10 +75,7 @@ async fn ready(
     }
     if process.is_none() {
         let mut child = config.spawn(COMMAND, &[], Stdio::piped())?;
-        *process = Some(Process {
-            _alive: child.stdin.take(),
-            child,
-        });
+        *process = Some(Process { _alive: child.stdin.take(), child });
     }
     let dir = config.dir.clone();
     spawn_blocking(move || save_names(&dir, &saved)).await?

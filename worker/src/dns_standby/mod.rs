@@ -7,12 +7,10 @@
 mod keeper;
 mod process;
 
-pub use keeper::clear;
-pub use keeper::keep;
+pub use keeper::{clear, keep};
 pub use process::run;
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Name of the subcommand.
 const COMMAND: &str = "dns-standby";

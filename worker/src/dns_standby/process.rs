@@ -1,33 +1,25 @@
 //! The process that answers while the daemon is away.
 
 use super::SOCKET;
-use crate::dns::DnsServer;
-use crate::dns::Forwarding;
-use crate::dns::NodeResolvers;
-use crate::dns::Outside;
-use crate::dns::Sockets;
-use crate::dns::TaskNames;
-use crate::dns::Upstreams;
-use crate::dns::bind_in;
-use crate::dns::load_names;
+use crate::dns::{
+    DnsServer, Forwarding, NodeResolvers, Outside, Sockets, TaskNames, Upstreams, bind_in,
+    load_names,
+};
 use crate::network::NetnsPaths;
-use std::fs;
-use std::io;
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 use tokio::io::AsyncReadExt;
-use tokio::net::UnixListener;
-use tokio::net::UnixStream;
 use tokio::net::unix::pipe;
+use tokio::net::{UnixListener, UnixStream};
 use tokio::runtime::Builder;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use weft_kernel::netns::Netns;
-use weft_proto::TaskId;
-use weft_proto::defaults;
+use weft_proto::{TaskId, defaults};
 
 /// The node's own resolvers.
 const RESOLV_CONF: &str = "/etc/resolv.conf";

@@ -5,9 +5,8 @@ use std::fmt;
 use std::net::IpAddr;
 use weft_kernel::monitor::KernelObject;
 use weft_kernel::netlink::PROTOCOL_OURS;
-use weft_proto::NetworkId;
-use weft_proto::TaskId;
 use weft_proto::ipv6::MESH;
+use weft_proto::{NetworkId, TaskId};
 
 /// A network namespace that contains objects of Weft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,21 +1,16 @@
 //! Monitors netlink notifications in every managed network namespace.
 
 use super::ManagedNetns;
-use super::repair_tracker::Repair;
-use super::repair_tracker::RepairTracker;
+use super::repair_tracker::{Repair, RepairTracker};
 use crate::rules::invalidate;
 use futures::future::select_all;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
-use std::time::Duration;
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tracing::warn;
-use weft_kernel::monitor::KernelObject;
-use weft_kernel::monitor::Monitor;
-use weft_kernel::netns::Netns;
-use weft_kernel::netns::NetnsId;
+use weft_kernel::monitor::{KernelObject, Monitor};
+use weft_kernel::netns::{Netns, NetnsId};
 
 /// Maximum number of objects named in one log line.
 const NAMED: usize = 4;
@@ -73,9 +68,7 @@ impl DriftMonitor {
         let now = Instant::now();
         for (netns, monitor) in &mut self.monitors {
             let round = (self.looking.contains(netns), news);
-            let repair = self
-                .tracker
-                .record_own(*netns, monitor.notices.take(), round, now);
+            let repair = self.tracker.record_own(*netns, monitor.notices.take(), round, now);
             if let Some(repair) = repair {
                 self.repairs.send_modify(|repairs| *repairs += 1);
                 log_repair(&repair);
@@ -104,10 +97,7 @@ impl DriftMonitor {
         loop {
             self.collect_notices();
             let next_check = self.tracker.next_check();
-            let told = self
-                .monitors
-                .values()
-                .map(|monitor| Box::pin(monitor.notices.readable()));
+            let told = self.monitors.values().map(|monitor| Box::pin(monitor.notices.readable()));
             let told: Vec<_> = told.collect();
             let told = async {
                 if told.is_empty() {
@@ -170,12 +160,7 @@ fn table(thing: &KernelObject) -> Option<&str> {
 fn log_repair(repair: &Repair) {
     let named = repair.things.iter().take(NAMED).map(ToString::to_string);
     let mut things = named.collect::<Vec<_>>().join(", ");
-    if let Some(more) = repair
-        .things
-        .len()
-        .checked_sub(NAMED)
-        .filter(|more| *more > 0)
-    {
+    if let Some(more) = repair.things.len().checked_sub(NAMED).filter(|more| *more > 0) {
         things = format!("{things} and {more} more");
     }
     warn!(namespace = %repair.netns, things, "another program deleted network configuration; restored it");

@@ -5,12 +5,9 @@
 //! another program deleted something at the same moment.
 
 use super::ManagedNetns;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::time::Duration;
-use std::time::Instant;
-use weft_kernel::monitor::KernelEvent;
-use weft_kernel::monitor::KernelObject;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+use weft_kernel::monitor::{KernelEvent, KernelObject};
 
 /// Delay before a check. A program that deletes one object mostly deletes more, and a link
 /// disappears a while after its addresses and routes: they are repaired together.
@@ -134,10 +131,8 @@ impl RepairTracker {
         }
         // Set elements and rules change all the time, each time atomically.
         gone.retain(|thing| {
-            let changes = matches!(
-                thing,
-                KernelObject::FilterRule(..) | KernelObject::Elements(..)
-            );
+            let changes =
+                matches!(thing, KernelObject::FilterRule(..) | KernelObject::Elements(..));
             netns.concerns(thing) && !changes
         });
         if !gone.is_empty() {
@@ -147,21 +142,11 @@ impl RepairTracker {
         if things.is_empty() {
             return None;
         }
-        let again = drift
-            .repaired_at
-            .is_some_and(|at| now.duration_since(at) < BACKOFF_RESET);
-        drift.repairs = if again {
-            drift.repairs.saturating_add(1)
-        } else {
-            1
-        };
+        let again = drift.repaired_at.is_some_and(|at| now.duration_since(at) < BACKOFF_RESET);
+        drift.repairs = if again { drift.repairs.saturating_add(1) } else { 1 };
         drift.repaired_at = Some(now);
         let backoff = drift.backoff(now);
-        Some(Repair {
-            netns,
-            things,
-            backoff,
-        })
+        Some(Repair { netns, things, backoff })
     }
 }
 
@@ -209,45 +194,25 @@ mod tests {
         assert!(tracker.begin(now).is_empty(), "perhaps more goes");
         let due = tracker.begin(at);
         assert_eq!(due[&NETNS], [link("theirs"), link("vxi")].into());
-        let repair = tracker
-            .record_own(NETNS, came("vxi"), (true, false), at)
-            .unwrap();
+        let repair = tracker.record_own(NETNS, came("vxi"), (true, false), at).unwrap();
         assert_eq!(repair.things, [link("vxi")].into());
-        assert_eq!(
-            (repair.backoff, tracker.next_check()),
-            (Duration::ZERO, None)
-        );
+        assert_eq!((repair.backoff, tracker.next_check()), (Duration::ZERO, None));
     }
 
     #[test]
     fn changes_by_the_daemon_itself_are_no_repairs() {
         let (mut tracker, now) = (RepairTracker::default(), Instant::now());
         let replaced = [went("a"), came("a"), came("b")].concat();
-        assert_eq!(
-            tracker.record_own(NETNS, replaced, (false, false), now),
-            None
-        );
+        assert_eq!(tracker.record_own(NETNS, replaced, (false, false), now), None);
         assert_eq!(tracker.next_check(), None);
         // The daemon deleted this one; a second later it is certain that no other program did.
-        assert_eq!(
-            tracker.record_own(NETNS, went("b"), (false, false), now),
-            None
-        );
-        assert_eq!(
-            tracker.record_own(NETNS, came("b"), (false, false), now),
-            None
-        );
-        assert_eq!(
-            tracker.record_own(NETNS, went("b"), (false, false), now),
-            None
-        );
+        assert_eq!(tracker.record_own(NETNS, went("b"), (false, false), now), None);
+        assert_eq!(tracker.record_own(NETNS, came("b"), (false, false), now), None);
+        assert_eq!(tracker.record_own(NETNS, went("b"), (false, false), now), None);
         let at = tracker.next_check().unwrap();
         assert_eq!(at, now + RECHECK_DELAY);
         assert_eq!(tracker.begin(at).len(), 1);
-        assert_eq!(
-            tracker.record_own(NETNS, Vec::new(), (true, false), at),
-            None
-        );
+        assert_eq!(tracker.record_own(NETNS, Vec::new(), (true, false), at), None);
         assert_eq!(tracker.next_check(), None);
     }
 
@@ -270,18 +235,11 @@ mod tests {
             tracker.record_foreign(NETNS, went("vxi"), now);
             now = tracker.next_check().unwrap();
             tracker.begin(now);
-            pauses.push(
-                tracker
-                    .record_own(NETNS, came("vxi"), (true, false), now)
-                    .unwrap()
-                    .backoff,
-            );
+            pauses
+                .push(tracker.record_own(NETNS, came("vxi"), (true, false), now).unwrap().backoff);
         }
         assert_eq!(pauses[3], Duration::ZERO);
-        assert!(
-            pauses.is_sorted() && pauses[13] == BACKOFF_MAX,
-            "{pauses:?}"
-        );
+        assert!(pauses.is_sorted() && pauses[13] == BACKOFF_MAX, "{pauses:?}");
         assert!(now > begun + BACKOFF_RESET);
         // After a quiet minute the next repair is immediate again.
         now += BACKOFF_RESET + BACKOFF_MAX;

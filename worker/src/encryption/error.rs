@@ -3,8 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use weft_kernel::netlink::BadName;
-use weft_kernel::netlink::NetlinkError;
+use weft_kernel::netlink::{BadName, NetlinkError};
 use weft_kernel::netns::NetnsError;
 use weft_kernel::nft::NftError;
 use weft_kernel::wireguard::WireguardError;

@@ -4,30 +4,16 @@
 //!
 //! No other program has a table in that namespace.
 
-use super::plan::SharedNetworks;
-use super::plan::Tunnels;
+use super::plan::{SharedNetworks, Tunnels};
 use crate::rules::Ruleset;
-use weft_kernel::nft::Base;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Set;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{Base, Chain, ChainType, Expr, Family, Field, Hook, Set, Table, Value};
 use weft_proto::defaults::VXLAN_PORT;
 
 /// The set of allowed pairs of source node and VXLAN network.
 const MEMBERS: &str = "members";
 
 /// The VNI field of a VXLAN packet (RFC 7348 s. 5): after the UDP header and four bytes.
-const VNI: Field = Field::Raw {
-    base: Base::Transport,
-    offset: 12,
-    length: 3,
-};
+const VNI: Field = Field::Raw { base: Base::Transport, offset: 12, length: 3 };
 
 /// ICMP "destination unreachable", which path MTU discovery needs among others.
 const UNREACHABLE: u8 = 3;
@@ -59,10 +45,7 @@ pub(super) fn rules(tunnels: &Tunnels, shared: &SharedNetworks) -> Ruleset {
                 Expr::accept(),
             ],
             vec![
-                Expr::one_of(
-                    Field::IcmpType,
-                    [ECHO[0], ECHO[1], UNREACHABLE].map(Value::Byte),
-                ),
+                Expr::one_of(Field::IcmpType, [ECHO[0], ECHO[1], UNREACHABLE].map(Value::Byte)),
                 Expr::accept(),
             ],
             vec![Expr::Counter],

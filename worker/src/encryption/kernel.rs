@@ -5,12 +5,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_kernel::netlink::IfName;
 use weft_kernel::netns::Netns;
-use weft_kernel::wireguard::Peer;
-use weft_kernel::wireguard::PeerState;
-use weft_kernel::wireguard::Wireguard;
+use weft_kernel::wireguard::{Peer, PeerState, Wireguard};
 use weft_wireguard::key::Secret;
-use weft_wireguard::spec::DeviceSpec;
-use weft_wireguard::spec::PeerSpec;
+use weft_wireguard::spec::{DeviceSpec, PeerSpec};
 
 #[derive(Debug)]
 pub(super) struct KernelDevice {
@@ -19,9 +16,7 @@ pub(super) struct KernelDevice {
 
 impl KernelDevice {
     pub(super) fn open(netns: &Netns) -> Result<Self, EncryptionError> {
-        Ok(Self {
-            kernel: Wireguard::open_in(netns)?,
-        })
+        Ok(Self { kernel: Wireguard::open_in(netns)? })
     }
 
     /// Sets the private key and port of a device. Idempotent.
@@ -54,20 +49,14 @@ impl KernelDevice {
                     && before.active_key() == peer.active_key()
             };
             // Another program may have removed it: the kernel does not notify about peers.
-            let there = known
-                .iter()
-                .any(|known| known.public_key == peer.public_key.0);
+            let there = known.iter().any(|known| known.public_key == peer.public_key.0);
             !there || !before.into_iter().any(|before| same(&before))
         });
         let peers: Vec<_> = news.filter_map(|spec| peer(spec, &known)).collect();
         self.kernel.set_peers(name, &peers)?;
-        let left = known
-            .iter()
-            .filter(|peer| !peers_to_remove.contains(&peer.public_key));
+        let left = known.iter().filter(|peer| !peers_to_remove.contains(&peer.public_key));
         let left = left.flat_map(|peer| &peer.addresses).copied();
-        Ok(left
-            .chain(spec.peers.iter().map(|peer| peer.address))
-            .collect())
+        Ok(left.chain(spec.peers.iter().map(|peer| peer.address)).collect())
     }
 }
 

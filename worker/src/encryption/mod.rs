@@ -23,43 +23,27 @@ mod plan;
 mod wireguard_process;
 
 pub use addresses::tunnel_address;
-pub use backend::WireguardChoice;
-pub use backend::probe;
-pub use encryptor::ENCRYPTOR;
-pub use encryptor::main;
+pub use backend::{WireguardChoice, probe};
+pub use encryptor::{ENCRYPTOR, main};
 pub use error::EncryptionError;
-pub use peers::TunnelPeer;
-pub use peers::peers;
-pub use peers::tunnel_peers;
-pub use plan::SharedNetworks;
-pub use plan::Tunnels;
-pub use plan::tunnel_mtu;
-pub use plan::tunnels;
+pub use peers::{TunnelPeer, peers, tunnel_peers};
+pub use plan::{SharedNetworks, Tunnels, tunnel_mtu, tunnels};
 
 use crate::desired::Desired;
 use crate::keys::KeyTable;
 use crate::rules::TableSync;
-use addresses::NETNS;
-use addresses::POOL;
-use addresses::WG0;
+use addresses::{NETNS, POOL, WG0};
 use ipnet::IpNet;
 use kernel::KernelDevice;
 use nix::errno::Errno;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::sync::Notify;
-use tokio::sync::watch;
-use weft_kernel::netlink::AddressOptions;
-use weft_kernel::netlink::Alias;
-use weft_kernel::netlink::Device;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::NetlinkError;
-use weft_kernel::netlink::Route;
-use weft_kernel::netlink::RouteFilter;
-use weft_kernel::netns::Netns;
-use weft_kernel::netns::NetnsId;
+use tokio::sync::{Notify, watch};
+use weft_kernel::netlink::{
+    AddressOptions, Alias, Device, IfName, Netlink, NetlinkError, Route, RouteFilter,
+};
+use weft_kernel::netns::{Netns, NetnsId};
 use weft_proto::NodeId;
 use weft_proto::key::SecretKey;
 use weft_proto::object::WireguardKind;
@@ -158,12 +142,7 @@ enum WireguardBackend {
 impl Encryption {
     /// Prepares the tunnel; changes nothing yet.
     pub fn new(config: EncryptionConfig, node: LocalNode) -> Self {
-        Self {
-            config,
-            node,
-            tunnel: None,
-            process_ended: Arc::default(),
-        }
+        Self { config, node, tunnel: None, process_ended: Arc::default() }
     }
 
     /// Checks that this node has a working WireGuard backend.
@@ -230,9 +209,7 @@ impl Encryption {
         let (device, fresh) = match backend {
             WireguardBackend::Kernel(kernel) => {
                 let fresh = netlink.link(&name).await?.is_none();
-                let device = host
-                    .ensure_wireguard(&name, &alias, tunnels.mtu, &netlink)
-                    .await?;
+                let device = host.ensure_wireguard(&name, &alias, tunnels.mtu, &netlink).await?;
                 if fresh || tunnel.applied.is_none() {
                     kernel.set_key_and_port(&name, &spec.private_key, listen.port())?;
                 }
@@ -244,15 +221,13 @@ impl Encryption {
                 (device, fresh)
             }
         };
-        connect(&device, tunnels)
-            .await
-            .map_err(|cause| match cause.errno() {
-                // The kernel binds the UDP socket when the link goes up.
-                Some(errno) if Errno::from_raw(errno) == Errno::EADDRINUSE => {
-                    EncryptionError::Taken(listen)
-                }
-                Some(_) | None => cause.into(),
-            })?;
+        connect(&device, tunnels).await.map_err(|cause| match cause.errno() {
+            // The kernel binds the UDP socket when the link goes up.
+            Some(errno) if Errno::from_raw(errno) == Errno::EADDRINUSE => {
+                EncryptionError::Taken(listen)
+            }
+            Some(_) | None => cause.into(),
+        })?;
         tunnel.connected = Some(tunnels.clone());
         if fresh {
             tunnel.applied = None;
@@ -394,15 +369,9 @@ async fn connect(device: &Device, tunnels: &Tunnels) -> Result<(), NetlinkError>
         device.set_up().await?;
     }
     let all = Route::to(IpNet::V4(POOL)).by(device);
-    let by_device = RouteFilter {
-        link: Some(device.index()),
-        ..RouteFilter::default()
-    };
+    let by_device = RouteFilter { link: Some(device.index()), ..RouteFilter::default() };
     let routes = device.netlink().routes(&by_device).await?;
-    if !routes
-        .iter()
-        .any(|route| route.destination == all.destination)
-    {
+    if !routes.iter().any(|route| route.destination == all.destination) {
         device.netlink().replace_route(&all).await?;
     }
     Ok(())

@@ -1,17 +1,13 @@
 //! Reads the peers of the tunnel from either WireGuard backend, for diagnosis and metrics.
 
 use super::EncryptionError;
-use super::addresses::NETNS;
-use super::addresses::WG0;
+use super::addresses::{NETNS, WG0};
 use super::encryptor::SOCKET;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
-use std::time::Duration;
-use std::time::SystemTime;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::LinkKind;
-use weft_kernel::netlink::Netlink;
+use std::time::{Duration, SystemTime};
+use weft_kernel::netlink::{IfName, LinkKind, Netlink};
 use weft_kernel::netns::Netns;
 use weft_kernel::wireguard::Wireguard;
 use weft_wireguard::control::Client;

@@ -3,18 +3,13 @@
 use super::addresses::tunnel_address;
 use crate::desired::Desired;
 use crate::keys::KeyTable;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use weft_proto::NodeId;
 use weft_proto::addr::Vni;
 use weft_proto::key::SecretKey;
-use weft_wireguard::key::PublicKey;
-use weft_wireguard::key::Secret;
-use weft_wireguard::spec::DeviceSpec;
-use weft_wireguard::spec::PeerSpec;
+use weft_wireguard::key::{PublicKey, Secret};
+use weft_wireguard::spec::{DeviceSpec, PeerSpec};
 
 /// WireGuard overhead in bytes: its header (16) and tag (16), UDP (8), IPv4 (20).
 const OVERHEAD_IPV4: u32 = 60;
@@ -48,11 +43,8 @@ pub fn tunnels(
     underlay_mtu: u32,
     data_addr: IpAddr,
 ) -> Result<Tunnels, String> {
-    let nodes: BTreeMap<_, _> = desired
-        .peers
-        .values()
-        .map(|peer| (peer.node, tunnel_address(peer.number)))
-        .collect();
+    let nodes: BTreeMap<_, _> =
+        desired.peers.values().map(|peer| (peer.node, tunnel_address(peer.number))).collect();
     let this = desired.peers.get(&me);
     let this = this.ok_or("no manager told this node its number yet")?;
     Ok(Tunnels {
@@ -74,9 +66,8 @@ pub fn tunnel_mtu(underlay_mtu: u32, data_addr: IpAddr) -> u32 {
 /// Returns true if the node with this tunnel address shares an overlay network with this one. The
 /// routing mesh does not count: it includes all nodes, even those that were never reachable.
 pub(super) fn is_needed(address: &IpAddr, tunnels: &Tunnels, shared: &SharedNetworks) -> bool {
-    let mut needed = shared
-        .iter()
-        .filter(|(_, networks)| networks.iter().any(|vni| *vni != Vni::INGRESS));
+    let mut needed =
+        shared.iter().filter(|(_, networks)| networks.iter().any(|vni| *vni != Vni::INGRESS));
     needed.any(|(node, _)| tunnels.nodes.get(node).copied().map(IpAddr::V4) == Some(*address))
 }
 
@@ -100,10 +91,7 @@ pub(super) fn spec(
             continue;
         };
         let address = IpAddr::V4(tunnel_address(peer.number));
-        let told = keys
-            .peers
-            .get(node)
-            .filter(|_| keys.active(*node).is_some());
+        let told = keys.peers.get(node).filter(|_| keys.active(*node).is_some());
         match told {
             Some(told) => spec.peers.push(PeerSpec {
                 public_key: PublicKey(*told.public_key.as_bytes()),
@@ -125,9 +113,7 @@ pub(super) fn spec(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::assignment::EpochsRecord;
-    use weft_proto::assignment::PeerRecord;
-    use weft_proto::assignment::TunnelRecord;
+    use weft_proto::assignment::{EpochsRecord, PeerRecord, TunnelRecord};
     use weft_proto::key::TunnelKey;
 
     fn node(n: u8) -> NodeId {
@@ -154,18 +140,12 @@ mod tests {
                 node: node(*n),
                 public_key: TunnelKey::try_from([*n; 32].as_slice()).unwrap(),
                 data_addr: IpAddr::from([192, 0, 2, *n]),
-                keys: known
-                    .iter()
-                    .map(|epoch| (*epoch, SecretKey::new([*n; 32])))
-                    .collect(),
+                keys: known.iter().map(|epoch| (*epoch, SecretKey::new([*n; 32]))).collect(),
             };
             (record.node, record)
         };
         KeyTable {
-            epochs: EpochsRecord {
-                active,
-                newest: active,
-            },
+            epochs: EpochsRecord { active, newest: active },
             peers: of.iter().map(tunnel).collect(),
         }
     }

@@ -1,38 +1,22 @@
 //! Starts, adopts and controls the userspace WireGuard process (the daemon's side of `encryptor`).
 
-use super::EncryptionConfig;
-use super::EncryptionError;
-use super::WireguardBackend;
 use super::addresses::WG0;
-use super::encryptor::CONFIG;
-use super::encryptor::ENCRYPTOR;
-use super::encryptor::EncryptorConfig;
-use super::encryptor::SOCKET;
-use super::encryptor::STDERR;
+use super::encryptor::{CONFIG, ENCRYPTOR, EncryptorConfig, SOCKET, STDERR};
+use super::{EncryptionConfig, EncryptionError, WireguardBackend};
 use std::collections::BTreeSet;
-use std::fs;
-use std::fs::DirBuilder;
-use std::fs::OpenOptions;
-use std::io;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::{DirBuilder, OpenOptions};
+use std::net::{IpAddr, SocketAddr};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::thread;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use std::{fs, io, thread};
 use tokio::sync::Notify;
 use tracing::info;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::LinkKind;
-use weft_kernel::netlink::Netlink;
+use weft_kernel::netlink::{IfName, LinkKind, Netlink};
 use weft_wireguard::control::Client;
 use weft_wireguard::spec::DeviceSpec;
 
@@ -106,9 +90,7 @@ impl WireguardProcess {
     /// Returns true while the process is known to run.
     pub(super) fn is_connected(&self) -> bool {
         let gone = |connection: &Connection| connection.gone.load(Ordering::Relaxed);
-        self.connection
-            .as_ref()
-            .is_some_and(|connection| !gone(connection))
+        self.connection.as_ref().is_some_and(|connection| !gone(connection))
     }
 
     /// Sends the configuration, and returns the tunnel addresses of all peers.
@@ -164,10 +146,7 @@ impl WireguardProcess {
             cgroup_base: self.cgroup_base.clone(),
         };
         let spawned = || -> io::Result<Child> {
-            DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(&self.dir)?;
+            DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
             fs::write(self.dir.join(CONFIG), serde_json::to_vec(&config)?)?;
             let stderr = OpenOptions::new()
                 .create(true)
@@ -234,9 +213,7 @@ impl WireguardProcess {
                 process_ended.notify_one();
             };
             // Without this thread the next request notices the end.
-            let _ = thread::Builder::new()
-                .name("encryptor-end".to_owned())
-                .spawn(watch);
+            let _ = thread::Builder::new().name("encryptor-end".to_owned()).spawn(watch);
             Ok(Connection { client, gone })
         };
         let connected = tokio::task::spawn_blocking(work).await;
@@ -244,10 +221,7 @@ impl WireguardProcess {
     }
 
     fn start_failed(&self, source: io::Error) -> EncryptionError {
-        EncryptionError::Start {
-            dir: self.dir.clone(),
-            source,
-        }
+        EncryptionError::Start { dir: self.dir.clone(), source }
     }
 }
 

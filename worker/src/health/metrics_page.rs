@@ -23,10 +23,7 @@ pub struct MetricsPage {
 impl MetricsPage {
     /// Makes the page from the parts in `registry`.
     pub fn new(registry: Registry) -> Self {
-        Self {
-            registry,
-            latest: Arc::default(),
-        }
+        Self { registry, latest: Arc::default() }
     }
 
     /// Returns the page, at most a second old.

@@ -1,29 +1,21 @@
 //! Serves `/healthz`, `/readyz` and `/metrics`.
 
-use crate::health::Health;
-use crate::health::MetricsPage;
-use http::Request;
-use http::Response;
-use http::StatusCode;
-use http::header::ALLOW;
-use http::header::CACHE_CONTROL;
-use http::header::CONTENT_TYPE;
+use crate::health::{Health, MetricsPage};
+use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
+use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use hyper_util::rt::TokioTimer;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 
 /// Maximum number of concurrent connections.
 const CONNECTIONS_MAX: usize = 64;
@@ -142,10 +134,7 @@ impl Pages {
                 ),
             },
             (true, "/metrics", Some(metrics)) => (StatusCode::OK, metrics.text().await),
-            (true, _, _) => (
-                StatusCode::NOT_FOUND,
-                format!("there is {}\n", self.names()),
-            ),
+            (true, _, _) => (StatusCode::NOT_FOUND, format!("there is {}\n", self.names())),
         };
         response(status, text)
     }

@@ -2,36 +2,20 @@ use super::server::Pages;
 use super::*;
 use crate::agent::NodeAssignment;
 use futures::future::BoxFuture;
-use http::Method;
-use http::Request;
-use http::StatusCode;
+use http::{Method, Request, StatusCode};
 use std::sync::Arc;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use weft_proto::Role;
-use weft_proto::metrics::Counter;
-use weft_proto::metrics::Kind;
-use weft_proto::metrics::Page;
-use weft_proto::metrics::Registry;
-use weft_proto::metrics::Source;
+use weft_proto::metrics::{Counter, Kind, Page, Registry, Source};
 
 fn member(drained: bool) -> Membership {
-    Membership::Member(NodeAssignment {
-        version: 1,
-        role: Role::Worker,
-        raft_id: None,
-        drained,
-    })
+    Membership::Member(NodeAssignment { version: 1, role: Role::Worker, raft_id: None, drained })
 }
 
 fn health(applied: u64, membership: Membership) -> Health {
-    Health {
-        applied: watch::channel(applied).1,
-        membership: watch::channel(membership).1,
-    }
+    Health { applied: watch::channel(applied).1, membership: watch::channel(membership).1 }
 }
 
 async fn get(path: &str, pages: &Pages) -> (StatusCode, String) {
@@ -42,21 +26,14 @@ async fn get(path: &str, pages: &Pages) -> (StatusCode, String) {
 
 /// What a node without metrics serves.
 fn pages(drained: bool) -> Pages {
-    Pages {
-        health: health(7, member(drained)),
-        metrics: None,
-    }
+    Pages { health: health(7, member(drained)), metrics: None }
 }
 
 #[test]
 fn a_node_is_ready_when_its_networks_are_programmed_and_nobody_drains_it() {
     let ready = |applied, membership| health(applied, membership).ready();
     assert_eq!(ready(7, member(false)), Ok(()));
-    assert_eq!(
-        ready(7, Membership::Unknown),
-        Ok(()),
-        "no manager is needed"
-    );
+    assert_eq!(ready(7, Membership::Unknown), Ok(()), "no manager is needed");
     assert_eq!(ready(0, member(false)), Err(Unready::Starting));
     assert_eq!(ready(7, member(true)), Err(Unready::Drained));
     let removed = Membership::Removed("gone".to_owned());
@@ -99,10 +76,7 @@ impl Source for Part {
 async fn metrics_are_made_once_for_all_who_ask_at_the_same_time() {
     let registry = Registry::default();
     let _part = registry.add("test", Arc::new(Part::default()));
-    let pages = Pages {
-        metrics: Some(MetricsPage::new(registry)),
-        ..pages(false)
-    };
+    let pages = Pages { metrics: Some(MetricsPage::new(registry)), ..pages(false) };
     let (one, other) = futures::join!(get("/metrics", &pages), get("/metrics", &pages));
     assert_eq!(one, other);
     let (status, text) = one;
@@ -143,11 +117,8 @@ async fn it_is_answered_over_the_network_once_the_port_is_free() {
     let page = loop {
         match TcpStream::connect(addr).await {
             Ok(_) => {
-                break ask(
-                    addr,
-                    b"GET /readyz HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\r\n",
-                )
-                .await;
+                break ask(addr, b"GET /readyz HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\r\n")
+                    .await;
             }
             Err(_) => tokio::time::sleep(std::time::Duration::from_millis(50)).await,
         }

@@ -1,13 +1,11 @@
 //! Combines what the kernel and the router have reached into what the node reports.
 
-use super::progress::Progress;
-use super::progress::Reached;
+use super::progress::{Progress, Reached};
 use crate::desired::Desired;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 
 /// Passes on in `applied` what the kernel has reached, as far as the router has, too. A node without
 /// routes waits for nobody. Ends when one of its inputs closes.

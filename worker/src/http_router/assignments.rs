@@ -1,12 +1,9 @@
 //! Selects what the router needs of the node's desired state. Pure.
 
-use crate::desired::Desired;
-use crate::desired::compare;
+use crate::desired::{Desired, compare};
 use std::collections::BTreeMap;
 use weft_proto::SecretOrConfigId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::Assignments;
-use weft_proto::assignment::SecretOrConfigRecord;
+use weft_proto::assignment::{Assignment, Assignments, SecretOrConfigRecord};
 
 /// Returns what changed for the router between two states: settings, routes, and the secrets that
 /// these name. The router gets no other secrets.

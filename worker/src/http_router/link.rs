@@ -1,13 +1,10 @@
 //! Exchanges messages with the router's process: protobuf, each with its length before it.
 
-use bytes::Buf;
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use prost::Message;
 use std::io;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::unix::OwnedReadHalf;
-use tokio::net::unix::OwnedWriteHalf;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use weft_proto::assignment::Assignments;
 use weft_proto::wire;
 use zeroize::Zeroizing;
@@ -26,10 +23,7 @@ pub(super) struct Reports {
 
 impl Reports {
     pub(super) fn new(from: OwnedReadHalf) -> Self {
-        Self {
-            from,
-            buffer: BytesMut::new(),
-        }
+        Self { from, buffer: BytesMut::new() }
     }
 
     /// Returns the next report; `None` when the process has closed the connection. Cancel-safe.
@@ -63,9 +57,7 @@ fn take(buffer: &mut BytesMut) -> io::Result<Option<wire::RouterReport>> {
     }
     buffer.advance(buffer.len() - rest.len());
     let message = buffer.split_to(length);
-    wire::RouterReport::decode(message)
-        .map(Some)
-        .map_err(invalid)
+    wire::RouterReport::decode(message).map(Some).map_err(invalid)
 }
 
 /// Sends a snapshot or delta.
@@ -81,15 +73,11 @@ mod tests {
 
     #[test]
     fn reports_are_read_whole_however_they_arrive() {
-        let report = |revision| wire::RouterReport {
-            revision,
-            ..wire::RouterReport::default()
-        };
+        let report = |revision| wire::RouterReport { revision, ..wire::RouterReport::default() };
         // An empty one has no byte but its length.
         let sent = [report(300), report(0), report(7)];
-        let bytes: Vec<u8> = { sent.iter() }
-            .flat_map(Message::encode_length_delimited_to_vec)
-            .collect();
+        let bytes: Vec<u8> =
+            { sent.iter() }.flat_map(Message::encode_length_delimited_to_vec).collect();
         let (mut buffer, mut read) = (BytesMut::new(), Vec::new());
         for byte in bytes {
             buffer.extend_from_slice(&[byte]);

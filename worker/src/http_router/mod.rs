@@ -24,8 +24,7 @@ mod tests;
 
 pub use error::RouterError;
 pub use problems::finding;
-pub use process::ENVIRONMENT;
-pub use process::clear;
+pub use process::{ENVIRONMENT, clear};
 
 use crate::companion::CompanionConfig;
 use crate::desired::Desired;
@@ -33,8 +32,7 @@ use crate::network::error_chain;
 use crate::peers::PeerHealth;
 use process::RouterProcess;
 use progress::Progress;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -66,13 +64,7 @@ pub fn run(
     let combined = applied::combine(kernel, desired.clone(), progress.subscribe(), applied);
     // Now, before a manager can have said anything.
     let loaded = Arc::clone(&desired.borrow());
-    let keeper = Keeper {
-        desired,
-        peers,
-        loaded,
-        process: RouterProcess::new(config),
-        progress,
-    };
+    let keeper = Keeper { desired, peers, loaded, process: RouterProcess::new(config), progress };
     async move {
         let work = async {
             tokio::select! {

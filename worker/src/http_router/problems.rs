@@ -4,12 +4,9 @@
 use super::dir_below;
 use crate::desired::Desired;
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
-use tracing::info;
-use tracing::warn;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+use tracing::{info, warn};
 use weft_proto::finding::Finding;
 use weft_proto::spec::Protocol;
 use weft_proto::wire;
@@ -26,10 +23,7 @@ pub(super) struct Problems {
 
 impl Problems {
     pub(super) fn new(dir: &Path) -> Self {
-        Self {
-            file: dir.join(FILE),
-            known: BTreeSet::new(),
-        }
+        Self { file: dir.join(FILE), known: BTreeSet::new() }
     }
 
     /// Takes note of a report of the router.
@@ -103,10 +97,7 @@ mod tests {
 
     fn report(port: u32, error: &str) -> wire::RouterReport {
         wire::RouterReport {
-            ports: vec![wire::RouterPort {
-                port,
-                error: error.to_owned(),
-            }],
+            ports: vec![wire::RouterPort { port, error: error.to_owned() }],
             ..wire::RouterReport::default()
         }
     }
@@ -120,10 +111,7 @@ mod tests {
         let desired = desired(1, []);
         problems.update(&report(80, "port 80 is in use"), &desired);
         let found = finding(run_dir.path()).unwrap();
-        assert_eq!(
-            found.says,
-            "HTTP routes are not all served here: port 80 is in use"
-        );
+        assert_eq!(found.says, "HTTP routes are not all served here: port 80 is in use");
         problems.update(&report(80, ""), &desired);
         assert_eq!(finding(run_dir.path()), None);
         problems.update(&report(80, "again"), &desired);

@@ -1,22 +1,19 @@
 //! Starts, finds and ends the process of the router.
 
 use super::RouterError;
-use crate::companion::CompanionConfig;
-use crate::companion::NAME;
+use crate::companion::{CompanionConfig, NAME};
 use crate::runtime::pidfd::Process;
 use futures::future::join_all;
 use rustix::process::Signal;
-use std::fs;
-use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
+use std::{fs, io};
 use tokio::net::UnixStream;
 use tokio::process::Child;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Name of the subcommand.
 const COMMAND: &str = "http-router";
@@ -51,10 +48,7 @@ pub(super) struct Link {
 
 impl RouterProcess {
     pub(super) fn new(config: CompanionConfig) -> Self {
-        Self {
-            config,
-            child: None,
-        }
+        Self { config, child: None }
     }
 
     /// Returns the directory of the process.
@@ -69,11 +63,7 @@ impl RouterProcess {
         let pid = stream.peer_cred().ok()?.pid()?;
         let pid = u32::try_from(pid).ok()?;
         let process = Process::open(pid).ok()??;
-        Some(Link {
-            stream,
-            process,
-            pid,
-        })
+        Some(Link { stream, process, pid })
     }
 
     /// Returns true if a process runs the same program file as this daemon.
@@ -88,10 +78,9 @@ impl RouterProcess {
 
     /// Starts a process. If another one runs, the new one takes its sockets over.
     pub(super) async fn start(&mut self) -> Result<Link, RouterError> {
-        let pid = self.spawn().map_err(|source| RouterError::Start {
-            dir: self.config.dir.clone(),
-            source,
-        })?;
+        let pid = self
+            .spawn()
+            .map_err(|source| RouterError::Start { dir: self.config.dir.clone(), source })?;
         for _ in 0..READY_ATTEMPTS {
             if let Some(link) = self.connect().await.filter(|link| link.pid == pid) {
                 return Ok(link);
@@ -174,10 +163,7 @@ fn all(dir: &Path) -> io::Result<Vec<Process>> {
     };
     let mut processes = Vec::new();
     for entry in fs::read_dir("/proc")? {
-        let pid = entry?
-            .file_name()
-            .to_str()
-            .and_then(|name| name.parse().ok());
+        let pid = entry?.file_name().to_str().and_then(|name| name.parse().ok());
         let Some(pid) = pid.filter(|pid| is_router(*pid)) else {
             continue;
         };

@@ -44,12 +44,7 @@ pub(super) enum Reached {
 impl Progress {
     /// A router that is to be started.
     pub(super) fn begin(now: Instant) -> Self {
-        Self {
-            seen: 0,
-            routes_by: 0,
-            open: VecDeque::new(),
-            away_until: Some(now + START),
-        }
+        Self { seen: 0, routes_by: 0, open: VecDeque::new(), away_until: Some(now + START) }
     }
 
     /// An adopted router was told of this revision, or of a later one, before it was saved.
@@ -103,8 +98,7 @@ impl Progress {
             true => change.sent + ANSWER,
             false => change.sent + DRAIN,
         };
-        self.away_until
-            .or_else(|| self.open.iter().map(limit).min())
+        self.away_until.or_else(|| self.open.iter().map(limit).min())
     }
 
     /// Returns when the router counts as hung.

@@ -1,19 +1,14 @@
 //! Follows one process of the router, from its start or adoption to its end.
 
-use super::Keeper;
-use super::RouterError;
 use super::assignments::delta;
-use super::link::Reports;
-use super::link::send;
+use super::link::{Reports, send};
 use super::problems::Problems;
-use super::process;
 use super::process::Link;
-use super::progress::DRAIN;
-use super::progress::Progress;
+use super::progress::{DRAIN, Progress};
+use super::{Keeper, RouterError, process};
 use crate::desired::Desired;
 use crate::network::error_chain;
-use crate::peers::PeerHealth;
-use crate::peers::eject;
+use crate::peers::{PeerHealth, eject};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -21,11 +16,8 @@ use std::io;
 use std::sync::Arc;
 use tokio::net::unix::OwnedWriteHalf;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
-use tokio::time::timeout;
-use tracing::info;
-use tracing::warn;
+use tokio::time::{Instant, sleep_until, timeout};
+use tracing::{info, warn};
 use weft_proto::NodeId;
 
 type Desires = watch::Receiver<Arc<Desired>>;
@@ -208,10 +200,7 @@ async fn listen(
 /// Returns when the process has not answered for too long.
 async fn hang(mut progress: watch::Receiver<Option<Progress>>) {
     loop {
-        let hangs_at = progress
-            .borrow_and_update()
-            .as_ref()
-            .and_then(Progress::hangs_at);
+        let hangs_at = progress.borrow_and_update().as_ref().and_then(Progress::hangs_at);
         let hangs = async {
             match hangs_at {
                 Some(at) => sleep_until(at).await,
@@ -227,8 +216,6 @@ async fn hang(mut progress: watch::Receiver<Option<Progress>>) {
 
 /// Returns true if the process closed the connection, which it does when it ends.
 fn is_closed(error: &io::Error) -> bool {
-    use io::ErrorKind::BrokenPipe;
-    use io::ErrorKind::ConnectionReset;
-    use io::ErrorKind::UnexpectedEof;
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
 }

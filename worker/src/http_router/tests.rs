@@ -3,26 +3,18 @@
 //! would end the process, which is the test's own.
 
 use super::*;
-use crate::fixture::desired;
-use crate::fixture::routed;
-use crate::fixture::task;
+use crate::fixture::{desired, routed, task};
 use prost::Message;
 use std::fs;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::UnixListener;
-use tokio::net::UnixStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use weft_kernel::netns::Netns;
-use weft_proto::SecretOrConfigId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::Assignments;
-use weft_proto::assignment::HttpSecret;
-use weft_proto::assignment::SecretOrConfigRecord;
+use weft_proto::assignment::{Assignment, Assignments, HttpSecret, SecretOrConfigRecord};
 use weft_proto::object::Data;
 use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::wire;
+use weft_proto::{SecretOrConfigId, wire};
 
 const CEILING: Duration = Duration::from_secs(30);
 
@@ -42,11 +34,7 @@ fn with_secret(mut state: Desired) -> Desired {
     let (id, version) = (secret().id, secret().version);
     let name = "cert".to_owned();
     for service in state.http_services.values_mut() {
-        Arc::make_mut(service).secrets = vec![HttpSecret {
-            name: name.clone(),
-            id,
-            version,
-        }];
+        Arc::make_mut(service).secrets = vec![HttpSecret { name: name.clone(), id, version }];
     }
     state
 }
@@ -82,22 +70,11 @@ impl Node {
         let (peers, peers_rx) = watch::channel(PeerHealth::new());
         let state = (desired_rx, peers_rx);
         let running = tokio::spawn(run(config, state, kernel_rx, applied_tx, stop.clone()));
-        Self {
-            desired,
-            _peers: peers,
-            kernel,
-            applied,
-            socket,
-            stop,
-            running,
-            _dir: dir,
-        }
+        Self { desired, _peers: peers, kernel, applied, socket, stop, running, _dir: dir }
     }
 
     async fn link(&self) -> Router {
-        let accepted = timeout(CEILING, self.socket.as_ref().unwrap().accept())
-            .await
-            .unwrap();
+        let accepted = timeout(CEILING, self.socket.as_ref().unwrap().accept()).await.unwrap();
         Router(accepted.unwrap().0)
     }
 
@@ -140,11 +117,8 @@ impl Router {
     }
 
     async fn report(&mut self, revision: u64, drained_revision: u64) {
-        let report = wire::RouterReport {
-            revision,
-            drained_revision,
-            ..wire::RouterReport::default()
-        };
+        let report =
+            wire::RouterReport { revision, drained_revision, ..wire::RouterReport::default() };
         let bytes = report.encode_length_delimited_to_vec();
         self.0.write_all(&bytes).await.unwrap();
     }
@@ -199,17 +173,10 @@ async fn an_adopted_router_keeps_what_it_knows_until_a_manager_says_more() {
     let mut complete = saved;
     complete.revision = 5;
     let record = secret();
-    complete
-        .secrets_and_configs
-        .insert((record.id, record.version), record.clone());
+    complete.secrets_and_configs.insert((record.id, record.version), record.clone());
     // Of a task, and none of the router's business.
-    let other = SecretOrConfigRecord {
-        version: 9,
-        ..record.clone()
-    };
-    complete
-        .secrets_and_configs
-        .insert((other.id, other.version), other);
+    let other = SecretOrConfigRecord { version: 9, ..record.clone() };
+    complete.secrets_and_configs.insert((other.id, other.version), other);
     node.want(complete);
     let snapshot = router.told().await;
     let secrets: Vec<_> = { snapshot.upserts.iter() }

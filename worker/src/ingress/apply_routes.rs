@@ -2,10 +2,7 @@
 
 use std::net::IpAddr;
 
-use weft_kernel::netlink::FdbVia;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::NetlinkError;
-use weft_kernel::netlink::RouteFilter;
+use weft_kernel::netlink::{FdbVia, Netlink, NetlinkError, RouteFilter};
 
 use crate::diff::diff;
 
@@ -13,9 +10,7 @@ use super::devices::IngressDevices;
 use super::mesh::Mesh;
 use super::reply_routing::ReplyRouting;
 use super::routes;
-use super::routes::MeshLinks;
-use super::routes::Routes;
-use super::routes::by_destination;
+use super::routes::{MeshLinks, Routes, by_destination};
 
 /// Synchronizes the routes of the host's and of the ingress namespace.
 pub(super) async fn apply(
@@ -26,18 +21,11 @@ pub(super) async fn apply(
     data_addr: IpAddr,
 ) -> Result<(), NetlinkError> {
     let (host, inner) = (devices.weft0.netlink(), devices.vxi.netlink());
-    let by_weft0 = RouteFilter {
-        link: Some(devices.weft0.index()),
-        ..RouteFilter::default()
-    };
+    let by_weft0 = RouteFilter { link: Some(devices.weft0.index()), ..RouteFilter::default() };
     sync_neighbours(devices, mesh).await?;
     sync_fdb(devices, mesh, data_addr).await?;
-    sync_routes(
-        inner,
-        &RouteFilter::default(),
-        &routes::inner_routes(mesh, links, replies),
-    )
-    .await?;
+    sync_routes(inner, &RouteFilter::default(), &routes::inner_routes(mesh, links, replies))
+        .await?;
     for rule in replies.rules(mesh) {
         inner.add_rule(&rule).await?;
     }

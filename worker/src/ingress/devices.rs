@@ -5,18 +5,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use weft_kernel::netlink::AddressOptions;
-use weft_kernel::netlink::Alias;
-use weft_kernel::netlink::Device;
-use weft_kernel::netlink::Family;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::NetlinkError;
-use weft_kernel::netlink::OperState;
-use weft_kernel::netlink::VethEnd;
-use weft_kernel::netlink::Vni;
-use weft_kernel::netlink::VxlanSpec;
-use weft_kernel::netlink::vxlan_overhead;
+use weft_kernel::netlink::{
+    AddressOptions, Alias, Device, Family, IfName, Netlink, NetlinkError, OperState, VethEnd, Vni,
+    VxlanSpec, vxlan_overhead,
+};
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
 use weft_kernel::sysctl::SysctlError;
@@ -24,11 +16,7 @@ use weft_proto::addr::NodeNumber;
 
 use super::error::MeshError;
 use super::mesh::Mesh;
-use super::names::HOST0;
-use super::names::VXI;
-use super::names::WEFT0;
-use super::names::host_macs;
-use super::names::node_mac;
+use super::names::{HOST0, VXI, WEFT0, host_macs, node_mac};
 use super::routes::derived_ipv6;
 
 /// Largest IP packet in bytes, for an underlay that is a loopback.
@@ -72,10 +60,7 @@ pub(super) async fn host_underlay(
     data_addr: IpAddr,
     port: u16,
 ) -> Result<VxlanUnderlay, MeshError> {
-    let link = host
-        .owner_of(data_addr)
-        .await?
-        .ok_or(MeshError::NoUnderlay(data_addr))?;
+    let link = host.owner_of(data_addr).await?.ok_or(MeshError::NoUnderlay(data_addr))?;
     let overhead = vxlan_overhead(Family::of(data_addr));
     Ok(VxlanUnderlay {
         netlink: host.clone(),
@@ -176,12 +161,7 @@ pub(super) async fn ensure(
     }
     wait_for_carrier(&weft0).await?;
     wait_for_carrier(&host0).await?;
-    Ok(IngressDevices {
-        weft0,
-        host0,
-        vxi,
-        mtu,
-    })
+    Ok(IngressDevices { weft0, host0, vxi, mtu })
 }
 
 /// Sets a permanent neighbour entry for the address at the other end of a veth pair.
@@ -290,9 +270,6 @@ pub(super) async fn set_only_address(device: &Device, wanted: IpNet) -> Result<(
         return Ok(());
     }
     // No other host can have the address, so skip duplicate address detection.
-    let at_once = AddressOptions {
-        nodad: true,
-        ..AddressOptions::default()
-    };
+    let at_once = AddressOptions { nodad: true, ..AddressOptions::default() };
     device.add_address(wanted, at_once).await
 }

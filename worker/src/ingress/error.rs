@@ -7,9 +7,7 @@ use std::path::PathBuf;
 
 use tokio::task::JoinError;
 use weft_kernel::conntrack::ConntrackError;
-use weft_kernel::netlink::BadName;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::NetlinkError;
+use weft_kernel::netlink::{BadName, IfName, NetlinkError};
 use weft_kernel::netns::NetnsError;
 use weft_kernel::nft::NftError;
 use weft_kernel::sysctl::SysctlError;

@@ -5,16 +5,13 @@
 //! every node answers. The store refuses to publish both at once, except for services rolled back
 //! to an earlier spec.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::SocketAddrV4;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddrV4};
 
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 use weft_proto::object::Task;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 
 use crate::desired::Desired;
 
@@ -103,26 +100,17 @@ fn takes_connections(task: &Task) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::desired;
-    use crate::fixture::node_id;
-    use crate::fixture::task;
-    use crate::fixture::task_id;
-    use std::net::Ipv4Addr;
-    use std::net::TcpListener;
+    use crate::fixture::{desired, node_id, task, task_id};
+    use std::net::{Ipv4Addr, TcpListener};
     use weft_proto::assignment::PeerRecord;
-    use weft_proto::spec::HostPort;
-    use weft_proto::spec::Protocol;
+    use weft_proto::spec::{HostPort, Protocol};
 
     fn with_port(n: u32, state: TaskState, published: u16) -> Task {
         let mut task = task(n);
         task.status.state = state;
         task.ingress_addr = Some(Ipv4Addr::new(10, 255, 1, 10 + u8::try_from(n).unwrap()));
-        task.spec.host_ports = vec![HostPort {
-            protocol: Protocol::Tcp,
-            target: 80,
-            published,
-            address: None,
-        }];
+        task.spec.host_ports =
+            vec![HostPort { protocol: Protocol::Tcp, target: 80, published, address: None }];
         task
     }
 
@@ -136,10 +124,7 @@ mod tests {
             IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
         );
         desired.peers.insert(peer.node, peer);
-        let without = without
-            .iter()
-            .map(|n| (task_id(*n), String::new()))
-            .collect();
+        let without = without.iter().map(|n| (task_id(*n), String::new())).collect();
         let (mut mesh, _) = Mesh::of(&desired, node_id(), &[], &active).unwrap();
         mesh.publish_host_ports(&desired, &active, &without);
         mesh.ports
@@ -154,24 +139,15 @@ mod tests {
         assert_eq!(starting, [((Protocol::Tcp, 8080), vec![])].into());
         let mut leaving = with_port(1, TaskState::Running, 8080);
         leaving.desired = DesiredState::Shutdown;
-        assert_eq!(
-            mesh(vec![leaving], &[]),
-            starting,
-            "new callers are refused"
-        );
+        assert_eq!(mesh(vec![leaving], &[]), starting, "new callers are refused");
     }
 
     #[test]
     fn a_port_that_another_program_has_is_left_to_it() {
-        let tasks = vec![
-            with_port(1, TaskState::Running, 8080),
-            with_port(2, TaskState::Running, 9090),
-        ];
+        let tasks =
+            vec![with_port(1, TaskState::Running, 8080), with_port(2, TaskState::Running, 9090)];
         let ports = mesh(tasks, &[2]);
-        assert_eq!(
-            ports.into_keys().collect::<Vec<_>>(),
-            [(Protocol::Tcp, 8080)]
-        );
+        assert_eq!(ports.into_keys().collect::<Vec<_>>(), [(Protocol::Tcp, 8080)]);
     }
 
     #[test]

@@ -1,36 +1,20 @@
 //! Builds the nftables rules of the host's namespace: destination NAT from published ports to
 //! tasks, masquerading, and a filter that protects tasks' addresses.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use ipnet::Ipv6Net;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Reject;
-use weft_kernel::nft::Set;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Value;
-use weft_kernel::nft::Verdict;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use weft_kernel::nft::{
+    Chain, ChainType, Expr, Family, Field, Hook, Reject, Set, Table, Value, Verdict,
+};
 use weft_proto::spec::Protocol;
 
 use crate::rules::Ruleset;
-use crate::rules::lb_table::TABLE_SIZES;
-use crate::rules::lb_table::assign_slots;
-use crate::rules::lb_table::table_size;
+use crate::rules::lb_table::{TABLE_SIZES, assign_slots, table_size};
 
 use super::mesh::Mesh;
-use super::names::TABLE;
-use super::names::WEFT0;
-use super::routes::derived_ipv6;
-use super::routes::net_in_mesh;
+use super::names::{TABLE, WEFT0};
+use super::routes::{derived_ipv6, net_in_mesh};
 
 /// Set key of a published port.
 pub(super) const SERVICE: [Field; 2] = [Field::L4Protocol, Field::DestinationPort];
@@ -46,18 +30,14 @@ pub(super) fn rules(mesh: &Mesh) -> Ruleset {
     restrict_ports(&mut rules, mesh);
     dnat(&mut rules, mesh);
     let routed = to_http_router(&mut rules, mesh);
-    for (name, hook, first) in [
-        ("pre", Hook::Prerouting, routed),
-        ("out", Hook::Output, Vec::new()),
-    ] {
+    for (name, hook, first) in
+        [("pre", Hook::Prerouting, routed), ("out", Hook::Output, Vec::new())]
+    {
         let chain = Chain::base(name, ChainType::Nat, hook, -100);
         let published = vec![Expr::to_this_host(), Expr::jump("dn")];
         rules.chain(chain, first.into_iter().chain([published]));
     }
-    rules.chain(
-        Chain::base("post", ChainType::Nat, Hook::Postrouting, 100),
-        masquerades(mesh),
-    );
+    rules.chain(Chain::base("post", ChainType::Nat, Hook::Postrouting, 100), masquerades(mesh));
     reject(&mut rules, mesh);
     protect_tasks(&mut rules);
     rules
@@ -65,10 +45,8 @@ pub(super) fn rules(mesh: &Mesh) -> Ruleset {
 
 /// Sets of ports that are restricted to some of the node's addresses: name, looked-up field, and
 /// true for IPv6.
-const RESTRICTED: [(&str, Field, bool); 2] = [
-    ("here4", Field::Ip4Destination, false),
-    ("here6", Field::Ip6Destination, true),
-];
+const RESTRICTED: [(&str, Field, bool); 2] =
+    [("here4", Field::Ip4Destination, false), ("here6", Field::Ip6Destination, true)];
 
 /// Fills the sets of ports that are published at some of this node's addresses only.
 fn restrict_ports(rules: &mut Ruleset, mesh: &Mesh) {
@@ -78,14 +56,13 @@ fn restrict_ports(rules: &mut Ruleset, mesh: &Mesh) {
         services.map(|service| (service_key(*service), Vec::new())),
     );
     for (name, destination, v6) in RESTRICTED {
-        let elements = mesh
-            .restricted_addresses()
-            .filter(|(_, addr)| addr.is_ipv6() == v6)
-            .map(|(service, addr)| {
+        let elements = mesh.restricted_addresses().filter(|(_, addr)| addr.is_ipv6() == v6).map(
+            |(service, addr)| {
                 let mut key = service_key(service);
                 key.push(Value::from(addr));
                 (key, Vec::new())
-            });
+            },
+        );
         let [protocol, port] = SERVICE;
         rules.set(Set::new(name, [protocol, port, destination]), elements);
     }
@@ -115,18 +92,14 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
     );
     // Whatever looks at the maps takes a slot. Packets of the mesh itself come with the connections to some of
     // the tasks, which would let others go without any.
-    let mut choices = vec![vec![
-        Expr::not_in_set(SERVICE, "published"),
-        Expr::Verdict(Verdict::Return),
-    ]];
+    let mut choices =
+        vec![vec![Expr::not_in_set(SERVICE, "published"), Expr::Verdict(Verdict::Return)]];
     choices.extend(skip_other_addresses());
     // Each node gives leftover slots to different tasks.
     let turn = usize::from(mesh.number.get());
     let ports = &mesh.ports;
     let by_ipv4 = ports.iter().map(|(port, to)| (*port, to.clone()));
-    let by_ipv6 = ports
-        .iter()
-        .map(|(port, to)| (*port, mesh.ipv6_backends(to)));
+    let by_ipv6 = ports.iter().map(|(port, to)| (*port, mesh.ipv6_backends(to)));
     let families: [(bool, Vec<_>); 2] = [(false, by_ipv4.collect()), (true, by_ipv6.collect())];
     for (v6, services) in &families {
         for slots in TABLE_SIZES {
@@ -139,9 +112,8 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
             };
             let value = [address, Field::DestinationPort];
             let map = Set::map(format!("{name}_{slots}"), key, value);
-            let of_this_size = services
-                .iter()
-                .filter(|(_, backends)| table_size(backends.len()) == slots);
+            let of_this_size =
+                services.iter().filter(|(_, backends)| table_size(backends.len()) == slots);
             let elements = of_this_size.flat_map(|(service, backends)| {
                 let slots = assign_slots(backends, turn, service_number(*service));
                 slots.into_iter().map(|(slot, to)| {
@@ -199,11 +171,7 @@ fn masquerades(mesh: &Mesh) -> Vec<Vec<Expr>> {
     let loopback6 = Ipv6Net::new_assert(Ipv6Addr::LOCALHOST, 128);
     let by_ipv4 = [loopback4, pool, slice].map(IpNet::V4);
     let by_ipv6 = [loopback6, net_in_mesh(pool), net_in_mesh(slice)].map(IpNet::V6);
-    [
-        masquerades_of(Field::Ip4Source, by_ipv4),
-        masquerades_of(Field::Ip6Source, by_ipv6),
-    ]
-    .concat()
+    [masquerades_of(Field::Ip4Source, by_ipv4), masquerades_of(Field::Ip6Source, by_ipv6)].concat()
 }
 
 fn masquerades_of(source: Field, [loopback, pool, slice]: [IpNet; 3]) -> [Vec<Expr>; 3] {
@@ -213,12 +181,7 @@ fn masquerades_of(source: Field, [loopback, pool, slice]: [IpNet; 3]) -> [Vec<Ex
         vec![from(loopback), Expr::oifname(WEFT0), Expr::Masquerade],
         // A task that calls a published port of its own node: without masquerading the reply would
         // not return through this node.
-        vec![
-            Expr::was_redirected(),
-            Expr::oifname(WEFT0),
-            from(pool),
-            Expr::Masquerade,
-        ],
+        vec![Expr::was_redirected(), Expr::oifname(WEFT0), from(pool), Expr::Masquerade],
         // Egress of tasks.
         vec![from(slice), Expr::oifname_not(WEFT0), Expr::Masquerade],
     ]
@@ -249,10 +212,8 @@ fn reject(rules: &mut Ruleset, mesh: &Mesh) {
         ],
     );
     let refused = [Expr::jump("refuse")];
-    rules.chain(
-        Chain::regular("empty"),
-        skip_other_addresses().into_iter().chain([refused.into()]),
-    );
+    rules
+        .chain(Chain::regular("empty"), skip_other_addresses().into_iter().chain([refused.into()]));
     let routed = mesh.http().next().map(|_| {
         let port = Expr::in_set(SERVICE, "http");
         vec![Expr::iifname(WEFT0), port, Expr::Verdict(Verdict::Return)]
@@ -273,11 +234,7 @@ fn reject(rules: &mut Ruleset, mesh: &Mesh) {
                 Expr::in_set(SERVICE, "void6"),
                 Expr::jump("empty"),
             ],
-            vec![
-                Expr::iifname(WEFT0),
-                Expr::established(),
-                Expr::Verdict(Verdict::Return),
-            ],
+            vec![Expr::iifname(WEFT0), Expr::established(), Expr::Verdict(Verdict::Return)],
         ]
         .into_iter()
         .chain(routed)

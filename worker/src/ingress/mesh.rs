@@ -1,24 +1,16 @@
 //! Computes the wanted state of the routing mesh on this node from the node's assignments. Pure.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddrV4;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4};
 
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
-use weft_proto::addr::IngressSlice;
-use weft_proto::addr::NodeNumber;
-use weft_proto::assignment::Backend;
-use weft_proto::assignment::PeerRecord;
+use ipnet::{IpNet, Ipv4Net};
+use weft_proto::addr::{IngressSlice, NodeNumber};
+use weft_proto::assignment::{Backend, PeerRecord};
 use weft_proto::defaults::CONTROL_PORT;
 use weft_proto::ipv6::MESH;
 use weft_proto::object::Task;
 use weft_proto::spec::Protocol;
+use weft_proto::{NodeId, TaskId};
 
 use crate::desired::Desired;
 
@@ -114,9 +106,7 @@ impl Mesh {
             IpAddr::V4(addr) => pool.contains(addr),
             IpAddr::V6(addr) => MESH.contains(addr),
         };
-        let nodes = addresses
-            .chain(own.iter().copied())
-            .filter(|node| !in_mesh(node));
+        let nodes = addresses.chain(own.iter().copied()).filter(|node| !in_mesh(node));
         let mut global = own.iter().filter_map(|addr| match addr {
             IpAddr::V4(_) => None,
             IpAddr::V6(addr) => Some(addr),
@@ -153,9 +143,7 @@ impl Mesh {
             own: own.iter().copied().collect(),
             tasks: BTreeMap::new(),
             nodes: nodes.collect(),
-            with_ipv6: with_ipv6
-                .filter_map(|peer| Some(slice_of(peer)?.net()))
-                .collect(),
+            with_ipv6: with_ipv6.filter_map(|peer| Some(slice_of(peer)?.net())).collect(),
             reached_by_ipv6: global
                 .any(|addr| !addr.is_unicast_link_local() && !MESH.contains(addr)),
             vxlan_port: this.data_ports.vxlan,
@@ -166,11 +154,7 @@ impl Mesh {
 
     /// Returns the mesh as it is without published ports.
     pub(super) fn without_ports(&self) -> Mesh {
-        Mesh {
-            ports: BTreeMap::new(),
-            restricted: BTreeMap::new(),
-            ..self.clone()
-        }
+        Mesh { ports: BTreeMap::new(), restricted: BTreeMap::new(), ..self.clone() }
     }
 
     /// Returns true if this node's mesh is dual-stack.
@@ -236,11 +220,7 @@ impl Mesh {
                 problems.insert(task.id, problem);
                 continue;
             };
-            let port = TaskEndpoint {
-                task: task.id,
-                addr,
-                egress: may_egress(task, desired),
-            };
+            let port = TaskEndpoint { task: task.id, addr, egress: may_egress(task, desired) };
             if let Some(first) = self.tasks.get(&offset) {
                 let problem = format!("its ingress address {addr} is also {}'s", first.task);
                 problems.insert(task.id, problem);
@@ -320,10 +300,7 @@ mod tests {
         let mut desired = desired(&[1]);
         let me = desired.peers.get_mut(&node(1)).unwrap();
         me.number = 256.try_into().unwrap();
-        assert!(matches!(
-            mesh(&desired, &[]),
-            Err(NoMesh::PoolTooSmall { .. })
-        ));
+        assert!(matches!(mesh(&desired, &[]), Err(NoMesh::PoolTooSmall { .. })));
     }
 
     #[test]
@@ -348,26 +325,12 @@ mod tests {
 
     #[test]
     fn it_is_none_of_its_own_peers_but_its_addresses_are_guarded() {
-        let own = [
-            "198.51.100.7",
-            "10.255.1.254",
-            "fd78:4ae5:347b::aff:1fe",
-            "fd00::1",
-        ];
+        let own = ["198.51.100.7", "10.255.1.254", "fd78:4ae5:347b::aff:1fe", "fd00::1"];
         let mesh = mesh(&desired(&[1, 2, 300]), &own).unwrap();
         let peers: Vec<_> = mesh.peers.keys().map(|number| number.get()).collect();
         assert_eq!(peers, [2], "300 is beyond the pool");
         let nodes: Vec<_> = mesh.nodes.iter().map(ToString::to_string).collect();
-        assert_eq!(
-            nodes,
-            [
-                "192.0.2.1",
-                "192.0.2.2",
-                "192.0.3.44",
-                "198.51.100.7",
-                "fd00::1"
-            ]
-        );
+        assert_eq!(nodes, ["192.0.2.1", "192.0.2.2", "192.0.3.44", "198.51.100.7", "fd00::1"]);
     }
 
     #[test]
@@ -388,11 +351,7 @@ mod tests {
     fn ports_of_the_cluster_itself_are_not_published() {
         let mut desired = desired(&[1]);
         desired.managers = vec!["192.0.2.1:2390".parse().unwrap()];
-        let taken = [
-            (Protocol::Udp, 4789),
-            (Protocol::Tcp, 2377),
-            (Protocol::Tcp, 2390),
-        ];
+        let taken = [(Protocol::Udp, 4789), (Protocol::Tcp, 2377), (Protocol::Tcp, 2390)];
         let free = [(Protocol::Udp, 2377), (Protocol::Tcp, 4789)];
         for (protocol, port) in taken.into_iter().chain(free) {
             let record = PublishedRecord {

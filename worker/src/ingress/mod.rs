@@ -36,37 +36,26 @@ use std::path::PathBuf;
 
 use nix::errno::Errno;
 use tracing::warn;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netns::Netns;
-use weft_kernel::netns::NetnsId;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Nft;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
+use weft_kernel::netlink::{IfName, Netlink};
+use weft_kernel::netns::{Netns, NetnsId};
+use weft_kernel::nft::{Batch, Nft};
 use weft_proto::defaults::VXLAN_PORT;
+use weft_proto::{NodeId, TaskId};
 
-use crate::dataplane::IngressPlane;
-use crate::dataplane::MeshUnderlay;
+use crate::dataplane::{IngressPlane, MeshUnderlay};
 use crate::desired::Desired;
-use crate::rules::TableChange;
-use crate::rules::TableSync;
+use crate::rules::{TableChange, TableSync};
 
 pub use error::OpenError;
-pub use path_check::MeshPath;
-pub use path_check::PathEnd;
-pub use path_check::check_path;
-pub use port_status::PortStatus;
-pub use port_status::port_status;
+pub use path_check::{MeshPath, PathEnd, check_path};
+pub use port_status::{PortStatus, port_status};
 pub use traffic::traffic;
 
 use devices::VxlanUnderlay;
-use error::MeshError;
-use error::error_chain;
+use error::{MeshError, error_chain};
 use host_ports::HostPorts;
 use mesh::Mesh;
-use names::WEFT0;
-use names::netns_path;
+use names::{WEFT0, netns_path};
 use port_conflicts::PortConflicts;
 use reply_routing::ReplyRouting;
 use routes::MeshLinks;
@@ -122,10 +111,8 @@ impl Ingress {
     pub fn open(config: IngressConfig) -> Result<Ingress, OpenError> {
         let path = netns_path(&config.run_dir);
         if let Some(dir) = path.parent() {
-            std::fs::create_dir_all(dir).map_err(|cause| OpenError::Directory {
-                path: dir.to_owned(),
-                cause,
-            })?;
+            std::fs::create_dir_all(dir)
+                .map_err(|cause| OpenError::Directory { path: dir.to_owned(), cause })?;
         }
         let netns = config
             .host
@@ -160,9 +147,7 @@ impl Ingress {
         let active = tasks.keys().copied().collect();
         let (mut mesh, mut problems) =
             Mesh::of(desired, self.config.me, &own, &active).map_err(MeshError::NoMesh)?;
-        let taken = self
-            .host_ports
-            .conflicts(desired, &active, self.host.netns(), &own);
+        let taken = self.host_ports.conflicts(desired, &active, self.host.netns(), &own);
         for (protocol, port) in self.port_conflicts.new_conflicts(&mesh, self.host.netns()) {
             warn!(
                 "{port}/{protocol} is published: another program of this node listens there, and gets no new \
@@ -343,10 +328,7 @@ impl IngressPlane for Ingress {
 
     async fn clear(&mut self) {
         for failure in self.remove().await {
-            warn!(
-                problem = error_chain(&failure),
-                "a part of the routing mesh is left"
-            );
+            warn!(problem = error_chain(&failure), "a part of the routing mesh is left");
         }
     }
 }

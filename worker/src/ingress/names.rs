@@ -1,13 +1,9 @@
 //! Defines names, numbers and addresses of the mesh's kernel objects.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use weft_kernel::netlink::Alias;
-use weft_kernel::netlink::BadName;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Mac;
+use weft_kernel::netlink::{Alias, BadName, IfName, Mac};
 use weft_proto::TaskId;
 use weft_proto::addr::NodeNumber;
 

@@ -4,32 +4,17 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Reject;
-use weft_kernel::nft::Set;
-use weft_kernel::nft::Source;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Target;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{
+    Chain, ChainType, Expr, Family, Field, Hook, Reject, Set, Source, Table, Target, Value,
+};
 use weft_proto::addr::NodeNumber;
 use weft_proto::ipv6::MESH;
 
 use crate::rules::Ruleset;
 
-use super::host_rules::SERVICE;
-use super::host_rules::service_key;
+use super::host_rules::{SERVICE, service_key};
 use super::mesh::Mesh;
-use super::names::HOST0;
-use super::names::ORIGIN;
-use super::names::TABLE;
-use super::names::VXI;
-use super::names::mark_of;
-use super::names::node_mac;
+use super::names::{HOST0, ORIGIN, TABLE, VXI, mark_of, node_mac};
 use super::routes::derived_ipv6;
 
 /// Matches our ends of all tasks' veth pairs: no other name in the ingress namespace begins with
@@ -55,17 +40,10 @@ pub(super) fn reply_rules(mesh: &Mesh) -> Ruleset {
         let mac = Value::Mac(node_mac(*number).0);
         (vec![Value::Number(mark_of(*number))], vec![mac])
     });
-    rules.set(
-        Set::map("mac", [Field::Mark], [Field::EtherDestination]),
-        macs,
-    );
+    rules.set(Set::map("mac", [Field::Mark], [Field::EtherDestination]), macs);
     rules.chain(
         Chain::base("eg", ChainType::Filter, Hook::Egress(VXI.to_owned()), 0),
-        [vec![Expr::write_from_map(
-            Target::EtherDestination,
-            [Field::Mark],
-            "mac",
-        )]],
+        [vec![Expr::write_from_map(Target::EtherDestination, [Field::Mark], "mac")]],
     );
     rules
 }
@@ -79,17 +57,11 @@ fn mark_origin_node(rules: &mut Ruleset, mesh: &Mesh) {
     let zone = |number: &NodeNumber| (key(*number), vec![Value::Zone(number.get())]);
     let mark = |number: &NodeNumber| (key(*number), vec![Value::Number(mark_of(*number))]);
     let nodes = mesh.peers.keys();
-    rules.set(
-        Set::map("zone", ether, [Field::CtZone]),
-        nodes.clone().map(zone),
-    );
+    rules.set(Set::map("zone", ether, [Field::CtZone]), nodes.clone().map(zone));
     rules.set(Set::map("omark", ether, [Field::Mark]), nodes.map(mark));
     rules.chain(
         Chain::base("raw", ChainType::Filter, Hook::Prerouting, -300),
-        [vec![
-            Expr::iifname(VXI),
-            Expr::write_from_map(Target::CtOriginalZone, ether, "zone"),
-        ]],
+        [vec![Expr::iifname(VXI), Expr::write_from_map(Target::CtOriginalZone, ether, "zone")]],
     );
     let back = Source::Field(Field::CtMark);
     rules.chain(
@@ -104,28 +76,19 @@ fn mark_origin_node(rules: &mut Ruleset, mesh: &Mesh) {
                 Expr::iifname_not(VXI),
                 Expr::reply_direction(),
                 Expr::masked(Field::CtMark, ORIGIN, ORIGIN),
-                Expr::Write {
-                    target: Target::Mark,
-                    source: back,
-                },
+                Expr::Write { target: Target::Mark, source: back },
             ],
         ],
     );
     // Empty but needed: a NAT chain makes the kernel pick another source port when two connections
     // would look alike to the task.
-    rules.chain(
-        Chain::base("nat", ChainType::Nat, Hook::Postrouting, 100),
-        [],
-    );
+    rules.chain(Chain::base("nat", ChainType::Nat, Hook::Postrouting, 100), []);
 }
 
 /// Drops packets that a task sends from another address than its own.
 fn anti_spoofing(rules: &mut Ruleset, mesh: &Mesh) {
     let mut spoof = Vec::new();
-    let families = [
-        ("own4", Field::Ip4Source, false),
-        ("own6", Field::Ip6Source, true),
-    ];
+    let families = [("own4", Field::Ip4Source, false), ("own6", Field::Ip6Source, true)];
     for (name, source, v6) in families {
         let key = [Field::InputName, source];
         // Without IPv6 on this node a task has no address of its own in that family.
@@ -136,11 +99,7 @@ fn anti_spoofing(rules: &mut Ruleset, mesh: &Mesh) {
             (vec![ifname(*offset), Value::from(addr)], Vec::new())
         });
         rules.set(Set::new(name, key), own);
-        spoof.push(vec![
-            Expr::iifname(TASKS),
-            Expr::not_in_set(key, name),
-            Expr::drop(),
-        ]);
+        spoof.push(vec![Expr::iifname(TASKS), Expr::not_in_set(key, name), Expr::drop()]);
     }
     let at = Chain::base("spoof", ChainType::Filter, Hook::Prerouting, -310);
     rules.chain(at, spoof);
@@ -151,10 +110,7 @@ fn input(rules: &mut Ruleset) {
         Chain::base("inp", ChainType::Filter, Hook::Input, 0).dropping(),
         [
             vec![Expr::is(Field::IcmpType, Value::Byte(8)), Expr::accept()],
-            vec![
-                Expr::is(Field::Icmpv6Type, Value::Byte(128)),
-                Expr::accept(),
-            ],
+            vec![Expr::is(Field::Icmpv6Type, Value::Byte(128)), Expr::accept()],
             vec![Expr::established(), Expr::accept()],
         ],
     );
@@ -180,11 +136,7 @@ fn forward(rules: &mut Ruleset, mesh: &Mesh) {
         Chain::base("forw", ChainType::Filter, Hook::Forward, 0).dropping(),
         [
             vec![Expr::established(), Expr::accept()],
-            vec![
-                Expr::one_of(Field::InputName, from_others),
-                Expr::oifname(TASKS),
-                Expr::accept(),
-            ],
+            vec![Expr::one_of(Field::InputName, from_others), Expr::oifname(TASKS), Expr::accept()],
             vec![Expr::iifname(HOST0), Expr::oifname(VXI), Expr::accept()],
             vec![Expr::iifname(TASKS), Expr::oifname(HOST0), Expr::jump("eg")],
             vec![Expr::iifname(TASKS), Expr::jump("refuse")],
@@ -193,10 +145,8 @@ fn forward(rules: &mut Ruleset, mesh: &Mesh) {
 }
 
 /// Sets of node addresses: name, looked-up field, and true for IPv6.
-const NODES: [(&str, Field, bool); 2] = [
-    ("nodes4", Field::Ip4Destination, false),
-    ("nodes6", Field::Ip6Destination, true),
-];
+const NODES: [(&str, Field, bool); 2] =
+    [("nodes4", Field::Ip4Destination, false), ("nodes6", Field::Ip6Destination, true)];
 
 /// Filters the connections that tasks open. Refusals are sent back, so that callers do not wait for
 /// a timeout.
@@ -221,16 +171,8 @@ fn egress(rules: &mut Ruleset, mesh: &Mesh) {
     // every unencrypted network. Nodes may have more addresses than we know, so the port is blocked
     // towards all hosts.
     eg.push(vec![Expr::udp(), Expr::dport(mesh.vxlan_port), refuse()]);
-    eg.extend(
-        to_nodes
-            .into_iter()
-            .chain(to_mesh)
-            .map(|to| vec![to, refuse()]),
-    );
-    eg.push(vec![
-        Expr::in_set([Field::InputName], "egress"),
-        Expr::accept(),
-    ]);
+    eg.extend(to_nodes.into_iter().chain(to_mesh).map(|to| vec![to, refuse()]));
+    eg.push(vec![Expr::in_set([Field::InputName], "egress"), Expr::accept()]);
     eg.push(vec![refuse()]);
     rules.chain(Chain::regular("eg"), eg);
 }

@@ -2,34 +2,22 @@
 //! reports missing parts.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use ipnet::IpNet;
 use tracing::warn;
-use weft_kernel::netlink::FdbVia;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Link;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::OperState;
-use weft_kernel::netlink::RouteFilter;
+use weft_kernel::netlink::{FdbVia, IfName, Link, Netlink, OperState, RouteFilter};
 use weft_kernel::netns::Netns;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
 use weft_proto::trace::PathElement;
+use weft_proto::{NodeId, TaskId};
 
 use crate::desired::Desired;
 use crate::rules::installed;
 
-use super::error::MeshError;
-use super::error::error_chain;
+use super::error::{MeshError, error_chain};
 use super::mesh::Mesh;
-use super::names::HOST0;
-use super::names::VXI;
-use super::names::netns_path;
-use super::names::node_mac;
-use super::names::port_alias;
+use super::names::{HOST0, VXI, netns_path, node_mac, port_alias};
 use super::netns_rules;
 use super::reply_routing::ReplyRouting;
 
@@ -59,10 +47,7 @@ pub async fn check_path(
     me: NodeId,
     (to, end): (Ipv4Addr, PathEnd),
 ) -> MeshPath {
-    let nothing = MeshPath {
-        missing: vec![PathElement::MeshLink],
-        mtu: 0,
-    };
+    let nothing = MeshPath { missing: vec![PathElement::MeshLink], mtu: 0 };
     let Ok((mesh, _)) = Mesh::of(desired, me, &[], &BTreeSet::new()) else {
         return nothing;
     };
@@ -70,10 +55,7 @@ pub async fn check_path(
         return nothing;
     };
     check(&inner, &mesh, to, end).await.unwrap_or_else(|error| {
-        warn!(
-            problem = error_chain(&error),
-            "cannot read the routing mesh"
-        );
+        warn!(problem = error_chain(&error), "cannot read the routing mesh");
         MeshPath::default()
     })
 }
@@ -101,9 +83,7 @@ async fn check(
     let net = match end {
         PathEnd::Local(task) => {
             let alias = port_alias(task)?;
-            let port = links
-                .iter()
-                .find(|link| link.alias.as_deref() == Some(alias.as_str()));
+            let port = links.iter().find(|link| link.alias.as_deref() == Some(alias.as_str()));
             if port.filter(works).is_none() {
                 missing.push(PathElement::MeshPort);
             }
@@ -128,10 +108,7 @@ async fn check(
     {
         missing.push(PathElement::Route);
     }
-    Ok(MeshPath {
-        missing,
-        mtu: host0.map_or(0, |link| link.mtu),
-    })
+    Ok(MeshPath { missing, mtu: host0.map_or(0, |link| link.mtu) })
 }
 
 /// Returns true if either way of routing replies is installed.

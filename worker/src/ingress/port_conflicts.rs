@@ -2,22 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::UdpSocket;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 
 use ipnet::IpNet;
-use socket2::Domain;
-use socket2::Socket;
-use socket2::Type;
+use socket2::{Domain, Socket, Type};
 use weft_kernel::netns::Netns;
 use weft_proto::spec::Protocol;
 
-use super::mesh::Mesh;
-use super::mesh::addresses_in;
+use super::mesh::{Mesh, addresses_in};
 
 /// Published ports that were checked already. A program that starts later finds its port published.
 #[derive(Debug, Default)]

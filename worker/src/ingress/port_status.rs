@@ -5,21 +5,17 @@ use std::net::SocketAddrV4;
 use std::os::fd::AsFd;
 
 use weft_kernel::netns::Netns;
-use weft_kernel::nft::Nft;
-use weft_kernel::nft::NftError;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{Nft, NftError, Value};
 use weft_proto::NodeId;
 use weft_proto::spec::Protocol;
 
 use crate::desired::Desired;
-use crate::rules::Contents;
-use crate::rules::installed;
+use crate::rules::{Contents, installed};
 
 use super::host_rules;
 use super::host_rules::service_key;
 use super::mesh::Mesh;
-use super::names::TABLE;
-use super::names::WEFT0;
+use super::names::{TABLE, WEFT0};
 
 /// Status of a published port.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,9 +45,7 @@ pub async fn port_status(
     let found = installed(host, host_rules::rules(&mesh)).await?;
     Ok(PortStatus {
         intact: found.is_some(),
-        backends: found
-            .map(|found| backends(&found, port))
-            .unwrap_or_default(),
+        backends: found.map(|found| backends(&found, port)).unwrap_or_default(),
         dropped_by: foreign_drop(host.clone()).await?,
     })
 }
@@ -71,9 +65,8 @@ fn backends(found: &Contents, port: (Protocol, u16)) -> BTreeSet<SocketAddrV4> {
 
 async fn foreign_drop(host: Netns) -> Result<Option<String>, NftError> {
     let work = move || Nft::open_in(host.as_fd())?.foreign_dropping_chain(TABLE, WEFT0);
-    let found = tokio::task::spawn_blocking(work)
-        .await
-        .map_err(|source| NftError::Lost { source })??;
+    let found =
+        tokio::task::spawn_blocking(work).await.map_err(|source| NftError::Lost { source })??;
     Ok(found.map(|chain| format!("chain {} of table {}", chain.chain, chain.table)))
 }
 

@@ -2,20 +2,12 @@
 //! client is outside, and no address in the packet tells that node; only the connection's mark
 //! does.
 
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
+use ipnet::{IpNet, Ipv4Net};
 use std::net::IpAddr;
-use weft_kernel::netlink::Family;
-use weft_kernel::netlink::LinkIndex;
-use weft_kernel::netlink::Route;
-use weft_kernel::netlink::Rule;
+use weft_kernel::netlink::{Family, LinkIndex, Route, Rule};
 
 use super::mesh::Mesh;
-use super::names::ORIGIN;
-use super::names::REPLY_NEXT_HOP;
-use super::names::REPLY_PRIORITY;
-use super::names::REPLY_TABLE;
-use super::names::mark_of;
+use super::names::{ORIGIN, REPLY_NEXT_HOP, REPLY_PRIORITY, REPLY_TABLE, mark_of};
 
 /// Method of routing replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,10 +25,7 @@ impl ReplyRouting {
         let by = |gateway, table| {
             let any = Route::to(IpNet::V4(Ipv4Net::default()));
             let route = any.via(IpAddr::V4(gateway)).onlink().table(table);
-            Route {
-                link: Some(vxi),
-                ..route
-            }
+            Route { link: Some(vxi), ..route }
         };
         match self {
             Self::MacRewrite => vec![by(REPLY_NEXT_HOP, REPLY_TABLE)],

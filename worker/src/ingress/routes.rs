@@ -2,26 +2,15 @@
 //! difference to the installed ones. Pure.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use ipnet::Ipv6Net;
-use weft_kernel::netlink::LinkIndex;
-use weft_kernel::netlink::Mac;
-use weft_kernel::netlink::Route;
-use weft_kernel::netlink::RouteKind;
-use weft_kernel::netlink::TABLE_LOCAL;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use weft_kernel::netlink::{LinkIndex, Mac, Route, RouteKind, TABLE_LOCAL};
 use weft_proto::addr::NodeNumber;
-use weft_proto::ipv6::MESH;
-use weft_proto::ipv6::in_mesh;
+use weft_proto::ipv6::{MESH, in_mesh};
 
-use super::mesh::Mesh;
-use super::mesh::Peer;
-use super::names::REPLY_MAC;
-use super::names::REPLY_NEXT_HOP;
-use super::names::node_mac;
+use super::mesh::{Mesh, Peer};
+use super::names::{REPLY_MAC, REPLY_NEXT_HOP, node_mac};
 use super::reply_routing::ReplyRouting;
 
 /// Routes by table and destination, the kernel's key.
@@ -29,26 +18,18 @@ pub(super) type Routes = BTreeMap<(u32, IpNet), Route>;
 
 /// Indexes routes for comparison.
 pub(super) fn by_destination(routes: impl IntoIterator<Item = Route>) -> Routes {
-    routes
-        .into_iter()
-        .map(|route| ((route.table, route.destination), route))
-        .collect()
+    routes.into_iter().map(|route| ((route.table, route.destination), route)).collect()
 }
 
 /// Returns the host's routes: the whole pool lies behind the ingress namespace.
 pub(super) fn host_routes(mesh: &Mesh, weft0: LinkIndex) -> Routes {
     let router = IpAddr::V4(mesh.slice.router());
-    let to = |net: IpNet| Route {
-        link: Some(weft0),
-        ..Route::to(net)
-    };
+    let to = |net: IpNet| Route { link: Some(weft0), ..Route::to(net) };
     let mut routes = dual_stack(
         mesh,
         [
             to(IpNet::from(router)),
-            to(IpNet::V4(mesh.pool))
-                .via(router)
-                .source(IpAddr::V4(mesh.slice.host())),
+            to(IpNet::V4(mesh.pool)).via(router).source(IpAddr::V4(mesh.slice.host())),
         ],
     );
     if mesh.has_ipv6() {
@@ -69,18 +50,15 @@ const LOW_PRIORITY_METRIC: u32 = 2048;
 /// Adds the equivalent IPv6 routes if this node has IPv6.
 fn dual_stack(mesh: &Mesh, routes: impl IntoIterator<Item = Route>) -> Routes {
     let routes: Vec<Route> = routes.into_iter().collect();
-    let ipv6_routes = routes
-        .iter()
-        .filter(|_| mesh.has_ipv6())
-        .map(|route| Route {
-            destination: match route.destination {
-                IpNet::V4(net) => IpNet::V6(net_in_mesh(net)),
-                IpNet::V6(_) => route.destination,
-            },
-            gateway: route.gateway.map(derived_ipv6),
-            source: route.source.map(derived_ipv6),
-            ..*route
-        });
+    let ipv6_routes = routes.iter().filter(|_| mesh.has_ipv6()).map(|route| Route {
+        destination: match route.destination {
+            IpNet::V4(net) => IpNet::V6(net_in_mesh(net)),
+            IpNet::V6(_) => route.destination,
+        },
+        gateway: route.gateway.map(derived_ipv6),
+        source: route.source.map(derived_ipv6),
+        ..*route
+    });
     by_destination(routes.iter().copied().chain(ipv6_routes))
 }
 
@@ -115,10 +93,7 @@ pub(super) struct MeshLinks {
 /// Returns the routes of the ingress namespace: to each task, to each other node, to the outside,
 /// and for replies to other nodes.
 pub(super) fn inner_routes(mesh: &Mesh, links: &MeshLinks, replies: ReplyRouting) -> Routes {
-    let by = |link: LinkIndex, net: IpNet| Route {
-        link: Some(link),
-        ..Route::to(net)
-    };
+    let by = |link: LinkIndex, net: IpNet| Route { link: Some(link), ..Route::to(net) };
     let any = IpNet::V4(Ipv4Net::default());
     let outside = by(links.host0, any)
         .via(IpAddr::V4(mesh.slice.host()))
@@ -126,19 +101,13 @@ pub(super) fn inner_routes(mesh: &Mesh, links: &MeshLinks, replies: ReplyRouting
         .source(IpAddr::V4(mesh.slice.router()));
     let replies = replies.routes(mesh, links.vxi);
     let peers = mesh.peers.values().map(|peer| {
-        by(links.vxi, IpNet::V4(peer.slice.net()))
-            .via(IpAddr::V4(peer.slice.router()))
-            .onlink()
+        by(links.vxi, IpNet::V4(peer.slice.net())).via(IpAddr::V4(peer.slice.router())).onlink()
     });
     let tasks = mesh.tasks.iter().filter_map(|(offset, port)| {
         let link = links.ports.get(offset)?;
         Some(by(*link, IpNet::from(IpAddr::V4(port.addr))))
     });
-    let all = [outside]
-        .into_iter()
-        .chain(replies)
-        .chain(peers)
-        .chain(tasks);
+    let all = [outside].into_iter().chain(replies).chain(peers).chain(tasks);
     dual_stack(mesh, all)
 }
 

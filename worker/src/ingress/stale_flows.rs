@@ -3,27 +3,20 @@
 //! older than the published port. The same holds for connections that nobody answered yet: the
 //! client's next attempt then reaches a task that exists.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddrV4;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use weft_kernel::conntrack;
-use weft_kernel::conntrack::Flow;
-use weft_kernel::conntrack::FlowKind;
+use ipnet::{IpNet, Ipv4Net};
+use weft_kernel::conntrack::{Flow, FlowKind};
 use weft_kernel::netns::Netns;
-use weft_kernel::sysctl;
+use weft_kernel::{conntrack, sysctl};
 use weft_proto::ipv6::of_mesh;
 use weft_proto::spec::Protocol;
 
 use crate::rules::TableChange;
 
 use super::error::MeshError;
-use super::mesh::Mesh;
-use super::mesh::addresses_in;
+use super::mesh::{Mesh, addresses_in};
 
 /// Published ports, the addresses where this node answers them, and their backends: what tracked
 /// flows are checked against.
@@ -132,9 +125,7 @@ pub(super) async fn drop_stale_flows(host: &Netns, by: &FlowTargets) -> Result<(
         forget(FlowKind::UnansweredSctp, Protocol::Sctp)
     };
     let forgotten = tokio::task::spawn_blocking(work).await;
-    forgotten
-        .map_err(MeshError::Lost)?
-        .map_err(MeshError::Flows)
+    forgotten.map_err(MeshError::Lost)?.map_err(MeshError::Flows)
 }
 
 /// Returns the protocol of a flow, if ports are published for it.
@@ -161,10 +152,7 @@ mod tests {
         FlowTargets {
             pool: "10.255.0.0/16".parse().unwrap(),
             ports: [(port, backends.collect())].into(),
-            restricted: address
-                .map(|net| (port, net.parse().unwrap()))
-                .into_iter()
-                .collect(),
+            restricted: address.map(|net| (port, net.parse().unwrap())).into_iter().collect(),
             own: ["192.0.2.1", "10.255.1.254", "fd00::1"].map(ip).into(),
         }
     }
@@ -185,16 +173,9 @@ mod tests {
     fn a_flow_older_than_its_port_is_stale_wherever_the_port_is_answered() {
         let targets = targets(None, &["10.255.2.10:9000"]);
         let stale = |to| targets.is_stale(Protocol::Udp, &flow(to, None));
-        assert!(
-            ["192.0.2.1", "fd00::1", "127.0.0.1", "::1"]
-                .iter()
-                .all(|to| stale(to))
-        );
+        assert!(["192.0.2.1", "fd00::1", "127.0.0.1", "::1"].iter().all(|to| stale(to)));
         assert!(!stale("198.51.100.7"), "what the host itself asks outside");
-        let other = Flow {
-            destination_port: 515,
-            ..flow("192.0.2.1", None)
-        };
+        let other = Flow { destination_port: 515, ..flow("192.0.2.1", None) };
         assert!(!targets.is_stale(Protocol::Udp, &other));
         assert!(!targets.is_stale(Protocol::Tcp, &flow("192.0.2.1", None)));
     }
@@ -207,21 +188,12 @@ mod tests {
         let everywhere = targets(None, &["10.255.2.10:9000"]);
         assert!(!stale(&everywhere, "192.0.2.1", "10.255.2.10"));
         assert!(stale(&everywhere, "192.0.2.1", "10.255.2.11"));
-        assert!(
-            !stale(&everywhere, "10.255.2.11", "10.255.2.11"),
-            "called directly"
-        );
+        assert!(!stale(&everywhere, "10.255.2.11", "10.255.2.11"), "called directly");
         let loopback = targets(Some("127.0.0.0/8"), &["10.255.2.10:9000"]);
         assert!(!stale(&loopback, "127.0.0.1", "10.255.2.10"));
-        assert!(
-            stale(&loopback, "192.0.2.1", "10.255.2.10"),
-            "published there no more"
-        );
+        assert!(stale(&loopback, "192.0.2.1", "10.255.2.10"), "published there no more");
         let elsewhere = flow("192.0.2.1", None);
-        assert!(
-            !loopback.is_stale(Protocol::Udp, &elsewhere),
-            "a program of the host has it"
-        );
+        assert!(!loopback.is_stale(Protocol::Udp, &elsewhere), "a program of the host has it");
     }
 
     #[test]
@@ -241,10 +213,7 @@ mod tests {
         assert!(looks(&none, TableChange::Elements, &one));
         assert!(looks(&two, TableChange::Elements, &one));
         assert!(looks(&one, TableChange::Elements, &other));
-        assert!(
-            looks(&one, TableChange::Elements, &one),
-            "somebody took them away"
-        );
+        assert!(looks(&one, TableChange::Elements, &one), "somebody took them away");
         assert!(looks(&one, TableChange::Whole, &two));
         let mut here_only = two.clone();
         here_only.own.clear();

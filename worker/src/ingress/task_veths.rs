@@ -1,41 +1,20 @@
 //! Creates and removes the veth pairs between the ingress namespace and the tasks' namespaces.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
-use ipnet::IpNet;
-use ipnet::Ipv4Net;
-use ipnet::Ipv6Net;
-use weft_kernel::netlink::Device;
-use weft_kernel::netlink::Family;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Link;
-use weft_kernel::netlink::LinkIndex;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::OperState;
-use weft_kernel::netlink::Route;
-use weft_kernel::netlink::Rule;
-use weft_kernel::netlink::VethEnd;
-use weft_kernel::netns::Netns;
-use weft_kernel::netns::NetnsId;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use weft_kernel::netlink::{
+    Device, Family, IfName, Link, LinkIndex, Netlink, OperState, Route, Rule, VethEnd,
+};
+use weft_kernel::netns::{Netns, NetnsId};
 use weft_kernel::sysctl;
 use weft_proto::TaskId;
 
-use super::devices::delete_own_link;
-use super::devices::ensure_up;
-use super::devices::set_only_address;
-use super::devices::wait_for_carrier;
-use super::error::MeshError;
-use super::error::error_chain;
-use super::mesh::Mesh;
-use super::mesh::TaskEndpoint;
-use super::names::EXT0;
-use super::names::REPLY_PRIORITY;
-use super::names::REPLY_TABLE;
-use super::names::port_alias;
-use super::names::port_macs;
-use super::names::port_name;
+use super::devices::{delete_own_link, ensure_up, set_only_address, wait_for_carrier};
+use super::error::{MeshError, error_chain};
+use super::mesh::{Mesh, TaskEndpoint};
+use super::names::{EXT0, REPLY_PRIORITY, REPLY_TABLE, port_alias, port_macs, port_name};
 use super::routes::derived_ipv6;
 
 /// Parameters of a finished veth pair. A pair made with the same parameters is not checked again.
@@ -99,8 +78,7 @@ impl TaskVeths {
             })
         };
         let steps = plan(&mesh.tasks, &links, whole);
-        self.made
-            .retain(|offset, _| mesh.tasks.contains_key(offset));
+        self.made.retain(|offset, _| mesh.tasks.contains_key(offset));
         for step in steps {
             match step {
                 Step::Remove(name) => inner.delete_link(&name).await?,
@@ -164,12 +142,7 @@ async fn attach(
     let (our_mac, their_mac) = port_macs(mesh.number, offset);
     let end = |name, mac| -> Result<VethEnd, MeshError> {
         let alias = port_alias(port.task)?;
-        Ok(VethEnd {
-            name,
-            alias,
-            mtu,
-            mac: Some(mac),
-        })
+        Ok(VethEnd { name, alias, mtu, mac: Some(mac) })
     };
     let here = end(port_name(offset)?, our_mac)?;
     let there = end(IfName::new(EXT0)?, their_mac)?;

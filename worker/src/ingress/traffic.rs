@@ -3,15 +3,11 @@
 use std::path::Path;
 
 use tracing::debug;
-use weft_kernel::netlink::Counters;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Netlink;
+use weft_kernel::netlink::{Counters, IfName, Netlink};
 use weft_kernel::netns::Netns;
 
-use super::error::MeshError;
-use super::error::error_chain;
-use super::names::VXI;
-use super::names::netns_path;
+use super::error::{MeshError, error_chain};
+use super::names::{VXI, netns_path};
 
 /// Returns the traffic of the mesh; `None` while there is no mesh, or where it cannot be read.
 pub async fn traffic(run_dir: &Path) -> Option<Counters> {
@@ -20,10 +16,7 @@ pub async fn traffic(run_dir: &Path) -> Option<Counters> {
         return None;
     }
     read(&path).await.unwrap_or_else(|error| {
-        debug!(
-            problem = error_chain(&error),
-            "cannot read the mesh's traffic"
-        );
+        debug!(problem = error_chain(&error), "cannot read the mesh's traffic");
         None
     })
 }

@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use weft_kernel::netns::Netns;
-use weft_kernel::netns::NetnsId;
+use weft_kernel::netns::{Netns, NetnsId};
 use weft_proto::TaskId;
 
 use super::devices::VxlanUnderlay;
@@ -31,9 +30,7 @@ impl Wiring {
         tasks: &BTreeMap<TaskId, Netns>,
     ) -> Option<Wiring> {
         let outer = underlay.netlink.netns().id().ok()?;
-        let tasks = tasks
-            .iter()
-            .map(|(id, netns)| Some((*id, netns.id().ok()?)));
+        let tasks = tasks.iter().map(|(id, netns)| Some((*id, netns.id().ok()?)));
         Some(Wiring {
             inner,
             underlay: (outer, underlay.local, underlay.port, underlay.mtu),

@@ -11,6 +11,5 @@
 mod own;
 mod table;
 
-pub use own::OwnKeyError;
-pub use own::own_key;
+pub use own::{OwnKeyError, own_key};
 pub use table::KeyTable;

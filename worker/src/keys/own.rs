@@ -1,16 +1,12 @@
 //! Loads or generates the node's WireGuard key pair.
 
 use crate::durable;
-use std::fs;
 use std::fs::DirBuilder;
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 use tracing::warn;
-use weft_pki::tunnel::TunnelKeyError;
-use weft_pki::tunnel::TunnelSecret;
+use weft_pki::tunnel::{TunnelKeyError, TunnelSecret};
 use zeroize::Zeroizing;
 
 /// File name of the private key. It is in the directory of the saved assignments, so that it is
@@ -66,10 +62,7 @@ pub fn own_key(state_dir: &Path) -> Result<TunnelSecret, OwnKeyError> {
 }
 
 fn load(path: &Path) -> Result<Option<TunnelSecret>, OwnKeyError> {
-    let failed = |source| OwnKeyError::Read {
-        path: path.to_owned(),
-        source,
-    };
+    let failed = |source| OwnKeyError::Read { path: path.to_owned(), source };
     let mode = match fs::metadata(path) {
         Ok(metadata) => metadata.permissions().mode() & 0o7777,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

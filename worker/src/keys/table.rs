@@ -2,11 +2,7 @@
 
 use std::collections::BTreeMap;
 use weft_proto::NodeId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Assignments;
-use weft_proto::assignment::EpochsRecord;
-use weft_proto::assignment::TunnelRecord;
+use weft_proto::assignment::{Assignment, AssignmentKey, Assignments, EpochsRecord, TunnelRecord};
 use weft_proto::key::SecretKey;
 
 /// The WireGuard peers of this node with their pre-shared keys. Keys are wiped when the last table
@@ -99,13 +95,7 @@ mod tests {
     }
 
     fn step(snapshot: bool, upserts: Vec<Assignment>, removals: Vec<AssignmentKey>) -> Assignments {
-        Assignments {
-            revision: 1,
-            snapshot,
-            upserts,
-            removals,
-            managers: Vec::new(),
-        }
+        Assignments { revision: 1, snapshot, upserts, removals, managers: Vec::new() }
     }
 
     #[test]

@@ -3,18 +3,13 @@
 use crate::desired::Desired;
 use crate::peers::PeerHealth;
 use crate::reconciler::RoundCounts;
-use futures::future::BoxFuture;
-use futures::future::ready;
+use futures::future::{BoxFuture, ready};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use weft_proto::NodeId;
-use weft_proto::metrics::Kind;
-use weft_proto::metrics::OpenCount;
-use weft_proto::metrics::Page;
-use weft_proto::metrics::Source;
-use weft_proto::object::NodeCertificate;
-use weft_proto::object::NodeDescription;
+use weft_proto::metrics::{Kind, OpenCount, Page, Source};
+use weft_proto::object::{NodeCertificate, NodeDescription};
 
 /// Metrics of the agent and the reconciler.
 #[derive(Debug)]
@@ -49,8 +44,7 @@ impl Source for AgentMetrics {
 
 impl AgentMetrics {
     fn write(&self, page: &mut Page) {
-        use Kind::Counter;
-        use Kind::Gauge;
+        use Kind::{Counter, Gauge};
         let mut node = page.family(Gauge, "weft_node_info", "This node, always 1.");
         let labels = [
             ("node", self.description.hostname.as_str()),
@@ -125,9 +119,7 @@ impl AgentMetrics {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::desired;
-    use crate::fixture::node_id;
-    use crate::fixture::task;
+    use crate::fixture::{desired, node_id, task};
     use crate::peers::PeerState;
 
     #[tokio::test]
@@ -135,10 +127,7 @@ mod tests {
         let sessions = OpenCount::default();
         drop(sessions.open());
         let _open = sessions.open();
-        let silent = PeerState {
-            hostname: "n4".to_owned(),
-            answers: false,
-        };
+        let silent = PeerState { hostname: "n4".to_owned(), answers: false };
         let agent = AgentMetrics {
             node: node_id(),
             description: crate::describe::describe("n1".to_owned(), "0.1.0"),
@@ -164,9 +153,6 @@ mod tests {
         }
         let peer = text.lines().find(|line| line.starts_with("weft_peer_up{"));
         let peer = peer.unwrap();
-        assert!(
-            peer.contains("peer=\"n4\"") && peer.ends_with(" 0"),
-            "{peer}"
-        );
+        assert!(peer.contains("peer=\"n4\"") && peer.ends_with(" 0"), "{peer}");
     }
 }

@@ -5,15 +5,12 @@ use crate::reconciler::RoundCounts;
 use crate::runtime::Runtime;
 use crate::runtime::cgroup::Usage;
 use futures::future::BoxFuture;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use weft_proto::TaskId;
-use weft_proto::metrics::Kind;
-use weft_proto::metrics::Page;
-use weft_proto::metrics::Source;
+use weft_proto::metrics::{Kind, Page, Source};
 use weft_proto::object::Task;
 use weft_proto::spec::stack_of;
 use weft_proto::task_state::TaskState;
@@ -89,10 +86,7 @@ fn write(
             let labels = [
                 ("service", task.service_name.as_str()),
                 ("task", name.as_str()),
-                (
-                    "stack",
-                    stack_of(&task.spec.options.labels).unwrap_or_default(),
-                ),
+                ("stack", stack_of(&task.spec.options.labels).unwrap_or_default()),
             ];
             family.sample(&labels, weft_proto::metrics::Value::Real(value));
         }
@@ -145,10 +139,7 @@ fn limit(value: u64) -> Option<u64> {
 }
 
 /// Prometheus counts in such numbers, too.
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "a byte in eight thousand terabytes"
-)]
+#[expect(clippy::cast_precision_loss, reason = "a byte in eight thousand terabytes")]
 fn real(number: u64) -> f64 {
     number as f64
 }
@@ -156,10 +147,7 @@ fn real(number: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::desired;
-    use crate::fixture::status;
-    use crate::fixture::task;
-    use crate::fixture::task_id;
+    use crate::fixture::{desired, status, task, task_id};
     use std::time::Duration;
     use weft_proto::task_state::DesiredState;
 
@@ -171,10 +159,8 @@ mod tests {
         let mut new = task(2);
         (new.slot, new.service_name) = (old.slot, old.service_name.clone());
         new.status = status(TaskState::Running);
-        let used = |bytes| Usage {
-            cpu: Some(Duration::from_millis(1500)),
-            memory_bytes: Some(bytes),
-        };
+        let used =
+            |bytes| Usage { cpu: Some(Duration::from_millis(1500)), memory_bytes: Some(bytes) };
         let usage = [(task_id(1), used(1)), (task_id(2), used(2))].into();
         let ends = [(("web".to_owned(), TaskState::Failed), 3)].into();
         let (name, service) = (new.name(), new.service_name.to_string());

@@ -2,15 +2,11 @@
 //! them.
 
 use crate::desired::Desired;
-use crate::encryption::tunnel_address;
-use crate::encryption::tunnel_peers;
+use crate::encryption::{tunnel_address, tunnel_peers};
 use crate::ingress;
-use crate::network::NetnsPaths;
-use crate::network::error_chain;
-use crate::network::overlay;
-use futures::StreamExt;
+use crate::network::{NetnsPaths, error_chain, overlay};
 use futures::future::BoxFuture;
-use futures::stream;
+use futures::{StreamExt, stream};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -19,9 +15,7 @@ use tokio::sync::watch;
 use tracing::debug;
 use weft_kernel::netlink::Counters;
 use weft_proto::NetworkId;
-use weft_proto::metrics::Kind;
-use weft_proto::metrics::Page;
-use weft_proto::metrics::Source;
+use weft_proto::metrics::{Kind, Page, Source};
 use weft_proto::time::Clock;
 
 /// Networks that are read at the same time: each has a namespace of its own, which takes a thread to
@@ -58,20 +52,15 @@ impl TrafficMetrics {
     async fn networks(&self, desired: &Desired) -> BTreeMap<String, Counters> {
         let places = NetnsPaths::below(&self.run_dir);
         let networks = desired.networks.values();
-        let networks: Vec<_> = networks
-            .map(|network| (network.name.to_string(), network.id))
-            .collect();
+        let networks: Vec<_> =
+            networks.map(|network| (network.name.to_string(), network.id)).collect();
         let read = |(name, id): (String, NetworkId)| {
             let places = &places;
             async move {
                 let read = overlay::traffic(places, id).await;
                 // It may just be made, or removed.
                 let read = read.map_err(|error| {
-                    debug!(
-                        name,
-                        error = error_chain(&error),
-                        "no traffic of a network is known"
-                    );
+                    debug!(name, error = error_chain(&error), "no traffic of a network is known");
                 });
                 Some((name, read.ok()??))
             }
@@ -95,9 +84,8 @@ impl TrafficMetrics {
             }
         };
         let nodes = desired.peers.values();
-        let nodes: BTreeMap<_, _> = nodes
-            .map(|peer| (IpAddr::V4(tunnel_address(peer.number)), peer))
-            .collect();
+        let nodes: BTreeMap<_, _> =
+            nodes.map(|peer| (IpAddr::V4(tunnel_address(peer.number)), peer)).collect();
         let now = self.clock.now();
         let mut family = page.family(
             Kind::Gauge,
@@ -125,21 +113,17 @@ fn write_networks(page: &mut Page, known: &BTreeMap<String, Counters>) {
         "Bytes that arrived from other nodes; \"ingress\" is the routing mesh.",
         |counters| counters.rx_bytes,
     );
-    write(
-        "weft_network_transmit_bytes_total",
-        "Bytes sent to other nodes.",
-        |counters| counters.tx_bytes,
-    );
+    write("weft_network_transmit_bytes_total", "Bytes sent to other nodes.", |counters| {
+        counters.tx_bytes
+    });
     write(
         "weft_network_receive_packets_total",
         "Packets that arrived from other nodes.",
         |counters| counters.rx_packets,
     );
-    write(
-        "weft_network_transmit_packets_total",
-        "Packets sent to other nodes.",
-        |counters| counters.tx_packets,
-    );
+    write("weft_network_transmit_packets_total", "Packets sent to other nodes.", |counters| {
+        counters.tx_packets
+    });
     write(
         "weft_network_receive_drop_total",
         "Packets from other nodes that were dropped.",
@@ -150,11 +134,9 @@ fn write_networks(page: &mut Page, known: &BTreeMap<String, Counters>) {
         "Packets to other nodes that were dropped.",
         |counters| counters.tx_dropped,
     );
-    write(
-        "weft_network_receive_errors_total",
-        "Damaged packets from other nodes.",
-        |counters| counters.rx_errors,
-    );
+    write("weft_network_receive_errors_total", "Damaged packets from other nodes.", |counters| {
+        counters.rx_errors
+    });
     write(
         "weft_network_transmit_errors_total",
         "Packets to other nodes that could not be sent.",
@@ -168,10 +150,7 @@ mod tests {
 
     #[test]
     fn each_network_has_its_own_count() {
-        let counters = |rx_bytes| Counters {
-            rx_bytes,
-            ..Counters::default()
-        };
+        let counters = |rx_bytes| Counters { rx_bytes, ..Counters::default() };
         let known = [("db", 7), (MESH, 8)].map(|(name, bytes)| (name.to_owned(), counters(bytes)));
         let mut page = Page::default();
         write_networks(&mut page, &known.into());

@@ -1,14 +1,9 @@
 //! Collects the names of a network: its services and tasks, their aliases and host names. Pure.
 
 use crate::desired::Desired;
-use crate::dns::DnsTable;
-use crate::dns::DnsTableBuilder;
-use crate::dns::InvalidName;
-use crate::dns::NetworkNames;
+use crate::dns::{DnsTable, DnsTableBuilder, InvalidName, NetworkNames};
 use crate::network::service_view;
-use crate::network::service_view::Ready;
-use crate::network::service_view::endpoints_of;
-use crate::network::service_view::virtual_addresses;
+use crate::network::service_view::{Ready, endpoints_of, virtual_addresses};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use weft_proto::NetworkId;
@@ -34,12 +29,7 @@ pub(in crate::network) fn network_names(
         let addresses = ready.get(&(service.network, service.service));
         let ready: Vec<_> = addresses.into_iter().flatten().copied().collect();
         let vips: Vec<_> = virtual_addresses(networks, service).collect();
-        kept(add_service(
-            &mut names,
-            service.name.as_str(),
-            &vips,
-            &ready,
-        ));
+        kept(add_service(&mut names, service.name.as_str(), &vips, &ready));
         let addresses = if vips.is_empty() { &ready } else { &vips };
         for alias in &service.aliases {
             kept(aliases.name(alias.as_str(), addresses));
@@ -97,21 +87,16 @@ fn task_names<'a>(
         }
     }
     let names = names.into_iter();
-    names
-        .map(|(name, (_, hostname, addresses))| (name, (hostname, addresses)))
-        .collect()
+    names.map(|(name, (_, hostname, addresses))| (name, (hostname, addresses))).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use crate::dns::Outcome;
-    use crate::network::fixture::Cluster;
-    use crate::network::fixture::ip;
-    use crate::network::fixture::network;
+    use crate::network::fixture::{Cluster, ip, network};
     use crate::network::service_view::ServiceViews;
     use hickory_proto::op::Query;
-    use hickory_proto::rr::Name;
-    use hickory_proto::rr::RecordType;
+    use hickory_proto::rr::{Name, RecordType};
 
     /// Returns what a task on these networks, in this order, is answered: addresses or names.
     fn asked(cluster: &Cluster, networks: &[u8], name: &str, kind: RecordType) -> Vec<String> {
@@ -160,10 +145,9 @@ mod tests {
     #[test]
     fn every_name_is_answered_from_one_network() {
         let cluster = two_databases();
-        for (order, vip, task) in [
-            ([1, 2], "10.5.1.100", "10.5.1.3"),
-            ([2, 1], "10.5.2.100", "10.5.2.3"),
-        ] {
+        for (order, vip, task) in
+            [([1, 2], "10.5.1.100", "10.5.1.3"), ([2, 1], "10.5.2.100", "10.5.2.3")]
+        {
             assert_eq!(addresses(&cluster, &order, "mine"), [vip]);
             assert_eq!(addresses(&cluster, &order, "tasks.mine"), [task]);
             assert_eq!(addresses(&cluster, &order, "mine.1"), [task]);
@@ -175,10 +159,7 @@ mod tests {
         let cluster = two_databases();
         assert_eq!(addresses(&cluster, &[1, 2], "db.net2"), ["10.5.2.101"]);
         assert_eq!(addresses(&cluster, &[1, 2], "DB.Net2"), ["10.5.2.101"]);
-        assert_eq!(
-            addresses(&cluster, &[1, 2], "tasks.mine.net2"),
-            ["10.5.2.3"]
-        );
+        assert_eq!(addresses(&cluster, &[1, 2], "tasks.mine.net2"), ["10.5.2.3"]);
         assert_eq!(addresses(&cluster, &[1], "db.net2"), [""; 0]);
     }
 
@@ -213,18 +194,12 @@ mod tests {
     fn a_host_name_is_found_by_its_peers_and_takes_no_other_name_away() {
         let mut cluster = two_databases();
         cluster.endpoint("other.1").hostname = Some("Kafka-1.example".to_owned());
-        assert_eq!(
-            addresses(&cluster, &[1, 2], "kafka-1.example"),
-            ["10.5.2.4"]
-        );
+        assert_eq!(addresses(&cluster, &[1, 2], "kafka-1.example"), ["10.5.2.4"]);
         for taken in ["mine", "mine.1", "db"] {
             let before = addresses(&cluster, &[2], taken);
             cluster.endpoint("other.1").hostname = Some(taken.to_owned());
             assert_eq!(addresses(&cluster, &[2], taken), before, "{taken}");
         }
-        assert_eq!(
-            ip("10.5.2.4").to_string(),
-            addresses(&cluster, &[2], "other.1")[0]
-        );
+        assert_eq!(ip("10.5.2.4").to_string(), addresses(&cluster, &[2], "other.1")[0]);
     }
 }

@@ -1,13 +1,11 @@
 //! Errors of overlay networks and of tasks' attachments.
 
-use crate::dns::BindError;
-use crate::dns::StartError;
+use crate::dns::{BindError, StartError};
 use crate::network::task::vip::IpvsFault;
 use std::error::Error;
 use std::fmt::Write;
 use weft_kernel::conntrack::ConntrackError;
-use weft_kernel::netlink::BadName;
-use weft_kernel::netlink::NetlinkError;
+use weft_kernel::netlink::{BadName, NetlinkError};
 use weft_kernel::netns::NetnsError;
 use weft_kernel::nft::NftError;
 use weft_kernel::sysctl::SysctlError;

@@ -1,13 +1,10 @@
 //! Generates a task's `/etc/hosts` and `/etc/resolv.conf`. Pure.
 
 use crate::desired::Desired;
-use crate::dns::ResolvConf;
-use crate::dns::host_resolv_conf;
-use crate::dns::task_resolv_conf;
+use crate::dns::{ResolvConf, host_resolv_conf, task_resolv_conf};
 use crate::network::service_view::derived_ipv6;
 use std::fmt::Write;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use weft_proto::TaskId;
 
 /// Address of a host's own name where it has no other, as in Debian.
@@ -124,19 +121,12 @@ mod tests {
         let task = cluster.desired.tasks.get_mut(&id).unwrap();
         task.spec.options.dns.servers = vec!["192.0.2.9".parse().unwrap()];
         let files = task_files(&cluster.desired, id, "host", &node).unwrap();
-        assert!(
-            files
-                .resolv_conf
-                .starts_with("nameserver 192.0.2.9\nsearch")
-        );
+        assert!(files.resolv_conf.starts_with("nameserver 192.0.2.9\nsearch"));
     }
 
     #[test]
     fn the_search_domains_are_only_for_tasks_that_may_ask_outside() {
-        let node = ResolvConf {
-            search: vec!["example.org".to_owned()],
-            ..ResolvConf::default()
-        };
+        let node = ResolvConf { search: vec!["example.org".to_owned()], ..ResolvConf::default() };
         let mut cluster = Cluster::of(&[("web.1", 1, &[(1, "10.5.1.2")])]);
         let task = cluster.task("web.1");
         let files = task_files(&cluster.desired, task, "host-1", &node).unwrap();

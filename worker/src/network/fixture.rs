@@ -2,23 +2,13 @@
 
 use crate::desired::Desired;
 use std::net::IpAddr;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
 use weft_proto::addr::Vni;
-use weft_proto::assignment::EndpointRecord;
-use weft_proto::assignment::NetworkRecord;
-use weft_proto::assignment::PeerRecord;
-use weft_proto::assignment::ServiceRecord;
-use weft_proto::object::Meta;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
-use weft_proto::spec::NetworkRef;
-use weft_proto::spec::TaskSpec;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::assignment::{EndpointRecord, NetworkRecord, PeerRecord, ServiceRecord};
+use weft_proto::object::{Meta, Task, TaskStatus};
+use weft_proto::spec::{NetworkRef, TaskSpec};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
 
 /// A task's name, its node, and its address on each of its networks.
 pub(crate) type Row<'a> = (&'a str, u8, &'a [(u8, &'a str)]);
@@ -47,9 +37,7 @@ pub(crate) fn data_addr(n: u8) -> IpAddr {
 
 impl Cluster {
     pub(crate) fn of(rows: &[Row<'_>]) -> Self {
-        let mut cluster = Self {
-            desired: Desired::default(),
-        };
+        let mut cluster = Self { desired: Desired::default() };
         for row in rows {
             cluster.place(row);
         }
@@ -140,11 +128,8 @@ fn service(name: &str) -> ServiceId {
 fn task(name: &str, on: u8, at: &[(u8, &str)]) -> Task {
     let (service_name, slot) = name.split_once('.').unwrap();
     let slot: u32 = slot.parse().unwrap();
-    let networks = at.iter().map(|(n, _)| NetworkRef {
-        id: network(*n),
-        aliases: Vec::new(),
-        address: None,
-    });
+    let networks =
+        at.iter().map(|(n, _)| NetworkRef { id: network(*n), aliases: Vec::new(), address: None });
     let key = u128::from(name.as_bytes()[0]) << 64 | u128::from(slot);
     Task {
         meta: Meta::default(),
@@ -154,11 +139,7 @@ fn task(name: &str, on: u8, at: &[(u8, &str)]) -> Task {
         slot,
         iteration: 0,
         node: Some(node(on)),
-        spec: TaskSpec {
-            networks: networks.collect(),
-            ..TaskSpec::of(["true"])
-        }
-        .into(),
+        spec: TaskSpec { networks: networks.collect(), ..TaskSpec::of(["true"]) }.into(),
         status: TaskStatus {
             state: TaskState::Running,
             at: Timestamp::default(),

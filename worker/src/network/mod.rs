@@ -20,13 +20,8 @@ pub mod overlay;
 mod service_view;
 pub mod task;
 
-pub use error::NetworkError;
-pub use error::error_chain;
-pub use etc_files::TaskFiles;
-pub use etc_files::hosts_file;
-pub use etc_files::task_files;
+pub use error::{NetworkError, error_chain};
+pub use etc_files::{TaskFiles, hosts_file, task_files};
 pub use mac::mac_of;
 pub use netns_paths::NetnsPaths;
-pub use service_view::addresses;
-pub use service_view::derived_ipv6;
-pub use service_view::virtual_addresses;
+pub use service_view::{addresses, derived_ipv6, virtual_addresses};

@@ -1,9 +1,7 @@
 //! Maps tasks and networks to the paths at which their network namespaces are mounted.
 
-use std::path::Path;
-use std::path::PathBuf;
-use weft_proto::NetworkId;
-use weft_proto::TaskId;
+use std::path::{Path, PathBuf};
+use weft_proto::{NetworkId, TaskId};
 
 /// Paths of the mounted namespaces. Names contain whole identifiers, so that a restarted daemon
 /// recognises them.
@@ -15,9 +13,7 @@ pub struct NetnsPaths {
 impl NetnsPaths {
     /// Returns the paths below `<run_dir>/netns`.
     pub fn below(run_dir: &Path) -> Self {
-        Self {
-            dir: run_dir.join("netns"),
-        }
+        Self { dir: run_dir.join("netns") }
     }
 
     /// Returns the directory that contains them.
@@ -57,14 +53,8 @@ mod tests {
         let paths = NetnsPaths::below(Path::new("/run/weft"));
         let (task, network) = (TaskId::from_entropy(7), NetworkId::from_entropy(7));
         assert_eq!(NetnsPaths::task_at(&paths.task(task)), Some(task));
-        assert_eq!(
-            NetnsPaths::network_at(&paths.network(network)),
-            Some(network)
-        );
+        assert_eq!(NetnsPaths::network_at(&paths.network(network)), Some(network));
         assert_eq!(NetnsPaths::network_at(&paths.task(task)), None);
-        assert_eq!(
-            NetnsPaths::task_at(Path::new("/run/weft/netns/task-x")),
-            None
-        );
+        assert_eq!(NetnsPaths::task_at(Path::new("/run/weft/netns/task-x")), None);
     }
 }

@@ -1,26 +1,21 @@
 //! Computes the overlay networks and task namespaces that this node needs from its assignments.
 //! Pure.
 
-use super::mac_of;
-use super::service_view;
 use super::service_view::ServiceViews;
 use super::task::vip::Vips;
+use super::{mac_of, service_view};
 use crate::desired::Desired;
 use crate::dns::DnsTable;
 use ipnet::IpNet;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use weft_kernel::netlink::Mac;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
 use weft_proto::addr::Vni;
 use weft_proto::assignment::NetworkRecord;
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::object::Task;
+use weft_proto::{NetworkId, NodeId, TaskId};
 
 /// This node's identity and underlay.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -306,11 +301,7 @@ fn task_net(
 mod tests {
     use super::super::task::vip::Vip;
     use super::*;
-    use crate::network::fixture::Cluster;
-    use crate::network::fixture::data_addr;
-    use crate::network::fixture::ip;
-    use crate::network::fixture::network;
-    use crate::network::fixture::node;
+    use crate::network::fixture::{Cluster, data_addr, ip, network, node};
 
     fn wanted_of(cluster: &Cluster) -> NodeNetworks {
         let here = LocalNode {
@@ -343,18 +334,12 @@ mod tests {
     #[test]
     fn a_network_is_here_when_a_task_of_it_is_and_knows_who_is_elsewhere() {
         let wanted = wanted_of(&cluster());
-        let elsewhere = Remote {
-            mac: mac_of(ip("10.5.1.4")),
-            node: data_addr(2),
-        };
+        let elsewhere = Remote { mac: mac_of(ip("10.5.1.4")), node: data_addr(2) };
         let ids: Vec<_> = wanted.overlays.keys().copied().collect();
         assert_eq!(ids, [network(1), network(2)]);
         let overlay = &wanted.overlays[&network(1)];
         assert_eq!(overlay.ports.len(), 2);
-        assert_eq!(
-            overlay.remotes,
-            BTreeMap::from([(ip("10.5.1.4"), elsewhere)])
-        );
+        assert_eq!(overlay.remotes, BTreeMap::from([(ip("10.5.1.4"), elsewhere)]));
     }
 
     #[test]
@@ -362,15 +347,9 @@ mod tests {
         let cluster = cluster();
         let wanted = wanted_of(&cluster);
         let task = wanted.tasks[&cluster.task("ask.1")].clone().unwrap();
-        let links: Vec<_> = task
-            .links
-            .iter()
-            .map(|link| (link.index, link.addresses[0].to_string()))
-            .collect();
-        assert_eq!(
-            links,
-            [(0, "10.5.2.2/24".to_owned()), (1, "10.5.1.2/24".to_owned())]
-        );
+        let links: Vec<_> =
+            task.links.iter().map(|link| (link.index, link.addresses[0].to_string())).collect();
+        assert_eq!(links, [(0, "10.5.2.2/24".to_owned()), (1, "10.5.1.2/24".to_owned())]);
     }
 
     #[test]
@@ -379,10 +358,7 @@ mod tests {
         cluster.endpoint("web.1").ready = false;
         let wanted = wanted_of(&cluster);
         let task = wanted.tasks[&cluster.task("ask.1")].clone().unwrap();
-        let vip = Vip {
-            backends: vec![ip("10.5.1.4")],
-            ..Vip::default()
-        };
+        let vip = Vip { backends: vec![ip("10.5.1.4")], ..Vip::default() };
         let seen = Vips::from([(ip("10.5.1.100"), vip)]);
         assert_eq!(*task.services.vips, seen);
         assert!(task.asks_outside);
@@ -420,10 +396,7 @@ mod tests {
         for task in ["ask.1", "web.1"] {
             let task = cluster.task(task);
             let why = "no tunnels in this test".to_owned();
-            assert_eq!(
-                wanted.tasks[&task],
-                Err(NotReady::Encrypted(network(1), why))
-            );
+            assert_eq!(wanted.tasks[&task], Err(NotReady::Encrypted(network(1), why)));
         }
         assert!(wanted.overlays.is_empty(), "{:?}", wanted.overlays);
     }
@@ -456,10 +429,7 @@ mod tests {
         assert_eq!(mtus, [1450, 1390]);
         // A node without an address in the tunnel is not reached by another path.
         let here = LocalNode {
-            tunnel: here.tunnel.map(|tunnel| Tunnel {
-                nodes: BTreeMap::new(),
-                ..tunnel
-            }),
+            tunnel: here.tunnel.map(|tunnel| Tunnel { nodes: BTreeMap::new(), ..tunnel }),
             ..here
         };
         let wanted = wanted_at(&here, &cluster);

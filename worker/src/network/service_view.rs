@@ -5,20 +5,12 @@ use super::dns_records;
 use super::node_networks::ServiceView;
 use super::task::vip::Vip;
 use crate::desired::Desired;
-use crate::dns::DnsTable;
-use crate::dns::NetworkNames;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
+use crate::dns::{DnsTable, NetworkNames};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::assignment::EndpointRecord;
-use weft_proto::assignment::NetworkRecord;
-use weft_proto::assignment::ServiceRecord;
+use weft_proto::assignment::{EndpointRecord, NetworkRecord, ServiceRecord};
+use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
 
 /// Addresses of each service's tasks that take new connections, sorted.
 pub(super) type Ready = BTreeMap<(NetworkId, ServiceId), BTreeSet<IpAddr>>;
@@ -47,13 +39,7 @@ impl<'a> ServiceViews<'a> {
             let addresses = addresses(desired, network, endpoint);
             ready.entry(key).or_default().extend(addresses);
         }
-        Self {
-            desired,
-            networks,
-            ready,
-            names: BTreeMap::new(),
-            known: BTreeMap::new(),
-        }
+        Self { desired, networks, ready, names: BTreeMap::new(), known: BTreeMap::new() }
     }
 
     /// Returns the view of a task on these networks. A name is answered from the first that has it.
@@ -74,10 +60,7 @@ impl<'a> ServiceViews<'a> {
         });
         let vips = Arc::new(vips.collect());
         let names = ids.iter().filter_map(|id| self.names_of(*id)).collect();
-        let view = ServiceView {
-            vips,
-            names: Arc::new(DnsTable::in_order(names)),
-        };
+        let view = ServiceView { vips, names: Arc::new(DnsTable::in_order(names)) };
         self.known.insert(ids, view.clone());
         view
     }
@@ -133,6 +116,5 @@ pub(super) fn endpoints_of(
 ) -> impl Iterator<Item = &EndpointRecord> {
     let first = (network, TaskId::FIRST);
     let all = desired.endpoints.range(first..);
-    all.take_while(move |((of, _), _)| *of == network)
-        .map(|(_, endpoint)| endpoint)
+    all.take_while(move |((of, _), _)| *of == network).map(|(_, endpoint)| endpoint)
 }

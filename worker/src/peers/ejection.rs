@@ -2,8 +2,7 @@
 
 use crate::desired::Desired;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use weft_proto::NodeId;
@@ -78,16 +77,11 @@ fn slice(addr: Ipv4Addr) -> Ipv4Addr {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::NetworkId;
-    use weft_proto::ServiceId;
-    use weft_proto::TaskId;
-    use weft_proto::assignment::Backend;
-    use weft_proto::assignment::EndpointRecord;
-    use weft_proto::assignment::HttpBackend;
-    use weft_proto::assignment::HttpServiceRecord;
-    use weft_proto::assignment::PeerRecord;
-    use weft_proto::assignment::PublishedRecord;
+    use weft_proto::assignment::{
+        Backend, EndpointRecord, HttpBackend, HttpServiceRecord, PeerRecord, PublishedRecord,
+    };
     use weft_proto::spec::Protocol;
+    use weft_proto::{NetworkId, ServiceId, TaskId};
 
     fn node(n: u8) -> NodeId {
         NodeId::from_entropy(n.into())
@@ -126,11 +120,7 @@ mod tests {
                     ready: true,
                 };
                 desired.endpoints.insert((network, task), endpoint);
-                backends.push(Backend {
-                    task,
-                    addr: [10, 255, *n, 10 + service].into(),
-                    port: 80,
-                });
+                backends.push(Backend { task, addr: [10, 255, *n, 10 + service].into(), port: 80 });
             }
             let routed = backends.iter().map(|to| HttpBackend {
                 task: to.task,
@@ -145,9 +135,7 @@ mod tests {
                 backends: routed.collect(),
                 secrets: Vec::new(),
             };
-            desired
-                .http_services
-                .insert(routes.service, Arc::new(routes));
+            desired.http_services.insert(routes.service, Arc::new(routes));
             let port = PublishedRecord {
                 protocol: Protocol::Tcp,
                 port: 8000 + u16::from(service),
@@ -183,10 +171,7 @@ mod tests {
         let silent = BTreeSet::from([node(2), node(3)]);
         let ejected = eject(&desired, &silent);
         let expected = [vec![1], vec![2], vec![2, 3]];
-        assert_eq!(
-            takers(&ejected),
-            expected.map(|nodes| (nodes.clone(), nodes))
-        );
+        assert_eq!(takers(&ejected), expected.map(|nodes| (nodes.clone(), nodes)));
         assert_eq!(*eject(&desired, &BTreeSet::new()), desired);
         assert_eq!(ejected.endpoints.len(), desired.endpoints.len());
         let routed = ejected.http_services.values();

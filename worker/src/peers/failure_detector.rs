@@ -10,12 +10,9 @@
 //! often, but so do all others, and probes carry the list of suspected peers (gossip): the first
 //! node that notices makes all others check.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::Ipv4Addr;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Interval of [`FailureDetector::tick`]. It delays detection by this much at most.
 pub(super) const TICK: Duration = Duration::from_millis(50);
@@ -89,11 +86,7 @@ pub(super) struct FailureDetector {
 impl FailureDetector {
     /// Starts without peers.
     pub(super) fn new(now: Instant) -> Self {
-        Self {
-            peers: BTreeMap::new(),
-            last_tick: now,
-            awake: Duration::ZERO,
-        }
+        Self { peers: BTreeMap::new(), last_tick: now, awake: Duration::ZERO }
     }
 
     /// Sets the peers to probe. Keeps the state of those that stay.
@@ -139,11 +132,8 @@ impl FailureDetector {
             due.partition(|(to, peer)| peer.urgent || suspects.contains(to));
         urgent.sort_by_key(|(_, peer)| peer.due);
         others.sort_by_key(|(_, peer)| peer.due);
-        let chosen = urgent
-            .into_iter()
-            .take(PROBES_PER_TICK / 2)
-            .chain(others)
-            .take(PROBES_PER_TICK);
+        let chosen =
+            urgent.into_iter().take(PROBES_PER_TICK / 2).chain(others).take(PROBES_PER_TICK);
         let probe = |(to, peer): (&Ipv4Addr, &Peer)| {
             let others = suspects.iter().filter(|other| *other != to);
             Probe {
@@ -167,11 +157,7 @@ impl FailureDetector {
             peer.next_number = probe.number.wrapping_add(1);
             peer.last_sent = Some(now);
             peer.urgent = false;
-            let pause = if peer.is_suspect(awake) {
-                RETRY_INTERVAL
-            } else {
-                PROBE_INTERVAL
-            };
+            let pause = if peer.is_suspect(awake) { RETRY_INTERVAL } else { PROBE_INTERVAL };
             peer.due = now + pause;
         }
     }
@@ -227,10 +213,7 @@ impl Peer {
     }
 
     fn record_reply(&mut self, number: u16, awake: Duration, now: Instant) {
-        let place = self
-            .unanswered
-            .iter()
-            .position(|(asked, _)| *asked == number);
+        let place = self.unanswered.iter().position(|(asked, _)| *asked == number);
         let Some(place) = place else {
             // A reply to a later probe has already settled this one.
             return;
@@ -243,11 +226,7 @@ impl Peer {
         if silence > RETRY_INTERVAL && silence <= HICCUP_MAX && self.hiccup.is_none_or(longer) {
             // Replies to the probes from before that arrive together.
             let before = awake.saturating_sub(silence) < self.up_since;
-            let memory = if before {
-                HICCUP_MEMORY_NEW_PEER
-            } else {
-                HICCUP_MEMORY
-            };
+            let memory = if before { HICCUP_MEMORY_NEW_PEER } else { HICCUP_MEMORY };
             self.hiccup = Some((silence, now + memory));
         }
         self.unanswered.drain(..=place);

@@ -28,13 +28,7 @@ impl World {
         let now = Instant::now();
         let mut detector = FailureDetector::new(now);
         detector.set_peers(&(1..=peers).map(peer).collect(), now);
-        Self {
-            now,
-            begun: now,
-            detector,
-            answers: Vec::new(),
-            asked: Vec::new(),
-        }
+        Self { now, begun: now, detector, answers: Vec::new(), asked: Vec::new() }
     }
 
     /// Runs one tick, delayed by `late`. `delay` returns the latency of a peer's reply, or `None`
@@ -52,8 +46,7 @@ impl World {
         for probe in probes {
             self.detector.record_sent(&probe, now);
             let answer = delay(probe.to);
-            self.answers
-                .extend(answer.map(|delay| (now + delay, probe.to, probe.number)));
+            self.answers.extend(answer.map(|delay| (now + delay, probe.to, probe.number)));
         }
     }
 
@@ -158,9 +151,7 @@ fn a_peer_whose_tunnel_took_a_moment_to_begin_is_not_taken_for_a_slow_one() {
         // All probes of the last moment are answered at its end.
         for left in (1..18).rev() {
             let held = ms(left * 50);
-            world.tick(Duration::ZERO, |of| {
-                Some(if of == late { held } else { ms(1) })
-            });
+            world.tick(Duration::ZERO, |of| Some(if of == late { held } else { ms(1) }));
         }
         world.run(ms(3000), all);
         let took = world.until_silent(&[late], all_but(late));
@@ -186,10 +177,7 @@ fn hundreds_of_peers_cost_no_more_probes_and_a_suspected_one_is_probed_at_once()
     assert!(world.asked.iter().all(|asked| *asked <= PROBES_PER_TICK));
     let asked: usize = world.asked.iter().sum();
     let seconds = (world.now - world.begun).as_secs();
-    assert!(
-        asked as u64 <= 200 * seconds + 200,
-        "{asked} in {seconds} s"
-    );
+    assert!(asked as u64 <= 200 * seconds + 200, "{asked} in {seconds} s");
     // Each peer is probed about once in 1.25 s. Gossip triggers a probe at once.
     let dead = peer(200);
     world.tick(Duration::ZERO, all_but(dead));
@@ -210,9 +198,7 @@ fn probes_list_the_suspected_peers_and_only_those() {
             world.detector.record_sent(&probe, world.now);
             told.extend(probe.suspects);
             if probe.to != peer(2) {
-                world
-                    .detector
-                    .record_reply(probe.to, probe.number, world.now);
+                world.detector.record_reply(probe.to, probe.number, world.now);
             }
         }
     }

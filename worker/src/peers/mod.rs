@@ -20,9 +20,6 @@ mod failure_detector;
 mod peer_health;
 mod prober;
 
-pub use ejection::backend_nodes;
-pub use ejection::eject;
-pub use peer_health::PeerHealth;
-pub use peer_health::PeerState;
-pub use prober::Peer;
-pub use prober::Prober;
+pub use ejection::{backend_nodes, eject};
+pub use peer_health::{PeerHealth, PeerState};
+pub use prober::{Peer, Prober};

@@ -3,30 +3,20 @@
 //! The thread has ordinary priority: no work of the daemon delays it, and what does, a busy
 //! machine, delays the tunnel as well, which is how the failure detector learns of it.
 
-use super::failure_detector::FailureDetector;
-use super::failure_detector::TICK;
+use super::failure_detector::{FailureDetector, TICK};
 use nix::errno::Errno;
-use nix::poll::PollFd;
-use nix::poll::PollFlags;
-use nix::poll::PollTimeout;
-use nix::poll::poll;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
-use std::sync::Arc;
-use std::sync::mpsc;
 use std::sync::mpsc::TryRecvError;
+use std::sync::{Arc, mpsc};
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
-use tracing::info;
-use tracing::warn;
-use weft_kernel::echo::Echo;
-use weft_kernel::echo::EchoSocket;
-use weft_kernel::netns::Netns;
-use weft_kernel::netns::NetnsId;
+use tracing::{info, warn};
+use weft_kernel::echo::{Echo, EchoSocket};
+use weft_kernel::netns::{Netns, NetnsId};
 use weft_proto::NodeId;
 
 /// Prefix of the payload of our probes, to distinguish them from users' pings.
@@ -65,12 +55,7 @@ struct ProberThread {
 impl Default for Prober {
     fn default() -> Self {
         let (silent, seen) = watch::channel(Arc::default());
-        Self {
-            thread: None,
-            silent,
-            seen,
-            failed: None,
-        }
+        Self { thread: None, silent, seen, failed: None }
     }
 }
 
@@ -89,11 +74,7 @@ impl Prober {
 
     fn try_set_peers(&mut self, inside: &Netns, peers: Peers) -> Result<(), String> {
         let netns = inside.id().map_err(|error| error.to_string())?;
-        if self
-            .thread
-            .as_ref()
-            .is_some_and(|thread| thread.netns != netns)
-        {
+        if self.thread.as_ref().is_some_and(|thread| thread.netns != netns) {
             self.stop();
         }
         if let Some(thread) = &mut self.thread {
@@ -119,11 +100,7 @@ impl Prober {
         started.map_err(|error| error.to_string())?;
         // The thread has just started to receive.
         let _ = sender.send(peers.clone());
-        self.thread = Some(ProberThread {
-            netns,
-            peers,
-            sender,
-        });
+        self.thread = Some(ProberThread { netns, peers, sender });
         Ok(())
     }
 
@@ -261,10 +238,7 @@ mod tests {
     fn suspected_peers_arrive_as_they_were_sent_and_other_pings_carry_none() {
         let suspects = [Ipv4Addr::new(169, 254, 0, 7), Ipv4Addr::new(169, 254, 1, 0)];
         assert_eq!(decode_suspects(&encode_suspects(&suspects)), suspects);
-        assert_eq!(
-            decode_suspects(&encode_suspects(&[])),
-            Vec::<Ipv4Addr>::new()
-        );
+        assert_eq!(decode_suspects(&encode_suspects(&[])), Vec::<Ipv4Addr>::new());
         assert_eq!(decode_suspects(&[7; 56]), Vec::<Ipv4Addr>::new());
     }
 }

@@ -2,11 +2,9 @@
 
 use crate::desired::Desired;
 use crate::runtime::TaskObservation;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::TaskId;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 
 /// Returns the tasks that run, are about to, or are still stopping. A network is only removed when
 /// no task uses it any more.
@@ -25,22 +23,14 @@ pub(super) fn active_tasks(
     // A task that is just being removed is neither desired nor observed: it needs no network.
     let known = |task: &TaskId| desired.tasks.contains_key(task) || seen.contains_key(task);
     let busy = busy.iter().copied().filter(known);
-    wanted
-        .map(|task| task.id)
-        .chain(alive)
-        .chain(busy)
-        .filter(|task| !ended(task))
-        .collect()
+    wanted.map(|task| task.id).chain(alive).chain(busy).filter(|task| !ended(task)).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::desired;
-    use crate::fixture::task;
-    use crate::fixture::task_id;
-    use crate::runtime::Exit;
-    use crate::runtime::ExitReason;
+    use crate::fixture::{desired, task, task_id};
+    use crate::runtime::{Exit, ExitReason};
     use std::time::UNIX_EPOCH;
 
     #[test]
@@ -50,11 +40,7 @@ mod tests {
         let mut failed = task(3);
         failed.status.state = TaskState::Failed;
         let desired = desired(1, [task(1), unwanted, failed, task(4)]);
-        let exit = Exit {
-            reason: ExitReason::Code(0),
-            oom_killed: false,
-            at: UNIX_EPOCH,
-        };
+        let exit = Exit { reason: ExitReason::Code(0), oom_killed: false, at: UNIX_EPOCH };
         let seen = BTreeMap::from([
             (task_id(2), TaskObservation::Starting),
             (task_id(4), TaskObservation::Exited(exit)),

@@ -13,53 +13,31 @@ mod round_counts;
 pub use machine_stop::MachineStop;
 pub use round_counts::RoundCounts;
 
-use crate::dataplane::Network;
-use crate::dataplane::ReconcileOutcome;
+use crate::dataplane::{Network, ReconcileOutcome};
 use crate::desired::Desired;
 use crate::dns::ResolvConf;
 use crate::network::task_files;
 use crate::observed::TaskReport;
-use crate::runtime::Runtime;
-use crate::runtime::StopPolicy;
-use crate::runtime::TaskLaunch;
-use crate::runtime::TaskObservation;
-use crate::task::Controller;
-use crate::task::HealthChecker;
-use crate::task::Job;
-use crate::task::NodeFacts;
-use crate::task::PortReadiness;
-use crate::task::TaskHealth;
-use crate::task::TaskStep;
-use crate::task::TaskView;
-use crate::task::add_hosts;
-use crate::task::launch;
-use crate::task::missing_file;
-use crate::task::next_step;
-use crate::task::rejected;
-use crate::task::set_dns_options;
-use crate::task::stop_policy;
+use crate::runtime::{Runtime, StopPolicy, TaskLaunch, TaskObservation};
+use crate::task::{
+    Controller, HealthChecker, Job, NodeFacts, PortReadiness, TaskHealth, TaskStep, TaskView,
+    add_hosts, launch, missing_file, next_step, rejected, set_dns_options, stop_policy,
+};
 use machine_stop::without_tasks;
 use problems::Problems;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing::info;
-use tracing::warn;
-use weft_proto::TaskId;
-use weft_proto::defaults;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
-use weft_proto::spec::FileRef;
-use weft_proto::spec::HealthCheck;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use tracing::{info, warn};
+use weft_proto::object::{Task, TaskStatus};
+use weft_proto::spec::{FileRef, HealthCheck};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Clock;
+use weft_proto::{TaskId, defaults};
 
 /// Number of SIGTERM, the stop signal of a task whose spec is unknown.
 const SIGTERM: i32 = 15;
@@ -223,18 +201,13 @@ impl<N: Network> Reconciler<N> {
             .partition::<BTreeSet<_>, _>(|task| has_nodes_network(desired, *task));
         let mut round = self.configure_networks(desired, active).await;
         let nodes_own = |task| (task, Ok(PathBuf::from(NODES_NETNS)));
-        round
-            .tasks
-            .extend(in_nodes_network.into_iter().map(nodes_own));
+        round.tasks.extend(in_nodes_network.into_iter().map(nodes_own));
 
         // Configuring networks takes time, in which tasks may have changed.
         let seen = self.config.runtime.observe();
         self.advance_all(desired, &seen, Some(&round)).await;
         for task in seen.keys().filter(|id| !desired.tasks.contains_key(id)) {
-            let policy = self
-                .tasks
-                .get(task)
-                .map_or(DEFAULT_STOP, |record| record.stop);
+            let policy = self.tasks.get(task).map_or(DEFAULT_STOP, |record| record.stop);
             self.controller.begin(*task, Job::Remove(policy));
         }
 
@@ -251,14 +224,10 @@ impl<N: Network> Reconciler<N> {
         now.extend(self.controller.problems());
         let pause = self.problems.update(now);
         let network = pause.map(|pause| Instant::now() + pause);
-        [
-            network,
-            self.controller.retry_at(),
-            self.next_drain_timeout(&seen),
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        [network, self.controller.retry_at(), self.next_drain_timeout(&seen)]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Takes the next steps of all tasks, and sends their status reports. No task starts without the
@@ -391,9 +360,7 @@ impl<N: Network> Reconciler<N> {
             return reports;
         };
         record.network_failing_since = match netns {
-            Some(Err(_)) => record
-                .network_failing_since
-                .or_else(|| Some(Instant::now())),
+            Some(Err(_)) => record.network_failing_since.or_else(|| Some(Instant::now())),
             Some(Ok(_)) => None,
             None => record.network_failing_since,
         };
@@ -477,10 +444,7 @@ impl<N: Network> Reconciler<N> {
                     );
                     record.reported = status.state;
                     record.slow_reported |= matches!(health, TaskHealth::SlowToListen(_));
-                    reports.push(TaskReport {
-                        task: task.id,
-                        status,
-                    });
+                    reports.push(TaskReport { task: task.id, status });
                 }
             }
         }
@@ -559,10 +523,7 @@ fn once(told: &mut bool, task: &Task, status: TaskStatus) -> Option<TaskReport> 
         return None;
     }
     info!(task = %task.id, name = %task.name(), "{}", status.message);
-    Some(TaskReport {
-        task: task.id,
-        status,
-    })
+    Some(TaskReport { task: task.id, status })
 }
 
 /// Builds the status of a task that waits for the one before it.
@@ -590,10 +551,7 @@ fn waits(reported: TaskState, message: String, clock: &dyn Clock) -> TaskStatus 
 }
 
 /// Stop policy of a task whose spec is unknown.
-const DEFAULT_STOP: StopPolicy = StopPolicy {
-    signal: SIGTERM,
-    grace: defaults::STOP_GRACE,
-};
+const DEFAULT_STOP: StopPolicy = StopPolicy { signal: SIGTERM, grace: defaults::STOP_GRACE };
 
 /// Stops and removes all tasks and networks, for a node that leaves its cluster. Continues after
 /// errors, and returns their messages.

@@ -37,8 +37,7 @@ pub(super) fn find(
 mod tests {
     use super::*;
     use crate::fixture;
-    use weft_proto::spec::Image;
-    use weft_proto::spec::TaskSpec;
+    use weft_proto::spec::{Image, TaskSpec};
 
     #[test]
     fn a_task_with_volumes_waits_for_the_one_that_had_its_slot() {

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 
 /// Backoff after the first round with a problem; doubled up to `BACKOFF_MAX`.
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
@@ -27,11 +26,7 @@ impl Problems {
             info!(%problem, "solved");
         }
         // A different problem resets the backoff: what solves it may happen soon.
-        self.rounds = if now == self.known {
-            self.rounds.saturating_add(1)
-        } else {
-            0
-        };
+        self.rounds = if now == self.known { self.rounds.saturating_add(1) } else { 0 };
         self.known = now;
         (!self.known.is_empty())
             .then(|| BACKOFF_MAX.min(BACKOFF_MIN * 2_u32.pow(self.rounds.min(10))))

@@ -1,8 +1,7 @@
 //! Counts the reconciler's rounds and the ends of tasks, for metrics.
 
 use std::time::Duration;
-use weft_proto::metrics::Counts;
-use weft_proto::metrics::Histogram;
+use weft_proto::metrics::{Counts, Histogram};
 use weft_proto::task_state::TaskState;
 
 /// Bounds for counting rounds: from one that finds nothing to do, to one that configures hundreds of
@@ -28,9 +27,6 @@ pub struct RoundCounts {
 
 impl Default for RoundCounts {
     fn default() -> Self {
-        Self {
-            rounds: Histogram::new(ROUND_TIMES),
-            ends: Counts::default(),
-        }
+        Self { rounds: Histogram::new(ROUND_TIMES), ends: Counts::default() }
     }
 }

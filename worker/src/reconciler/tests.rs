@@ -1,26 +1,14 @@
 use super::*;
 use crate::dataplane::ReconcileOutcome;
-use crate::fixture::desired;
-use crate::fixture::node_facts;
-use crate::fixture::task;
-use crate::fixture::task_id;
-use crate::runtime::ExitReason;
-use crate::runtime::LogLines;
-use crate::runtime::LogQuery;
-use crate::runtime::Port;
-use crate::runtime::RuntimeError;
-use crate::runtime::TaskLaunch;
-use crate::runtime::fake::Call;
-use crate::runtime::fake::FakeRuntime;
+use crate::fixture::{desired, node_facts, task, task_id};
+use crate::runtime::fake::{Call, FakeRuntime};
+use crate::runtime::{ExitReason, LogLines, LogQuery, Port, RuntimeError, TaskLaunch};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use weft_proto::SecretOrConfigId;
 use weft_proto::assignment::SecretOrConfigRecord;
-use weft_proto::object::Data;
-use weft_proto::object::TaskStatus;
-use weft_proto::spec::HostPort;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::object::{Data, TaskStatus};
+use weft_proto::spec::{HostPort, Protocol, SecretOrConfigKind};
 use weft_proto::task_state::DesiredState;
 use weft_proto::time::SystemClock;
 
@@ -51,10 +39,7 @@ impl Network for FakeNetwork {
             None => Ok(PathBuf::from(format!("/ns/{id}"))),
         };
         let tasks = active.iter().map(|id| (*id, netns(id))).collect();
-        ReconcileOutcome {
-            tasks,
-            problems: Vec::new(),
-        }
+        ReconcileOutcome { tasks, problems: Vec::new() }
     }
 
     async fn clear(&mut self) -> Vec<String> {
@@ -131,11 +116,7 @@ impl<R: Runtime + 'static> World<R> {
         let network = FakeNetwork::default();
         let (stop, machine_stop) = (CancellationToken::new(), MachineStop::default());
         let watched = desired_rx.clone();
-        tokio::spawn(
-            machine_stop
-                .clone()
-                .watch(runtime.clone(), watched, stop.clone()),
-        );
+        tokio::spawn(machine_stop.clone().watch(runtime.clone(), watched, stop.clone()));
         let reconciler = Reconciler::new(ReconcilerConfig {
             desired: desired_rx,
             node: node_facts(),
@@ -152,21 +133,11 @@ impl<R: Runtime + 'static> World<R> {
             listen_timeout: Duration::from_millis(500),
         });
         let running = tokio::spawn(reconciler.run(stop.clone()));
-        World {
-            desired,
-            runtime,
-            network,
-            reports,
-            applied,
-            machine_stop,
-            stop,
-            running,
-        }
+        World { desired, runtime, network, reports, applied, machine_stop, stop, running }
     }
 
     fn want(&self, revision: u64, tasks: impl IntoIterator<Item = Task>) {
-        self.desired
-            .send_replace(Arc::new(desired(revision, tasks)));
+        self.desired.send_replace(Arc::new(desired(revision, tasks)));
     }
 
     /// Waits until task `n` is reported to be in `state`.
@@ -209,11 +180,7 @@ async fn a_task_is_run_and_its_end_reported() {
     world.told(1, TaskState::Accepted).await;
     world.told(1, TaskState::Preparing).await;
     world.told(1, TaskState::Running).await;
-    world
-        .applied
-        .wait_for(|applied| *applied == 5)
-        .await
-        .unwrap();
+    world.applied.wait_for(|applied| *applied == 5).await.unwrap();
     world.runtime.exit(task_id(1), ExitReason::Code(1));
     let status = world.told(1, TaskState::Failed).await;
     assert_eq!(status.error, "exit code 1");
@@ -257,19 +224,13 @@ async fn an_unwanted_task_is_stopped_and_removed_only_when_the_cluster_forgot_it
     world.want(1, [task(1)]);
     world.told(1, TaskState::Running).await;
     world.runtime.take_calls();
-    world.want(
-        2,
-        [with(task(1), TaskState::Running, DesiredState::Shutdown)],
-    );
+    world.want(2, [with(task(1), TaskState::Running, DesiredState::Shutdown)]);
     world.told(1, TaskState::Shutdown).await;
     let policy = stop_policy(&task(1));
     assert_eq!(world.runtime.take_calls(), [Call::Stop(task_id(1), policy)]);
     world.want(3, []);
     world.until(|w| w.runtime.observe().is_empty()).await;
-    assert_eq!(
-        world.runtime.take_calls().last(),
-        Some(&Call::Remove(task_id(1)))
-    );
+    assert_eq!(world.runtime.take_calls().last(), Some(&Call::Remove(task_id(1))));
 }
 
 #[tokio::test]
@@ -282,11 +243,7 @@ async fn a_task_with_a_broken_network_does_not_hold_the_others() {
     assert_eq!(*world.applied.borrow(), 0, "not everything is done");
     let status = world.told(1, TaskState::Failed).await;
     assert_eq!(status.error, "network: no bridge");
-    world
-        .applied
-        .wait_for(|applied| *applied == 1)
-        .await
-        .unwrap();
+    world.applied.wait_for(|applied| *applied == 1).await.unwrap();
 }
 
 #[tokio::test]
@@ -300,9 +257,7 @@ async fn a_slow_stop_keeps_its_network_and_does_not_hold_other_tasks() {
     assert!(world.network.0.lock().active.contains(&task_id(1)));
     world.runtime.let_go.cancel();
     world.told(1, TaskState::Shutdown).await;
-    world
-        .until(|w| !w.network.0.lock().active.contains(&task_id(1)))
-        .await;
+    world.until(|w| !w.network.0.lock().active.contains(&task_id(1))).await;
 }
 
 #[tokio::test]
@@ -322,17 +277,10 @@ async fn a_start_that_fails_is_told_with_its_reason() {
     let mut world = World::start();
     let source = crate::runtime::InvalidLaunch::NoCommand;
     let task_1 = task_id(1);
-    world.runtime.push_failure(RuntimeError::Launch {
-        task: task_1,
-        source,
-    });
+    world.runtime.push_failure(RuntimeError::Launch { task: task_1, source });
     world.want(1, [task(1)]);
     let status = world.told(1, TaskState::Rejected).await;
-    assert!(
-        status.error.contains("the command is empty"),
-        "{}",
-        status.error
-    );
+    assert!(status.error.contains("the command is empty"), "{}", status.error);
 }
 
 #[tokio::test]
@@ -343,11 +291,7 @@ async fn a_failed_removal_is_tried_again() {
     world.runtime.push_failure(no_signal());
     world.want(2, []);
     world.until(|w| w.runtime.observe().is_empty()).await;
-    world
-        .applied
-        .wait_for(|applied| *applied == 2)
-        .await
-        .unwrap();
+    world.applied.wait_for(|applied| *applied == 2).await.unwrap();
 }
 
 fn no_signal() -> RuntimeError {
@@ -369,9 +313,7 @@ async fn a_task_that_does_not_end_keeps_nobody_waiting_for_this_nodes_networks()
     world.want(2, []);
     let stop = Call::Stop(task_id(1), stop_policy(&task(1)));
     for _ in 0..2 {
-        world
-            .until(|w| w.runtime.take_calls().contains(&stop))
-            .await;
+        world.until(|w| w.runtime.take_calls().contains(&stop)).await;
     }
     world.want(3, []);
     world.until(|w| *w.applied.borrow() == 3).await;
@@ -432,9 +374,7 @@ fn checked(n: u32) -> Task {
 #[tokio::test]
 async fn a_checked_task_runs_once_it_is_healthy_and_fails_when_it_is_not_any_more() {
     let mut world = World::start();
-    world
-        .runtime
-        .set_health_check(task_id(1), Some("exit code 1"));
+    world.runtime.set_health_check(task_id(1), Some("exit code 1"));
     let mut slow = checked(1);
     if let Some(check) = &mut slow.spec.health {
         check.start_period = Duration::from_secs(3600);
@@ -444,9 +384,7 @@ async fn a_checked_task_runs_once_it_is_healthy_and_fails_when_it_is_not_any_mor
     assert!(starting.message.contains("start"), "{starting:?}");
     world.runtime.set_health_check(task_id(1), None);
     world.told(1, TaskState::Running).await;
-    world
-        .runtime
-        .set_health_check(task_id(1), Some("exit code 1: no answer"));
+    world.runtime.set_health_check(task_id(1), Some("exit code 1: no answer"));
     let failed = world.told(1, TaskState::Failed).await;
     assert!(failed.error.contains("2 times in a row"), "{failed:?}");
     assert!(failed.error.contains("no answer"), "{failed:?}");
@@ -456,9 +394,7 @@ async fn a_checked_task_runs_once_it_is_healthy_and_fails_when_it_is_not_any_mor
 #[tokio::test]
 async fn a_task_that_is_never_healthy_fails_and_never_ran() {
     let mut world = World::start();
-    world
-        .runtime
-        .set_health_check(task_id(1), Some("exit code 7"));
+    world.runtime.set_health_check(task_id(1), Some("exit code 7"));
     world.want(1, [checked(1)]);
     let wait = async {
         loop {
@@ -469,21 +405,15 @@ async fn a_task_that_is_never_healthy_fails_and_never_ran() {
             }
         }
     };
-    let failed = tokio::time::timeout(Duration::from_secs(60), wait)
-        .await
-        .unwrap();
+    let failed = tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap();
     assert!(failed.error.contains("exit code 7"), "{failed:?}");
 }
 
 /// Returns a task that publishes its port 80 as port 8080 of its node.
 fn serving(n: u32) -> Task {
     let mut task = task(n);
-    task.spec.host_ports = vec![HostPort {
-        protocol: Protocol::Tcp,
-        target: 80,
-        published: 8080,
-        address: None,
-    }];
+    task.spec.host_ports =
+        vec![HostPort { protocol: Protocol::Tcp, target: 80, published: 8080, address: None }];
     task
 }
 
@@ -504,10 +434,7 @@ async fn one_that_never_listens_runs_all_the_same_after_a_while_and_says_so() {
     world.runtime.open(task_id(1), (Protocol::Udp, 80));
     world.want(1, [serving(1)]);
     let running = world.told(1, TaskState::Running).await;
-    assert_eq!(
-        running.message,
-        "running, though nothing in it listens on port 80/tcp"
-    );
+    assert_eq!(running.message, "running, though nothing in it listens on port 80/tcp");
 }
 
 #[tokio::test]
@@ -518,17 +445,11 @@ async fn a_task_waits_for_its_secrets_and_says_so_and_starts_with_them() {
     world.desired.send_replace(Arc::new(wanted.clone()));
     world.told(1, TaskState::Preparing).await;
     let waits = world.told(1, TaskState::Preparing).await;
-    assert!(
-        waits.message.contains("waits for secret pw"),
-        "{}",
-        waits.message
-    );
+    assert!(waits.message.contains("waits for secret pw"), "{}", waits.message);
     assert_eq!(world.runtime.take_calls(), []);
 
     wanted.revision = 2;
-    wanted
-        .secrets_and_configs
-        .insert((record.id, 1), record.clone());
+    wanted.secrets_and_configs.insert((record.id, 1), record.clone());
     world.desired.send_replace(Arc::new(wanted));
     world.told(1, TaskState::Running).await;
     let calls = world.runtime.take_calls();
@@ -551,13 +472,7 @@ async fn a_task_whose_files_cannot_be_made_is_rejected() {
     wanted.secrets_and_configs.insert((record.id, 1), record);
     world.desired.send_replace(Arc::new(wanted));
     let status = world.told(1, TaskState::Rejected).await;
-    assert!(
-        status
-            .error
-            .contains("secret pw: the task has no env \"GONE\""),
-        "{}",
-        status.error
-    );
+    assert!(status.error.contains("secret pw: the task has no env \"GONE\""), "{}", status.error);
 }
 
 fn secret() -> SecretOrConfigRecord {

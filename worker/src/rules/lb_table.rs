@@ -121,8 +121,7 @@ pub fn splitmix64(number: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
-    use std::collections::BTreeSet;
+    use std::collections::{BTreeMap, BTreeSet};
 
     fn shares(count: usize, turn: usize) -> BTreeMap<usize, u32> {
         let backends: Vec<_> = (0..count).collect();
@@ -197,10 +196,7 @@ mod tests {
         for turn in 0..100 {
             *first.entry(round(5, turn, 7)[0]).or_default() += 1;
         }
-        assert!(
-            first.len() == 5 && first.values().all(|count| *count > 5),
-            "{first:?}"
-        );
+        assert!(first.len() == 5 && first.values().all(|count| *count > 5), "{first:?}");
     }
 
     #[test]

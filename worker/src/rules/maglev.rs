@@ -1,9 +1,7 @@
 //! Maglev hashing: shares slots equally, and moves few of them when a backend comes or goes (Eisenbud et al.,
 //! "Maglev: A Fast and Reliable Software Network Load Balancer", NSDI 2016).
 
-use std::hash::DefaultHasher;
-use std::hash::Hash;
-use std::hash::Hasher;
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// A backend, and the slots that it would like, one after another.
 struct Wishes<B> {
@@ -17,9 +15,7 @@ struct Wishes<B> {
 pub(super) fn assign_slots<B: Copy + Hash>(backends: &[B], size: u32, seed: u128) -> Vec<(u32, B)> {
     let size = size as usize;
     // With these, a backend goes round all slots.
-    let strides: Vec<usize> = (1..size)
-        .filter(|stride| is_coprime(*stride, size))
-        .collect();
+    let strides: Vec<usize> = (1..size).filter(|stride| is_coprime(*stride, size)).collect();
     let mut all: Vec<Wishes<B>> = backends
         .iter()
         .map(|backend| {
@@ -30,10 +26,7 @@ pub(super) fn assign_slots<B: Copy + Hash>(backends: &[B], size: u32, seed: u128
                 hash,
                 backend: *backend,
                 next: below(hash, size),
-                stride: strides
-                    .get(below(hash >> 32, strides.len()))
-                    .copied()
-                    .unwrap_or(1),
+                stride: strides.get(below(hash >> 32, strides.len())).copied().unwrap_or(1),
             }
         })
         .collect();
@@ -50,10 +43,7 @@ pub(super) fn assign_slots<B: Copy + Hash>(backends: &[B], size: u32, seed: u128
             free -= 1;
         }
     }
-    (0..)
-        .zip(slots)
-        .filter_map(|(slot, to)| Some((slot, to?)))
-        .collect()
+    (0..).zip(slots).filter_map(|(slot, to)| Some((slot, to?))).collect()
 }
 
 fn below(hash: u64, limit: usize) -> usize {
@@ -82,10 +72,7 @@ mod tests {
             let before = slots(0..count, count);
             for after in [slots(0..count + 1, count + 1), slots(0..count, count / 2)] {
                 assert_eq!(after.len(), 840);
-                let moved = before
-                    .iter()
-                    .zip(&after)
-                    .filter(|(one, other)| one != other);
+                let moved = before.iter().zip(&after).filter(|(one, other)| one != other);
                 let moved = moved.count();
                 assert!(moved <= 120, "{count}: {moved}");
             }

@@ -2,15 +2,10 @@
 
 use nix::errno::Errno;
 use std::os::fd::AsFd;
-use weft_kernel::netns::Netns;
-use weft_kernel::netns::NetnsId;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Nft;
-use weft_kernel::nft::NftError;
+use weft_kernel::netns::{Netns, NetnsId};
+use weft_kernel::nft::{Batch, Nft, NftError};
 
-use crate::rules::Contents;
-use crate::rules::FINGERPRINT_PREFIX;
-use crate::rules::Ruleset;
+use crate::rules::{Contents, FINGERPRINT_PREFIX, Ruleset};
 
 /// Synchronizes one table. Caches the elements it installed, so that large maps are only read after
 /// a start or a failure; the table's existence is checked every time.
@@ -83,10 +78,7 @@ pub async fn invalidate(netns: &Netns, table: &str) -> Result<(), NftError> {
         let mut batch = Batch::new();
         for found in nft.tables()?.iter().filter(|found| found.name == table) {
             let chains = nft.chains(found)?;
-            for made in chains
-                .iter()
-                .filter(|chain| chain.starts_with(FINGERPRINT_PREFIX))
-            {
+            for made in chains.iter().filter(|chain| chain.starts_with(FINGERPRINT_PREFIX)) {
                 batch.delete_chain(found, made);
             }
         }
@@ -113,19 +105,13 @@ fn sync_table(
         })
     };
     let chains = nft.chains(&wanted.table)?;
-    if !wanted
-        .expected_chains()
-        .all(|chain| chains.contains(&chain))
-    {
+    if !wanted.expected_chains().all(|chain| chains.contains(&chain)) {
         return recreate(nft);
     }
     if let Some(known) = known {
         match update(nft, &wanted.diff(&known)) {
             // Another program changed the elements.
-            Err(NftError::Refused {
-                source: Errno::ENOENT | Errno::EEXIST,
-                ..
-            }) => {}
+            Err(NftError::Refused { source: Errno::ENOENT | Errno::EEXIST, .. }) => {}
             synced => return synced,
         }
     }
@@ -163,10 +149,7 @@ fn replace_in_table(nft: &mut Nft, from: &Ruleset, to: &Ruleset) -> Result<bool,
     }
     match nft.commit(&to.diff(&from.contents)) {
         // Another program changed the elements.
-        Err(NftError::Refused {
-            source: Errno::ENOENT | Errno::EEXIST,
-            ..
-        }) => Ok(false),
+        Err(NftError::Refused { source: Errno::ENOENT | Errno::EEXIST, .. }) => Ok(false),
         done => done.map(|()| true),
     }
 }
@@ -196,9 +179,7 @@ fn read(nft: &mut Nft, of: &Ruleset) -> Result<Contents, NftError> {
     let mut found = Contents::new();
     for set in &of.sets {
         let elements = nft.elements(&of.table, set)?;
-        let pairs = elements
-            .into_iter()
-            .map(|element| (element.key, element.value));
+        let pairs = elements.into_iter().map(|element| (element.key, element.value));
         found.insert(set.name.clone(), pairs.collect());
     }
     Ok(found)

@@ -6,9 +6,7 @@ use bytes::Bytes;
 use std::fmt;
 use tokio::io::AsyncWrite;
 use weft_proto::TaskId;
-use weft_proto::access::CopySource;
-use weft_proto::access::ExecOrder;
-use weft_proto::access::TerminalSize;
+use weft_proto::access::{CopySource, ExecOrder, TerminalSize};
 
 /// Exit code if a command cannot be executed, the same as of `docker exec`.
 pub const NOT_EXECUTABLE: i32 = 126;
@@ -117,10 +115,7 @@ pub struct AccessError(pub Ending);
 impl AccessError {
     /// An error with the code for what cannot be executed.
     pub fn new(message: impl fmt::Display) -> Self {
-        Self(Ending {
-            code: NOT_EXECUTABLE,
-            message: message.to_string(),
-        })
+        Self(Ending { code: NOT_EXECUTABLE, message: message.to_string() })
     }
 }
 

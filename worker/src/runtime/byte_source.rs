@@ -1,11 +1,8 @@
 //! Reads chunks of bytes from pipes, terminals and connections.
 
-use bytes::BufMut;
-use bytes::Bytes;
-use bytes::BytesMut;
+use bytes::{BufMut, Bytes, BytesMut};
 use std::io;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncRead, AsyncReadExt};
 use weft_proto::access::CHUNK;
 
 /// Room for a read; below it a new buffer is allocated.

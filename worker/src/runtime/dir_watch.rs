@@ -8,8 +8,7 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::time::Duration;
 use tokio::io::unix::AsyncFd;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Polling interval without a watch: short, since users wait for it.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -1,26 +1,14 @@
 //! Mocks a task runtime without processes, for tests.
 
-use crate::runtime::Exit;
-use crate::runtime::ExitReason;
-use crate::runtime::LogLine;
-use crate::runtime::LogLines;
-use crate::runtime::LogQuery;
-use crate::runtime::Port;
-use crate::runtime::Runtime;
-use crate::runtime::RuntimeError;
-use crate::runtime::StopPolicy;
-use crate::runtime::Tail;
-use crate::runtime::TaskLaunch;
-use crate::runtime::TaskObservation;
+use crate::runtime::{
+    Exit, ExitReason, LogLine, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, Tail,
+    TaskLaunch, TaskObservation,
+};
 use async_trait::async_trait;
 use futures::StreamExt;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
 use weft_proto::TaskId;
 
@@ -118,8 +106,7 @@ impl FakeRuntime {
     }
 
     fn announce(&self) {
-        self.changes
-            .send_modify(|count| *count = count.wrapping_add(1));
+        self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
 
     fn record(&self, call: Call) -> Result<(), RuntimeError> {
@@ -130,20 +117,13 @@ impl FakeRuntime {
 
     fn observation(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
         let state = self.state.lock();
-        let known = state
-            .tasks
-            .get(&task)
-            .ok_or(RuntimeError::UnknownTask(task))?;
+        let known = state.tasks.get(&task).ok_or(RuntimeError::UnknownTask(task))?;
         Ok(known.1.clone())
     }
 }
 
 fn exited(reason: ExitReason) -> TaskObservation {
-    TaskObservation::Exited(Exit {
-        reason,
-        oom_killed: false,
-        at: UNIX_EPOCH,
-    })
+    TaskObservation::Exited(Exit { reason, oom_killed: false, at: UNIX_EPOCH })
 }
 
 #[async_trait]
@@ -154,11 +134,7 @@ impl Runtime for FakeRuntime {
         let fresh = (launch.clone(), TaskObservation::Prepared);
         let conflict = self.state.lock().tasks.entry(task).or_insert(fresh).0 != launch;
         self.announce();
-        if conflict {
-            Err(RuntimeError::Conflict(task))
-        } else {
-            Ok(())
-        }
+        if conflict { Err(RuntimeError::Conflict(task)) } else { Ok(()) }
     }
 
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
@@ -170,10 +146,8 @@ impl Runtime for FakeRuntime {
         let queued = {
             let mut state = self.state.lock();
             state.pids += 1;
-            let running = TaskObservation::Running {
-                pid: state.pids,
-                started_at: SystemTime::UNIX_EPOCH,
-            };
+            let running =
+                TaskObservation::Running { pid: state.pids, started_at: SystemTime::UNIX_EPOCH };
             state.starts.pop_front().unwrap_or(Ok(running))
         };
         self.set(task, queued?);
@@ -211,30 +185,16 @@ impl Runtime for FakeRuntime {
     }
 
     async fn check(&self, task: TaskId, _: &[String], _: Duration) -> Result<(), String> {
-        self.state
-            .lock()
-            .checks
-            .get(&task)
-            .cloned()
-            .map_or(Ok(()), Err)
+        self.state.lock().checks.get(&task).cloned().map_or(Ok(()), Err)
     }
 
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {
-        self.state
-            .lock()
-            .open
-            .get(&task)
-            .cloned()
-            .unwrap_or_default()
+        self.state.lock().open.get(&task).cloned().unwrap_or_default()
     }
 
     fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
         let state = self.state.lock();
-        state
-            .tasks
-            .iter()
-            .map(|(task, (_, seen))| (*task, seen.clone()))
-            .collect()
+        state.tasks.iter().map(|(task, (_, seen))| (*task, seen.clone())).collect()
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
@@ -243,13 +203,7 @@ impl Runtime for FakeRuntime {
 
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {
         self.observation(task)?;
-        let mut lines = self
-            .state
-            .lock()
-            .logs
-            .get(&task)
-            .cloned()
-            .unwrap_or_default();
+        let mut lines = self.state.lock().logs.get(&task).cloned().unwrap_or_default();
         lines.retain(|line| query.since.is_none_or(|since| line.time >= since));
         if let Tail::Last(wanted) = query.tail {
             lines.drain(..lines.len().saturating_sub(wanted));

@@ -1,21 +1,15 @@
 //! Sends messages with file descriptors between the daemon and the processes that it starts.
 
-use rustix::net::RecvAncillaryBuffer;
-use rustix::net::RecvAncillaryMessage;
-use rustix::net::RecvFlags;
-use rustix::net::SendAncillaryBuffer;
-use rustix::net::SendAncillaryMessage;
-use rustix::net::SendFlags;
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io;
-use std::io::IoSlice;
-use std::io::IoSliceMut;
-use std::io::Read;
-use std::io::Write;
+use std::io::{IoSlice, IoSliceMut, Read, Write};
 use std::mem::MaybeUninit;
-use std::os::fd::BorrowedFd;
-use std::os::fd::OwnedFd;
+use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
 /// Most file descriptors in a message: standard input, output and error.
@@ -37,12 +31,7 @@ pub(crate) fn send(
         return Err(io::Error::other("too many file descriptors"));
     }
     // So few bytes are never sent in part.
-    rustix::net::sendmsg(
-        socket,
-        &[IoSlice::new(length)],
-        &mut control,
-        SendFlags::NOSIGNAL,
-    )?;
+    rustix::net::sendmsg(socket, &[IoSlice::new(length)], &mut control, SendFlags::NOSIGNAL)?;
     let mut socket = socket;
     socket.write_all(body)
 }

@@ -1,22 +1,16 @@
 //! Defines the interface of a task runtime.
 
-use crate::runtime::LogLines;
-use crate::runtime::LogQuery;
-use crate::runtime::RuntimeError;
-use crate::runtime::StopPolicy;
-use crate::runtime::TaskAccess;
-use crate::runtime::TaskLaunch;
-use crate::runtime::TaskObservation;
 use crate::runtime::cgroup::Usage;
+use crate::runtime::{
+    LogLines, LogQuery, RuntimeError, StopPolicy, TaskAccess, TaskLaunch, TaskObservation,
+};
 use async_trait::async_trait;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 use tokio::sync::watch;
 use weft_proto::TaskId;
-use weft_proto::spec::HealthCheck;
-use weft_proto::spec::Protocol;
+use weft_proto::spec::{HealthCheck, Protocol};
 
 /// A port that a program listens on.
 pub type Port = (Protocol, u16);

@@ -1,17 +1,11 @@
 //! Defines and validates the launch configuration of a task: command, limits, mounts and stop
 //! policy.
 
-use crate::runtime::Bind;
-use crate::runtime::LaunchOptions;
-use crate::runtime::TaskFile;
 use crate::runtime::engine::ImageLaunch;
-use serde::Deserialize;
-use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::path::Component;
-use std::path::Path;
-use std::path::PathBuf;
+use crate::runtime::{Bind, LaunchOptions, TaskFile};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 use weft_proto::TaskId;
 
@@ -40,9 +34,7 @@ pub struct Limits {
 impl Limits {
     /// Returns the size of the tmpfs for the task's writes, in bytes.
     pub(crate) fn scratch_bytes(&self) -> u64 {
-        self.memory_bytes.map_or(DEFAULT_SCRATCH_BYTES, |memory| {
-            memory.min(DEFAULT_SCRATCH_BYTES)
-        })
+        self.memory_bytes.map_or(DEFAULT_SCRATCH_BYTES, |memory| memory.min(DEFAULT_SCRATCH_BYTES))
     }
 }
 
@@ -137,32 +129,16 @@ impl TaskLaunch {
                 return Err(InvalidLaunch::EnvName(key.clone()));
             }
         }
-        let texts = self
-            .command
-            .iter()
-            .chain(self.env.keys())
-            .chain(self.env.values());
-        if let Some(text) = texts
-            .chain([&self.hostname])
-            .find(|text| text.contains('\0'))
-        {
+        let texts = self.command.iter().chain(self.env.keys()).chain(self.env.values());
+        if let Some(text) = texts.chain([&self.hostname]).find(|text| text.contains('\0')) {
             return Err(InvalidLaunch::Nul(text.clone()));
         }
         let sources = self.mounts.iter().map(|bind| &bind.source);
         let tmpfs = self.options.tmpfs.iter().map(|tmpfs| &tmpfs.target);
         let targets = self.mounts.iter().map(|bind| &bind.target).chain(tmpfs);
         let files = self.files.iter().map(|file| &file.target);
-        let others = self
-            .netns
-            .iter()
-            .chain(&self.hidden_dirs)
-            .chain([&self.working_dir]);
-        match sources
-            .chain(targets)
-            .chain(files)
-            .chain(others)
-            .find(|path| !is_plain(path))
-        {
+        let others = self.netns.iter().chain(&self.hidden_dirs).chain([&self.working_dir]);
+        match sources.chain(targets).chain(files).chain(others).find(|path| !is_plain(path)) {
             Some(path) => Err(InvalidLaunch::Path(path.clone())),
             None => Ok(()),
         }
@@ -173,9 +149,7 @@ impl TaskLaunch {
 /// joined to.
 fn is_plain(path: &Path) -> bool {
     path.is_absolute()
-        && path
-            .components()
-            .all(|part| matches!(part, Component::RootDir | Component::Normal(_)))
+        && path.components().all(|part| matches!(part, Component::RootDir | Component::Normal(_)))
 }
 
 /// Reasons why a launch configuration is invalid.
@@ -223,10 +197,7 @@ mod tests {
 
     #[test]
     fn an_empty_command_is_refused() {
-        let launch = TaskLaunch {
-            command: vec![],
-            ..launch()
-        };
+        let launch = TaskLaunch { command: vec![], ..launch() };
         assert_eq!(launch.check(), Err(InvalidLaunch::NoCommand));
     }
 
@@ -238,31 +209,19 @@ mod tests {
             read_only: false,
             origin: Origin::Daemon,
         };
-        let launch = TaskLaunch {
-            mounts: vec![bind],
-            ..launch()
-        };
-        assert_eq!(
-            launch.check(),
-            Err(InvalidLaunch::Path("/data/../../etc".into()))
-        );
+        let launch = TaskLaunch { mounts: vec![bind], ..launch() };
+        assert_eq!(launch.check(), Err(InvalidLaunch::Path("/data/../../etc".into())));
     }
 
     #[test]
     fn a_nul_in_an_argument_is_refused() {
-        let launch = TaskLaunch {
-            command: vec!["a\0b".to_owned()],
-            ..launch()
-        };
+        let launch = TaskLaunch { command: vec!["a\0b".to_owned()], ..launch() };
         assert_eq!(launch.check(), Err(InvalidLaunch::Nul("a\0b".to_owned())));
     }
 
     #[test]
     fn scratch_space_never_exceeds_the_memory_limit() {
-        let limits = Limits {
-            memory_bytes: Some(4096),
-            ..Limits::default()
-        };
+        let limits = Limits { memory_bytes: Some(4096), ..Limits::default() };
         assert_eq!(limits.scratch_bytes(), 4096);
         assert_eq!(Limits::default().scratch_bytes(), DEFAULT_SCRATCH_BYTES);
     }

@@ -1,8 +1,7 @@
 //! Defines the parts of a launch that few tasks have: mounts beyond the root, privileges, kernel
 //! settings.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

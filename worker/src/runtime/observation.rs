@@ -1,7 +1,6 @@
 //! Defines the observed state of a task: prepared, starting, running or exited.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::SystemTime;
 

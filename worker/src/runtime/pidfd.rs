@@ -3,16 +3,9 @@
 use crate::runtime::async_fd;
 use crate::runtime::task_dir::ProcessRecord;
 use rustix::io::Errno;
-use rustix::process::Pid;
-use rustix::process::PidfdFlags;
-use rustix::process::Signal;
-use rustix::process::WaitId;
-use rustix::process::WaitIdOptions;
-use std::fs;
-use std::io;
-use std::os::fd::AsFd;
-use std::os::fd::BorrowedFd;
-use std::os::fd::OwnedFd;
+use rustix::process::{Pid, PidfdFlags, Signal, WaitId, WaitIdOptions};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::{fs, io};
 
 /// A process, referred to by a pidfd.
 #[derive(Debug)]
@@ -104,16 +97,12 @@ pub(crate) enum Disposition {
 
 /// Returns a process's disposition of a signal; `Chosen` if it cannot be read.
 pub(crate) fn disposition(pid: u32, signal: i32) -> Disposition {
-    fs::read_to_string(format!("/proc/{pid}/status")).map_or(Disposition::Chosen, |status| {
-        parse_disposition(&status, signal)
-    })
+    fs::read_to_string(format!("/proc/{pid}/status"))
+        .map_or(Disposition::Chosen, |status| parse_disposition(&status, signal))
 }
 
 fn parse_disposition(status: &str, signal: i32) -> Disposition {
-    let Some(bit) = u32::try_from(signal - 1)
-        .ok()
-        .and_then(|shift| 1u64.checked_shl(shift))
-    else {
+    let Some(bit) = u32::try_from(signal - 1).ok().and_then(|shift| 1u64.checked_shl(shift)) else {
         return Disposition::Chosen;
     };
     let chosen = status
@@ -121,11 +110,7 @@ fn parse_disposition(status: &str, signal: i32) -> Disposition {
         .filter_map(|line| line.split_once(":\t"))
         .filter(|(name, _)| ["SigBlk", "SigIgn", "SigCgt"].contains(name))
         .any(|(_, mask)| u64::from_str_radix(mask, 16).is_ok_and(|mask| mask & bit != 0));
-    if chosen {
-        Disposition::Chosen
-    } else {
-        Disposition::Default
-    }
+    if chosen { Disposition::Chosen } else { Disposition::Default }
 }
 
 #[cfg(test)]
@@ -150,10 +135,7 @@ mod tests {
         let start_ticks = start_ticks(pid).unwrap().unwrap();
         let own = ProcessRecord { pid, start_ticks };
         assert!(Process::reopen(own).unwrap().is_some());
-        let other = ProcessRecord {
-            start_ticks: start_ticks + 1,
-            ..own
-        };
+        let other = ProcessRecord { start_ticks: start_ticks + 1, ..own };
         assert!(Process::reopen(other).unwrap().is_none());
     }
 

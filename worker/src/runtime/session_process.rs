@@ -4,39 +4,28 @@
 //! or reads and writes files itself. It is controlled by a socket, whose end tells it that the person has
 //! left: so nothing goes on when a connection or this daemon ends.
 
-use crate::runtime::AccessError;
-use crate::runtime::Program;
-use crate::runtime::ProgramEvent;
-use crate::runtime::access::Ending;
-use crate::runtime::access::FilesOrder;
-use crate::runtime::access::OpenProgram;
+use crate::runtime::access::{Ending, FilesOrder, OpenProgram};
 use crate::runtime::byte_source::ByteSource;
 use crate::runtime::cgroup::Cgroups;
-use crate::runtime::fd_socket;
 use crate::runtime::shim::TASK_SESSION;
 use crate::runtime::task_dir::ProcessRecord;
+use crate::runtime::{AccessError, Program, ProgramEvent, fd_socket};
 use async_trait::async_trait;
 use bytes::Bytes;
 use rustix::termios::Winsize;
 use std::io;
-use std::os::fd::AsFd;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream as StdUnixStream;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::net::unix::pipe;
-use tokio::process::Child;
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 use tokio::time::timeout;
 use weft_proto::TaskId;
-use weft_proto::access::CopySource;
-use weft_proto::access::ExecOrder;
-use weft_proto::access::TerminalSize;
+use weft_proto::access::{CopySource, ExecOrder, TerminalSize};
 
 /// Timeout for a process to enter its task, which may have to wait for a disk.
 const ENTER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -90,10 +79,7 @@ pub(in crate::runtime) async fn start(
         HelperOrder::Files { order, .. } => (matches!(order, FilesOrder::Write { .. }), false),
     };
     let begun = tokio::task::spawn_blocking(move || begin(socket, &order, terminal));
-    let begun = begun
-        .await
-        .map_err(io::Error::other)
-        .and_then(|begun| begun);
+    let begun = begun.await.map_err(io::Error::other).and_then(|begun| begun);
     let begun = begun.map_err(failed)?.map_err(AccessError)?;
     open(child, begun, input).map_err(failed)
 }
@@ -136,13 +122,7 @@ fn begin(
         (None, Some(terminal)) => (terminal.try_clone()?, terminal, None),
         (None, None) => return Err(io::Error::other("no terminal came")),
     };
-    Ok(Ok(Begun {
-        socket,
-        source,
-        input,
-        output,
-        errors,
-    }))
+    Ok(Ok(Begun { socket, source, input, output, errors }))
 }
 
 fn open(child: Child, begun: Begun, input: bool) -> io::Result<OpenProgram> {
@@ -166,9 +146,7 @@ fn open(child: Child, begun: Begun, input: bool) -> io::Result<OpenProgram> {
         terminal,
     };
     let input = match input {
-        true => Some(pipe::Sender::from_owned_fd_unchecked(non_blocking(
-            begun.input,
-        )?)?),
+        true => Some(pipe::Sender::from_owned_fd_unchecked(non_blocking(begun.input)?)?),
         false => None,
     };
     Ok(OpenProgram {
@@ -194,10 +172,7 @@ struct Stream {
 
 impl Stream {
     fn new(source: ByteSource<pipe::Receiver>) -> Self {
-        Self {
-            source: Some(source),
-            left: 0,
-        }
+        Self { source: Some(source), left: 0 }
     }
 
     /// Reads the next chunk; never returns after the end. Cancel-safe.
@@ -313,10 +288,5 @@ impl Program for HelperProgram {
 
 /// Converts the size of a terminal for the kernel.
 pub(in crate::runtime) fn window(size: TerminalSize) -> Winsize {
-    Winsize {
-        ws_row: size.rows,
-        ws_col: size.columns,
-        ws_xpixel: 0,
-        ws_ypixel: 0,
-    }
+    Winsize { ws_row: size.rows, ws_col: size.columns, ws_xpixel: 0, ws_ypixel: 0 }
 }

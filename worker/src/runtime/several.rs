@@ -1,18 +1,12 @@
 //! Combines the runtimes of a node: programs of its own as processes, images as containers.
 
-use crate::runtime::LogLines;
-use crate::runtime::LogQuery;
-use crate::runtime::Port;
-use crate::runtime::Runtime;
-use crate::runtime::RuntimeError;
-use crate::runtime::StopPolicy;
-use crate::runtime::TaskAccess;
-use crate::runtime::TaskLaunch;
-use crate::runtime::TaskObservation;
 use crate::runtime::cgroup::Usage;
+use crate::runtime::{
+    LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess, TaskLaunch,
+    TaskObservation,
+};
 use async_trait::async_trait;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -43,12 +37,7 @@ impl Runtimes {
                 }
             });
         }
-        Self {
-            processes,
-            containers,
-            changes,
-            _forwarders: forwarders,
-        }
+        Self { processes, containers, changes, _forwarders: forwarders }
     }
 
     /// Returns the runtime that has a task.
@@ -148,10 +137,8 @@ mod tests {
     use super::*;
     use crate::fixture::task_id;
     use crate::runtime::engine::ImageLaunch;
-    use crate::runtime::fake::Call;
-    use crate::runtime::fake::FakeRuntime;
-    use weft_proto::spec::ContainerOptions;
-    use weft_proto::spec::Image;
+    use crate::runtime::fake::{Call, FakeRuntime};
+    use weft_proto::spec::{ContainerOptions, Image};
 
     fn image() -> ImageLaunch {
         ImageLaunch {

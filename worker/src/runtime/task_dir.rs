@@ -5,22 +5,15 @@
 //! something after a power failure are synced before the task goes on.
 
 use crate::durable;
-use crate::runtime::Exit;
-use crate::runtime::TaskLaunch;
 use crate::runtime::cgroup::Cgroups;
-use serde::Deserialize;
-use serde::Serialize;
+use crate::runtime::{Exit, TaskLaunch};
 use serde::de::DeserializeOwned;
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::OpenOptionsExt;
-use std::os::unix::fs::symlink;
-use std::path::Path;
-use std::path::PathBuf;
+use serde::{Deserialize, Serialize};
+use std::fs::{File, OpenOptions};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, symlink};
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use std::{fs, io};
 
 /// The launch configuration, written by the daemon.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,14 +74,8 @@ impl TaskDir {
     /// Creates the directory, readable by its owner only: environment variables may contain
     /// passwords.
     pub(crate) fn create(&self) -> io::Result<()> {
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&self.0)?;
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(self.root_mount())
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(self.root_mount())
     }
 
     /// Returns the mount point of the task's root, in the task's own mount namespace.
@@ -144,10 +131,7 @@ impl TaskDir {
         let Some(aside) = aside else {
             return self.write(LAUNCH, record, durable::replace);
         };
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(aside)?;
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(aside)?;
         let path = aside.join(format!("{}.json", record.launch.id));
         durable::replace(&path, &serde_json::to_vec(record)?)?;
         let fresh = self.0.join(format!("{LAUNCH}.new"));
@@ -163,9 +147,7 @@ impl TaskDir {
         let launch_record = fs::read_link(&here).ok();
         let records = [SHIM, RUNNING, EXIT].map(|name| self.fallback_path(name));
         ignore_missing(fs::remove_file(&here))?;
-        let mut aside = launch_record
-            .into_iter()
-            .chain(records.into_iter().flatten());
+        let mut aside = launch_record.into_iter().chain(records.into_iter().flatten());
         aside.try_for_each(|path| ignore_missing(fs::remove_file(path)))
     }
 
@@ -279,11 +261,7 @@ mod tests {
             cgroups: Cgroups::detect("weft-test").unwrap(),
             files: 0,
         };
-        let exit = Exit {
-            reason: ExitReason::Code(3),
-            oom_killed: false,
-            at: UNIX_EPOCH,
-        };
+        let exit = Exit { reason: ExitReason::Code(3), oom_killed: false, at: UNIX_EPOCH };
         // A directory in the place of the temporary file makes the write fail.
         fs::create_dir(dir.path().join("exit.json.new")).unwrap();
         dir.write_launch(&launch_record, None).unwrap();
@@ -302,11 +280,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = TaskDir::at(temp.path().join("t"));
         dir.create().unwrap();
-        let exit = Exit {
-            reason: ExitReason::Signal(9),
-            oom_killed: true,
-            at: UNIX_EPOCH,
-        };
+        let exit = Exit { reason: ExitReason::Signal(9), oom_killed: true, at: UNIX_EPOCH };
         assert_eq!(dir.exit().unwrap(), None);
         dir.write_exit(&exit).unwrap();
         assert_eq!(dir.exit().unwrap(), Some(exit));

@@ -52,12 +52,7 @@ pub(crate) fn encode(files: &[TaskFile]) -> io::Result<Zeroizing<Vec<u8>>> {
         let path = file.target.as_os_str().as_bytes();
         bytes.extend_from_slice(&number(path.len())?.to_le_bytes());
         bytes.extend_from_slice(path);
-        for value in [
-            file.uid,
-            file.gid,
-            file.mode,
-            number(file.data.bytes().len())?,
-        ] {
+        for value in [file.uid, file.gid, file.mode, number(file.data.bytes().len())?] {
             bytes.extend_from_slice(&value.to_le_bytes());
         }
         bytes.extend_from_slice(file.data.bytes());
@@ -95,13 +90,7 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<Vec<TaskFile>> {
         let [uid, gid, mode] = [number(&mut rest)?, number(&mut rest)?, number(&mut rest)?];
         let length = number(&mut rest)?;
         let data = Data::new(take(&mut rest, length)?.to_vec());
-        files.push(TaskFile {
-            target,
-            uid,
-            gid,
-            mode,
-            data,
-        });
+        files.push(TaskFile { target, uid, gid, mode, data });
     }
     Ok(files)
 }

@@ -1,27 +1,18 @@
 //! Connects to ports inside the network namespaces of tasks.
 
-use crate::runtime::AccessError;
-use crate::runtime::OpenProgram;
-use crate::runtime::Program;
-use crate::runtime::ProgramEvent;
-use crate::runtime::Runtime;
-use crate::runtime::TaskObservation;
 use crate::runtime::access::Ending;
 use crate::runtime::byte_source::ByteSource;
 use crate::runtime::process::tcp_listeners;
+use crate::runtime::{AccessError, OpenProgram, Program, ProgramEvent, Runtime, TaskObservation};
 use async_trait::async_trait;
 use std::future::pending;
 use std::io;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpSocket;
-use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;

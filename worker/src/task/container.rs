@@ -4,9 +4,7 @@ use crate::runtime::engine::ImageLaunch;
 use crate::task::NodeFacts;
 use std::collections::BTreeMap;
 use weft_proto::object::Task;
-use weft_proto::spec::Image;
-use weft_proto::spec::Mount;
-use weft_proto::spec::MountSource;
+use weft_proto::spec::{Image, Mount, MountSource};
 
 /// Labels by which users of the engine find the containers of a service.
 const SERVICE_LABEL: &str = "weft.service";
@@ -26,9 +24,7 @@ pub(super) fn container(task: &Task, image: &Image, node: &NodeFacts) -> ImageLa
         working_dir: spec.working_dir.clone(),
         stop_signal: spec.stop_signal.clone(),
         stop_grace: spec.stop_grace,
-        mounts: { spec.mounts.iter() }
-            .map(|mount| expand_mount(mount, task, node))
-            .collect(),
+        mounts: { spec.mounts.iter() }.map(|mount| expand_mount(mount, task, node)).collect(),
         slot: task.volume_prefix(),
         options,
         login: None,
@@ -57,10 +53,8 @@ fn expand_mount(mount: &Mount, task: &Task, node: &NodeFacts) -> Mount {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_facts;
-    use crate::fixture::task;
-    use weft_proto::spec::TaskSpec;
-    use weft_proto::spec::VolumeSource;
+    use crate::fixture::{node_facts, task};
+    use weft_proto::spec::{TaskSpec, VolumeSource};
 
     #[test]
     fn each_slot_may_have_a_volume_of_its_own() {

@@ -1,19 +1,14 @@
 //! Starts, stops and removes tasks in the background, with retries and backoff, so that none waits
 //! for another.
 
-use crate::runtime::Runtime;
-use crate::runtime::RuntimeError;
-use crate::runtime::StopPolicy;
-use crate::runtime::TaskLaunch;
+use crate::runtime::{Runtime, RuntimeError, StopPolicy, TaskLaunch};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::Id;
-use tokio::task::JoinSet;
+use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 use weft_proto::TaskId;
 
 /// Backoff before a failed stop or removal is retried; doubled up to `RETRY_MAX`.
@@ -110,13 +105,7 @@ impl Controller {
             }
             Some(Err(error)) => {
                 let text = format!("internal error: {error}");
-                self.record_result(
-                    error.id(),
-                    Err(JobError {
-                        text,
-                        permanent: false,
-                    }),
-                );
+                self.record_result(error.id(), Err(JobError { text, permanent: false }));
             }
             None => std::future::pending().await,
         }
@@ -193,10 +182,7 @@ impl From<&RuntimeError> for JobError {
     fn from(error: &RuntimeError) -> Self {
         let causes = std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
         let words: Vec<_> = causes.map(ToString::to_string).collect();
-        JobError {
-            text: words.join(": "),
-            permanent: matches!(error, RuntimeError::Launch { .. }),
-        }
+        JobError { text: words.join(": "), permanent: matches!(error, RuntimeError::Launch { .. }) }
     }
 }
 
@@ -232,13 +218,9 @@ mod tests {
     use super::*;
     use crate::fixture::task_id;
     use crate::runtime::TaskObservation;
-    use crate::runtime::fake::Call;
-    use crate::runtime::fake::FakeRuntime;
+    use crate::runtime::fake::{Call, FakeRuntime};
 
-    const POLICY: StopPolicy = StopPolicy {
-        signal: 15,
-        grace: Duration::ZERO,
-    };
+    const POLICY: StopPolicy = StopPolicy { signal: 15, grace: Duration::ZERO };
 
     fn start(controller: &mut Controller) -> TaskId {
         let launch = TaskLaunch::new(task_id(1), vec!["true".to_owned()]);

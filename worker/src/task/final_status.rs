@@ -1,10 +1,8 @@
 //! Builds the final status of a task (complete, failed, rejected, shutdown), with an error message
 //! for users.
 
-use crate::runtime::Exit;
-use crate::runtime::ExitReason;
-use crate::task::JobFailure;
-use crate::task::TaskView;
+use crate::runtime::{Exit, ExitReason};
+use crate::task::{JobFailure, TaskView};
 use nix::sys::signal::Signal;
 use weft_proto::object::TaskStatus;
 use weft_proto::spec::Resources;
@@ -25,15 +23,8 @@ pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
             exit_code: Some(0),
         };
     }
-    let error = if exit.oom_killed {
-        out_of_memory(limits)
-    } else {
-        reason(&exit.reason)
-    };
-    TaskStatus {
-        exit_code: exit.shell_code(),
-        ..failed(error, exit.at.into())
-    }
+    let error = if exit.oom_killed { out_of_memory(limits) } else { reason(&exit.reason) };
+    TaskStatus { exit_code: exit.shell_code(), ..failed(error, exit.at.into()) }
 }
 
 /// The task was stopped because its health checks failed; its exit code does not matter.
@@ -130,9 +121,7 @@ fn out_of_memory(limits: &Resources) -> String {
 /// Formats a size in the largest binary unit without a fraction, as users write limits.
 fn size(bytes: u64) -> String {
     let units = [("GiB", 30), ("MiB", 20), ("KiB", 10)];
-    let whole = units
-        .into_iter()
-        .find(|(_, shift)| bytes >> shift << shift == bytes && bytes > 0);
+    let whole = units.into_iter().find(|(_, shift)| bytes >> shift << shift == bytes && bytes > 0);
     match whole {
         Some((unit, shift)) => format!("{} {unit}", bytes >> shift),
         None => format!("{bytes} bytes"),
@@ -145,41 +134,21 @@ mod tests {
     use std::time::UNIX_EPOCH;
 
     fn exit(reason: ExitReason, oom_killed: bool) -> Exit {
-        Exit {
-            reason,
-            oom_killed,
-            at: UNIX_EPOCH,
-        }
+        Exit { reason, oom_killed, at: UNIX_EPOCH }
     }
 
     fn limit(memory_bytes: u64) -> Resources {
-        Resources {
-            nano_cpus: 0,
-            memory_bytes,
-        }
+        Resources { nano_cpus: 0, memory_bytes }
     }
 
     #[test]
     fn an_end_says_why_in_words() {
         let cases = [
             (exit(ExitReason::Code(1), false), 0, "exit code 1", Some(1)),
+            (exit(ExitReason::Signal(9), false), 0, "killed by SIGKILL", Some(137)),
+            (exit(ExitReason::Signal(9), true), 64 << 20, "out of memory: limit 64 MiB", Some(137)),
             (
-                exit(ExitReason::Signal(9), false),
-                0,
-                "killed by SIGKILL",
-                Some(137),
-            ),
-            (
-                exit(ExitReason::Signal(9), true),
-                64 << 20,
-                "out of memory: limit 64 MiB",
-                Some(137),
-            ),
-            (
-                exit(
-                    ExitReason::NotStarted("command \"x\" not found".into()),
-                    false,
-                ),
+                exit(ExitReason::NotStarted("command \"x\" not found".into()), false),
                 0,
                 "command \"x\" not found",
                 None,
@@ -195,10 +164,7 @@ mod tests {
     #[test]
     fn only_code_zero_is_complete() {
         let status = ended(&exit(ExitReason::Code(0), false), &limit(0));
-        assert_eq!(
-            (status.state, status.exit_code),
-            (TaskState::Complete, Some(0))
-        );
+        assert_eq!((status.state, status.exit_code), (TaskState::Complete, Some(0)));
         assert_eq!(status.error, "");
     }
 

@@ -51,11 +51,7 @@ impl HealthState {
             counts_at,
             failures: 0,
             next: now,
-            health: if healthy {
-                TaskHealth::Healthy
-            } else {
-                TaskHealth::Starting
-            },
+            health: if healthy { TaskHealth::Healthy } else { TaskHealth::Starting },
             check,
         }
     }
@@ -156,10 +152,7 @@ mod tests {
 
     #[test]
     fn a_task_is_healthy_as_soon_as_a_check_says_so() {
-        assert_eq!(
-            play(0, false, |at| at >= 7, 100),
-            [(7, TaskHealth::Healthy)]
-        );
+        assert_eq!(play(0, false, |at| at >= 7, 100), [(7, TaskHealth::Healthy)]);
         assert_eq!(play(60, false, |_| true, 100), [(0, TaskHealth::Healthy)]);
     }
 

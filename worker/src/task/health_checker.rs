@@ -1,14 +1,11 @@
 //! Schedules and runs the health checks of this node's tasks, each on its own.
 
 use crate::runtime::Runtime;
-use crate::task::health::HealthState;
-use crate::task::health::TaskHealth;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::task::health::{HealthState, TaskHealth};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 use weft_proto::TaskId;
 use weft_proto::spec::HealthCheck;
@@ -43,9 +40,7 @@ impl HealthChecker {
 
     /// Returns the health of a task with a health check.
     pub fn health(&self, task: TaskId) -> &TaskHealth {
-        self.tasks
-            .get(&task)
-            .map_or(&TaskHealth::Starting, HealthState::health)
+        self.tasks.get(&task).map_or(&TaskHealth::Starting, HealthState::health)
     }
 
     /// Removes the tasks for which `known` returns false.

@@ -1,20 +1,13 @@
 //! Builds the mounts and options of a process from its task's spec. Pure.
 
-use crate::runtime::Bind;
-use crate::runtime::LaunchOptions;
-use crate::runtime::Origin;
-use crate::runtime::Tmpfs;
-use crate::runtime::Ulimit;
+use crate::runtime::{Bind, LaunchOptions, Origin, Tmpfs, Ulimit};
 use crate::task::NodeFacts;
 use std::fmt::Write;
 use std::path::PathBuf;
 use weft_proto::object::Task;
-use weft_proto::spec::BindSource;
-use weft_proto::spec::ContainerOptions;
-use weft_proto::spec::MountSource;
-use weft_proto::spec::Propagation;
-use weft_proto::spec::TmpfsSource;
-use weft_proto::spec::VolumeSource;
+use weft_proto::spec::{
+    BindSource, ContainerOptions, MountSource, Propagation, TmpfsSource, VolumeSource,
+};
 
 /// Permissions of a tmpfs, unless the spec says otherwise: everybody may write, as in `/tmp`.
 const TMPFS_MODE: u32 = 0o1777;
@@ -99,9 +92,7 @@ fn volume(
 pub(super) fn options(task: &Task) -> Result<LaunchOptions, String> {
     let options = &task.spec.options;
     if let Some(missing) = unsupported(options) {
-        return Err(format!(
-            "{missing} is for images: a program of the node cannot have it"
-        ));
+        return Err(format!("{missing} is for images: a program of the node cannot have it"));
     }
     let limit = |value: i64| u64::try_from(value).ok(); // negative: unlimited
     let ulimits = options.ulimits.iter().map(|wanted| {
@@ -109,19 +100,15 @@ pub(super) fn options(task: &Task) -> Result<LaunchOptions, String> {
         (wanted.name.clone(), Ulimit { soft, hard })
     });
     let some = |bytes: u64| (bytes > 0).then_some(bytes);
-    let tmpfs = task
-        .spec
-        .mounts
-        .iter()
-        .filter_map(|mount| match &mount.source {
-            MountSource::Tmpfs(TmpfsSource { size_bytes, mode }) => Some(Tmpfs {
-                target: PathBuf::from(&mount.target),
-                size_bytes: some(*size_bytes),
-                mode: mode.unwrap_or(TMPFS_MODE),
-                read_only: mount.read_only,
-            }),
-            MountSource::Bind(_) | MountSource::Volume(_) => None,
-        });
+    let tmpfs = task.spec.mounts.iter().filter_map(|mount| match &mount.source {
+        MountSource::Tmpfs(TmpfsSource { size_bytes, mode }) => Some(Tmpfs {
+            target: PathBuf::from(&mount.target),
+            size_bytes: some(*size_bytes),
+            mode: mode.unwrap_or(TMPFS_MODE),
+            read_only: mount.read_only,
+        }),
+        MountSource::Bind(_) | MountSource::Volume(_) => None,
+    });
     Ok(LaunchOptions {
         init: options.init.unwrap_or_default(),
         read_only: options.read_only,
@@ -164,9 +151,7 @@ pub fn add_hosts(hosts: &mut String, task: &Task) {
 pub fn set_dns_options(resolv_conf: &mut String, task: &Task) {
     let dns = &task.spec.options.dns;
     if !dns.search.is_empty() {
-        let kept = resolv_conf
-            .lines()
-            .filter(|line| !line.starts_with("search "));
+        let kept = resolv_conf.lines().filter(|line| !line.starts_with("search "));
         let mut text: String = kept.map(|line| format!("{line}\n")).collect();
         let _ = writeln!(text, "search {}", dns.search.join(" "));
         *resolv_conf = text;
@@ -179,17 +164,13 @@ pub fn set_dns_options(resolv_conf: &mut String, task: &Task) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_facts;
-    use crate::fixture::task;
+    use crate::fixture::{node_facts, task};
     use weft_proto::spec::Mount;
 
     fn with_mount(source: MountSource) -> Task {
         let mut task = task(1);
-        task.spec.mounts = vec![Mount {
-            target: "/var/lib/data".to_owned(),
-            read_only: false,
-            source,
-        }];
+        task.spec.mounts =
+            vec![Mount { target: "/var/lib/data".to_owned(), read_only: false, source }];
         task
     }
 
@@ -201,10 +182,7 @@ mod tests {
     #[test]
     fn a_volume_is_found_by_its_name_or_its_slot() {
         let named = |name: &str| {
-            source_of(VolumeSource {
-                name: Some(name.to_owned()),
-                ..VolumeSource::default()
-            })
+            source_of(VolumeSource { name: Some(name.to_owned()), ..VolumeSource::default() })
         };
         let dir = node_facts().volumes_dir;
         assert_eq!(named("pg"), Ok(dir.join("pg/data")));

@@ -1,19 +1,9 @@
 //! Builds the launch configuration of a task from its spec. Pure.
 
-use crate::runtime::Bind;
-use crate::runtime::LaunchOptions;
-use crate::runtime::Limits;
-use crate::runtime::NanoCpus;
-use crate::runtime::Origin;
-use crate::runtime::StopPolicy;
-use crate::runtime::TaskLaunch;
-use crate::task::FileLookup;
-use crate::task::container;
-use crate::task::isolation;
-use crate::task::templates;
+use crate::runtime::{Bind, LaunchOptions, Limits, NanoCpus, Origin, StopPolicy, TaskLaunch};
+use crate::task::{FileLookup, container, isolation, templates};
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use weft_proto::NodeId;
 use weft_proto::convert::signal_number;
 use weft_proto::object::Task;
@@ -107,10 +97,7 @@ fn own_program(program: &Path) -> Bind {
 /// Returns the stop signal and grace period from the spec.
 pub fn stop_policy(task: &Task) -> StopPolicy {
     let signal = task.spec.stop_signal.as_deref().and_then(signal_number);
-    StopPolicy {
-        signal: signal.unwrap_or(SIGTERM).into(),
-        grace: task.spec.stop_grace,
-    }
+    StopPolicy { signal: signal.unwrap_or(SIGTERM).into(), grace: task.spec.stop_grace }
 }
 
 /// Builds the environment variables. Those of the service override defaults, but not the task's
@@ -137,10 +124,8 @@ fn environment(task: &Task, node: &NodeFacts) -> BTreeMap<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_facts;
-    use crate::fixture::task;
-    use weft_proto::spec::Image;
-    use weft_proto::spec::TaskSpec;
+    use crate::fixture::{node_facts, task};
+    use weft_proto::spec::{Image, TaskSpec};
 
     #[test]
     fn a_task_knows_who_and_where_it_is() {
@@ -158,14 +143,9 @@ mod tests {
 
     #[test]
     fn weft_itself_is_a_command_in_every_task() {
-        let facts = NodeFacts {
-            program: Some("/tmp/built/weft".into()),
-            ..node_facts()
-        };
+        let facts = NodeFacts { program: Some("/tmp/built/weft".into()), ..node_facts() };
         let launch = launch(&task(1), "/ns".into(), &facts, &|_| None).unwrap();
-        let [bind] = launch.mounts.as_slice() else {
-            panic!("{:?}", launch.mounts)
-        };
+        let [bind] = launch.mounts.as_slice() else { panic!("{:?}", launch.mounts) };
         assert_eq!(bind.source, PathBuf::from("/tmp/built/weft"));
         let dir = bind.target.parent().unwrap().to_str().unwrap();
         assert!(bind.read_only && DEFAULT_PATH.split(':').any(|entry| entry == dir));
@@ -189,10 +169,7 @@ mod tests {
 
     #[test]
     fn an_image_keeps_its_own_path_and_programs() {
-        let facts = NodeFacts {
-            program: Some("/tmp/built/weft".into()),
-            ..node_facts()
-        };
+        let facts = NodeFacts { program: Some("/tmp/built/weft".into()), ..node_facts() };
         let mut task = task(1);
         let image = Image::of("nginx:1.27".parse().unwrap());
         task.spec = TaskSpec::of_image(image).into();

@@ -5,17 +5,13 @@
 //! to it before that is refused. A health check says when it is ready; where there is none, the
 //! node checks for itself which ports are open.
 
-use crate::runtime::Port;
-use crate::runtime::Runtime;
+use crate::runtime::{Port, Runtime};
 use crate::task::health::TaskHealth;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::AbortHandle;
-use tokio::task::JoinSet;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep};
 use weft_proto::TaskId;
 
 /// Interval of checks: a part of the time that the task has had, since most programs listen soon, and
@@ -40,12 +36,7 @@ pub struct PortReadiness {
 impl PortReadiness {
     /// Creates a tracker without tasks. Each task gets `timeout` to listen.
     pub fn new(runtime: Arc<dyn Runtime>, timeout: Duration) -> Self {
-        PortReadiness {
-            runtime,
-            timeout,
-            tasks: BTreeMap::new(),
-            waits: JoinSet::new(),
-        }
+        PortReadiness { runtime, timeout, tasks: BTreeMap::new(), waits: JoinSet::new() }
     }
 
     /// Starts checking a running task, which is ready once it listens on all of these ports.
@@ -123,11 +114,7 @@ struct PortWait {
 
 impl PortWait {
     fn until(closed: BTreeSet<Port>, timeout: Duration) -> Self {
-        PortWait {
-            begun: Instant::now(),
-            timeout,
-            closed,
-        }
+        PortWait { begun: Instant::now(), timeout, closed }
     }
 
     /// The same wait with another timeout, also counted from its beginning.

@@ -1,14 +1,10 @@
 //! Decides the next step in the lifecycle of a task (a state machine). Pure.
 
 use crate::runtime::TaskObservation;
-use crate::task::JobFailure;
-use crate::task::TaskHealth;
-use crate::task::final_status;
+use crate::task::{JobFailure, TaskHealth, final_status};
 use std::path::PathBuf;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{Task, TaskStatus};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
 /// All inputs for the decision about a task.
@@ -215,13 +211,7 @@ fn report(view: &TaskView<'_>, state: TaskState, message: &str) -> TaskStep {
 }
 
 fn status(state: TaskState, message: &str, at: Timestamp) -> TaskStatus {
-    TaskStatus {
-        state,
-        at,
-        message: message.to_owned(),
-        error: String::new(),
-        exit_code: None,
-    }
+    TaskStatus { state, at, message: message.to_owned(), error: String::new(), exit_code: None }
 }
 
 #[cfg(test)]

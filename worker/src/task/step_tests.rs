@@ -1,23 +1,15 @@
 use super::*;
 use crate::fixture;
-use crate::runtime::Exit;
-use crate::runtime::ExitReason;
+use crate::runtime::{Exit, ExitReason};
 use std::time::UNIX_EPOCH;
 use weft_proto::task_state::TASK_STATES;
 
 fn exited(reason: ExitReason) -> TaskObservation {
-    TaskObservation::Exited(Exit {
-        reason,
-        oom_killed: false,
-        at: UNIX_EPOCH,
-    })
+    TaskObservation::Exited(Exit { reason, oom_killed: false, at: UNIX_EPOCH })
 }
 
 fn running() -> TaskObservation {
-    TaskObservation::Running {
-        pid: 7,
-        started_at: UNIX_EPOCH,
-    }
+    TaskObservation::Running { pid: 7, started_at: UNIX_EPOCH }
 }
 
 fn all_seen() -> Vec<Option<TaskObservation>> {
@@ -32,11 +24,8 @@ fn all_seen() -> Vec<Option<TaskObservation>> {
     ]
 }
 
-const DESIRED: [DesiredState; 3] = [
-    DesiredState::Running,
-    DesiredState::Shutdown,
-    DesiredState::Remove,
-];
+const DESIRED: [DesiredState; 3] =
+    [DesiredState::Running, DesiredState::Shutdown, DesiredState::Remove];
 
 struct World {
     task: Task,
@@ -106,10 +95,7 @@ impl World {
 
 #[test]
 fn every_report_is_one_that_an_agent_may_make() {
-    for state in TASK_STATES
-        .into_iter()
-        .filter(|s| *s >= TaskState::Assigned)
-    {
+    for state in TASK_STATES.into_iter().filter(|s| *s >= TaskState::Assigned) {
         for desired in DESIRED {
             for seen in all_seen() {
                 let world = World::new(state, desired, seen.clone());
@@ -133,14 +119,7 @@ fn an_ended_task_is_never_started_again() {
                 let alive = seen.as_ref().is_some_and(|seen| seen.exit().is_none());
                 let (told, step) = World::new(state, desired, seen).settle();
                 assert_eq!(told, []);
-                assert_eq!(
-                    step,
-                    if alive {
-                        TaskStep::Stop
-                    } else {
-                        TaskStep::Wait
-                    }
-                );
+                assert_eq!(step, if alive { TaskStep::Stop } else { TaskStep::Wait });
             }
         }
     }
@@ -149,9 +128,8 @@ fn an_ended_task_is_never_started_again() {
 #[test]
 fn a_task_that_should_end_is_stopped_and_then_reported_as_shut_down() {
     for desired in [DesiredState::Shutdown, DesiredState::Remove] {
-        for state in TASK_STATES
-            .into_iter()
-            .filter(|s| *s >= TaskState::Assigned && !s.is_terminal())
+        for state in
+            TASK_STATES.into_iter().filter(|s| *s >= TaskState::Assigned && !s.is_terminal())
         {
             for seen in all_seen() {
                 let alive = seen.as_ref().is_some_and(|seen| seen.exit().is_none());
@@ -270,10 +248,7 @@ fn a_task_with_a_health_check_runs_from_when_it_is_healthy() {
         world.settle()
     };
     let accepted = [TaskState::Accepted, TaskState::Starting];
-    assert_eq!(
-        world(TaskHealth::Starting),
-        (accepted.to_vec(), TaskStep::Wait)
-    );
+    assert_eq!(world(TaskHealth::Starting), (accepted.to_vec(), TaskStep::Wait));
     let (told, step) = world(TaskHealth::Healthy);
     assert_eq!(told, [TaskState::Accepted, TaskState::Running]);
     assert_eq!(step, TaskStep::Wait);
@@ -334,9 +309,6 @@ fn a_task_that_is_slow_to_listen_says_so_once() {
     };
     assert_eq!(status.state, TaskState::Starting);
     assert_eq!(status.message, "waits until it listens on port 8000/tcp");
-    let view = TaskView {
-        slow_reported: true,
-        ..world.view()
-    };
+    let view = TaskView { slow_reported: true, ..world.view() };
     assert_eq!(next_step(&view), TaskStep::Wait);
 }

@@ -6,13 +6,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use weft_proto::assignment::SecretOrConfigRecord;
 use weft_proto::defaults;
-use weft_proto::object::Data;
-use weft_proto::object::Task;
-use weft_proto::spec::FileRef;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::template::Field;
-use weft_proto::template::Template;
-use weft_proto::template::TemplateContext;
+use weft_proto::object::{Data, Task};
+use weft_proto::spec::{FileRef, SecretOrConfigKind};
+use weft_proto::template::{Field, Template, TemplateContext};
 use zeroize::Zeroizing;
 
 /// Maximum length of an expanded template in bytes, so that a short template cannot exhaust the
@@ -93,9 +89,9 @@ fn expand_file(
             | Field::NodeHostname
             | Field::TaskId
             | Field::TaskName
-            | Field::TaskSlot => task
-                .placeholder(field, node.id, &node.hostname)
-                .map(String::into_bytes),
+            | Field::TaskSlot => {
+                task.placeholder(field, node.id, &node.hostname).map(String::into_bytes)
+            }
         };
         let value = Zeroizing::new(value.ok_or_else(|| format!("the task has no {field}"))?);
         length += value.len();
@@ -113,8 +109,7 @@ fn expand_file(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_facts;
-    use crate::fixture::task;
+    use crate::fixture::{node_facts, task};
     use weft_proto::SecretOrConfigId;
 
     fn record(n: u8, kind: SecretOrConfigKind, data: &str, template: bool) -> SecretOrConfigRecord {
@@ -145,17 +140,11 @@ mod tests {
         let secret = record(1, SecretOrConfigKind::Secret, "hunter2", false);
         let config = record(2, SecretOrConfigKind::Config, text, true);
         let mut task = task(1);
-        task.spec.files = vec![
-            file(&secret, "/run/secrets/pw"),
-            file(&config, "/site.conf"),
-        ];
+        task.spec.files = vec![file(&secret, "/run/secrets/pw"), file(&config, "/site.conf")];
         task.spec.template_labels = [("zone".to_owned(), "z1".to_owned())].into();
         let records = [secret, config];
-        let lookup = |file: &FileRef| {
-            records
-                .iter()
-                .find(|record| record.id == file.secret_or_config)
-        };
+        let lookup =
+            |file: &FileRef| records.iter().find(|record| record.id == file.secret_or_config);
         let env = BTreeMap::from([("LEVEL".to_owned(), "debug".to_owned())]);
         build_files(&task, &node_facts(), &env, &lookup)
     }
@@ -188,10 +177,7 @@ mod tests {
         let node = node_facts();
         let filled = |template: &str| task(1).expand(template, node.id, &node.hostname);
         assert_eq!(filled("{{.Node.Hostname}}-{{.Task.Slot}}"), "host-1");
-        assert_eq!(
-            filled("{{ jinja }} {{.Task.Slot}}"),
-            "{{ jinja }} {{.Task.Slot}}"
-        );
+        assert_eq!(filled("{{ jinja }} {{.Task.Slot}}"), "{{ jinja }} {{.Task.Slot}}");
         assert_eq!(filled("plain"), "plain");
     }
 

@@ -1,8 +1,7 @@
 //! Tests a TCP connection to another task, from a given network namespace.
 
 use std::io;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::net::TcpSocket;
 use tokio::time::timeout;
@@ -38,10 +37,7 @@ async fn open(netns: &Netns, to: SocketAddr) -> io::Result<()> {
 }
 
 /// Classifies the error of a failed connection. Pure.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "whatever else went wrong did so on this node"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "whatever else went wrong did so on this node")]
 fn classify(error: &io::Error) -> ProbeResult {
     match error.kind() {
         io::ErrorKind::ConnectionRefused | io::ErrorKind::ConnectionReset => ProbeResult::Refuses,
@@ -64,24 +60,12 @@ mod tests {
         let listener = netns.run_in(listen).unwrap();
         let port = listener.local_addr().unwrap().port();
         let here = IpAddr::from(Ipv4Addr::LOCALHOST);
-        assert_eq!(
-            test_connection(&netns, here, Some(port)).await,
-            ProbeResult::Answers
-        );
+        assert_eq!(test_connection(&netns, here, Some(port)).await, ProbeResult::Answers);
         drop(listener);
-        assert_eq!(
-            test_connection(&netns, here, Some(port)).await,
-            ProbeResult::Refuses
-        );
-        assert_eq!(
-            test_connection(&netns, here, None).await,
-            ProbeResult::Refuses
-        );
+        assert_eq!(test_connection(&netns, here, Some(port)).await, ProbeResult::Refuses);
+        assert_eq!(test_connection(&netns, here, None).await, ProbeResult::Refuses);
         let elsewhere = IpAddr::from([192, 0, 2, 1]);
-        assert_eq!(
-            test_connection(&netns, elsewhere, None).await,
-            ProbeResult::Unsent
-        );
+        assert_eq!(test_connection(&netns, elsewhere, None).await, ProbeResult::Unsent);
         Netns::delete(dir.path().join("one")).unwrap();
     }
 }

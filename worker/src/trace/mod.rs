@@ -10,37 +10,27 @@ mod port;
 mod resolve;
 mod targets;
 
-use crate::agent::NodeSnapshot;
-use crate::agent::Tracer;
+use crate::agent::{NodeSnapshot, Tracer};
 use crate::encryption;
-use crate::network::NetnsPaths;
-use crate::network::error_chain;
-use crate::network::overlay;
 use crate::network::overlay::PathEnd;
 use crate::network::task::vip::balancer_status;
+use crate::network::{NetnsPaths, error_chain, overlay};
 use crate::runtime::Runtime;
 use async_trait::async_trait;
-use futures::StreamExt;
-use futures::stream;
+use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use targets::Location;
-use targets::Target;
+use targets::{Location, Target};
 use tracing::warn;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::NetlinkError;
+use weft_kernel::netlink::{Netlink, NetlinkError};
 use weft_kernel::netns::Netns;
 use weft_proto::NodeId;
 use weft_proto::object::VipBackend;
-use weft_proto::trace::ConnectionQuery;
-use weft_proto::trace::NameAnswer;
-use weft_proto::trace::NetworkPath;
-use weft_proto::trace::PathElement;
-use weft_proto::trace::PortQuery;
-use weft_proto::trace::PortTrace;
-use weft_proto::trace::Trace;
+use weft_proto::trace::{
+    ConnectionQuery, NameAnswer, NetworkPath, PathElement, PortQuery, PortTrace, Trace,
+};
 
 /// Maximum number of targets in one trace: enough to diagnose a larger service.
 const WAYS_MAX: usize = 64;
@@ -95,9 +85,7 @@ impl Tracer for KernelTracer {
             }
         }
         let targets = targets::targets(&known.desired, self.me, order.task, addrs, &balanced);
-        let peers = self
-            .peers(targets.iter().map(|target| &target.location))
-            .await;
+        let peers = self.peers(targets.iter().map(|target| &target.location)).await;
         let task_links = TaskLinks::read(&netns).await;
         let ways = targets.into_iter().take(WAYS_MAX).map(|target| {
             let (places, netns, task_links, peers) = (&places, &netns, &task_links, &peers);
@@ -127,15 +115,10 @@ impl KernelTracer {
         if !locations.any(Location::is_encrypted) {
             return BTreeSet::new();
         }
-        encryption::peers(&self.run_dir)
-            .await
-            .unwrap_or_else(|error| {
-                warn!(
-                    error = error_chain(&error),
-                    "cannot read who is in the tunnel"
-                );
-                BTreeSet::new()
-            })
+        encryption::peers(&self.run_dir).await.unwrap_or_else(|error| {
+            warn!(error = error_chain(&error), "cannot read who is in the tunnel");
+            BTreeSet::new()
+        })
     }
 }
 

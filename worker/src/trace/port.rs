@@ -1,33 +1,22 @@
 //! Traces connections from outside to a published port: where this node sends them, and the path to
 //! each task behind the port.
 
-use super::KernelTracer;
-use super::WAYS_AT_ONCE;
-use super::connect;
 use super::targets::Location;
+use super::{KernelTracer, WAYS_AT_ONCE, connect};
 use crate::agent::NodeSnapshot;
 use crate::desired::Desired;
-use crate::encryption;
-use crate::ingress;
 use crate::ingress::PathEnd;
 use crate::network::error_chain;
-use futures::StreamExt;
-use futures::stream;
+use crate::{encryption, ingress};
+use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::SocketAddrV4;
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use tracing::warn;
 use weft_kernel::netns::Netns;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
 use weft_proto::addr::IngressSlice;
 use weft_proto::spec::Protocol;
-use weft_proto::trace::NetworkPath;
-use weft_proto::trace::PathElement;
-use weft_proto::trace::PortQuery;
-use weft_proto::trace::PortTrace;
-use weft_proto::trace::ProbeResult;
+use weft_proto::trace::{NetworkPath, PathElement, PortQuery, PortTrace, ProbeResult};
+use weft_proto::{NodeId, TaskId};
 
 /// A task behind the port, with its location.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,10 +41,7 @@ impl KernelTracer {
         let host = match Netns::current() {
             Ok(host) => host,
             Err(error) => {
-                warn!(
-                    error = error_chain(&error),
-                    "cannot reach the host's namespace"
-                );
+                warn!(error = error_chain(&error), "cannot reach the host's namespace");
                 return trace;
             }
         };
@@ -69,9 +55,7 @@ impl KernelTracer {
             Err(error) => warn!(error = error_chain(&error), "cannot read where ports lead"),
         }
         let port_targets = port_targets(&known.desired, self.me, order);
-        let peers = self
-            .peers(port_targets.iter().map(|task| &task.location))
-            .await;
+        let peers = self.peers(port_targets.iter().map(|task| &task.location)).await;
         let ways = port_targets.into_iter().take(super::WAYS_MAX);
         let ways = ways.map(|task| self.trace_target(task, order.protocol, known, &host, &peers));
         trace.ways = stream::iter(ways).buffered(WAYS_AT_ONCE).collect().await;
@@ -172,11 +156,8 @@ fn location(desired: &Desired, me: NodeId, task: TaskId, to: SocketAddrV4) -> Op
 mod tests {
     use super::*;
     use crate::fixture;
-    use crate::fixture::node_id;
-    use crate::fixture::task_id;
-    use weft_proto::assignment::Backend;
-    use weft_proto::assignment::PeerRecord;
-    use weft_proto::assignment::PublishedRecord;
+    use crate::fixture::{node_id, task_id};
+    use weft_proto::assignment::{Backend, PeerRecord, PublishedRecord};
     use weft_proto::spec::HostPort;
 
     /// Returns the state of node 1, which has one of the two tasks behind the port; the other is on
@@ -184,12 +165,8 @@ mod tests {
     fn desired(encrypted: bool) -> Desired {
         let mut own = fixture::task(1);
         own.ingress_addr = Some([10, 255, 1, 10].into());
-        own.spec.host_ports = vec![HostPort {
-            protocol: Protocol::Udp,
-            target: 53,
-            published: 5353,
-            address: None,
-        }];
+        own.spec.host_ports =
+            vec![HostPort { protocol: Protocol::Udp, target: 53, published: 5353, address: None }];
         let mut desired = fixture::desired(1, [own]);
         for (node, number) in [(node_id(), 1), (NodeId::from_entropy(9), 2)] {
             let peer = PeerRecord {
@@ -226,15 +203,9 @@ mod tests {
         port: u16,
         called: bool,
     ) -> Vec<(String, Location)> {
-        let order = PortQuery {
-            protocol,
-            port,
-            called,
-        };
+        let order = PortQuery { protocol, port, called };
         let port_targets = port_targets(desired, node_id(), &order).into_iter();
-        port_targets
-            .map(|task| (task.to.to_string(), task.location))
-            .collect()
+        port_targets.map(|task| (task.to.to_string(), task.location)).collect()
     }
 
     #[test]
@@ -242,10 +213,7 @@ mod tests {
         let here = ("10.255.1.10:80".to_owned(), Location::Local(task_id(1)));
         for (encrypted, location) in [
             (false, Location::Direct([192, 0, 2, 2].into())),
-            (
-                true,
-                Location::Tunnel(NodeId::from_entropy(9), [169, 254, 0, 2].into()),
-            ),
+            (true, Location::Tunnel(NodeId::from_entropy(9), [169, 254, 0, 2].into())),
         ] {
             let desired = desired(encrypted);
             let there = ("10.255.2.10:80".to_owned(), location);

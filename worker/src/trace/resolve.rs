@@ -2,15 +2,10 @@
 //! answer is what the task gets.
 
 use crate::dns::RESOLVER_ADDRESS;
-use hickory_proto::op::Message;
-use hickory_proto::op::Query;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::Name;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
+use hickory_proto::op::{Message, Query, ResponseCode};
+use hickory_proto::rr::{Name, RData, RecordType};
 use std::io;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
@@ -80,10 +75,7 @@ async fn query(
         if code != ResponseCode::NoError {
             return Ok(Err(code));
         }
-        let addrs = answer
-            .answers
-            .iter()
-            .filter_map(|record| address(&record.data));
+        let addrs = answer.answers.iter().filter_map(|record| address(&record.data));
         return Ok(Ok(addrs.collect()));
     }
 }

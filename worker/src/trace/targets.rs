@@ -1,18 +1,15 @@
 //! Lists the tasks that a connection may reach, with their locations, from the desired state. Pure.
 
 use crate::desired::Desired;
-use crate::encryption;
 use crate::keys::KeyTable;
-use crate::network;
 use crate::network::mac_of;
+use crate::{encryption, network};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_kernel::netlink::Mac;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
 use weft_proto::assignment::EndpointRecord;
 use weft_proto::trace::Tunnel;
+use weft_proto::{NetworkId, NodeId, TaskId};
 
 /// A task that the connection may reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,10 +44,7 @@ impl Location {
     pub(super) fn tunnel(&self, keys: &KeyTable) -> Option<Tunnel> {
         match *self {
             Location::Local(_) => None,
-            Location::Direct(node_addr) => Some(Tunnel {
-                node_addr,
-                epoch: None,
-            }),
+            Location::Direct(node_addr) => Some(Tunnel { node_addr, epoch: None }),
             Location::Tunnel(node, node_addr) => Some(Tunnel {
                 node_addr,
                 epoch: Some(keys.active(node).map_or(0, |_| keys.epochs.active)),
@@ -146,11 +140,7 @@ fn location(desired: &Desired, me: NodeId, endpoint: &EndpointRecord) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::fixture::Cluster;
-    use crate::network::fixture::data_addr;
-    use crate::network::fixture::ip;
-    use crate::network::fixture::network;
-    use crate::network::fixture::node;
+    use crate::network::fixture::{Cluster, data_addr, ip, network, node};
 
     /// Returns a client and three tasks of a service. The client alone is on another network too.
     fn cluster() -> Cluster {
@@ -170,10 +160,7 @@ mod tests {
         let task = cluster.task("ask.1");
         let balanced = balanced.iter().map(|addr| ip(addr)).collect();
         let targets = targets(&cluster.desired, node(1), task, &[ip(addr)], &balanced);
-        targets
-            .iter()
-            .map(|target| (target.to, target.location))
-            .collect()
+        targets.iter().map(|target| (target.to, target.location)).collect()
     }
 
     #[test]
@@ -184,10 +171,7 @@ mod tests {
         let here = (ip("10.5.1.3"), Location::Local(cluster.task("web.1")));
         assert_eq!(targeted(&cluster, "10.5.1.100", &[]), [here]);
         let there = (ip("10.5.1.5"), Location::Direct(data_addr(3)));
-        assert_eq!(
-            targeted(&cluster, "10.5.1.100", &["10.5.1.5"]),
-            [here, there]
-        );
+        assert_eq!(targeted(&cluster, "10.5.1.100", &["10.5.1.5"]), [here, there]);
         // A task that is addressed directly is listed whether it is ready or not.
         let named = (ip("10.5.1.4"), Location::Direct(data_addr(2)));
         assert_eq!(targeted(&cluster, "10.5.1.4", &[]), [named]);
@@ -204,10 +188,7 @@ mod tests {
             let targets = targeted(&cluster, addr, &[]);
             targets.into_iter().map(|(to, _)| to).collect()
         };
-        assert_eq!(
-            targeted("fd00:5:1::64"),
-            [ip("fd00:5:1::3"), ip("fd00:5:1::4")]
-        );
+        assert_eq!(targeted("fd00:5:1::64"), [ip("fd00:5:1::3"), ip("fd00:5:1::4")]);
         assert_eq!(targeted("fd00:5:1::4"), [ip("fd00:5:1::4")]);
         assert_eq!(targeted("10.5.1.100").len(), 3);
     }

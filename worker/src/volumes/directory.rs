@@ -1,10 +1,9 @@
 //! Lists and deletes the volumes of programs, each of which is a directory.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::fs::File;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 use weft_proto::VolumeId;
 use weft_proto::spec::is_volume_name;
 

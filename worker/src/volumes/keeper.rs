@@ -2,10 +2,7 @@
 
 use crate::desired::Desired;
 use crate::runtime::Runtime;
-use crate::volumes::VolumeLink;
-use crate::volumes::VolumeRemovals;
-use crate::volumes::VolumeReport;
-use crate::volumes::directory;
+use crate::volumes::{VolumeLink, VolumeRemovals, VolumeReport, directory};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,8 +11,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 use weft_proto::NodeId;
 
 /// Most volumes to report. The managers keep the list of every node in memory.
@@ -77,9 +73,7 @@ impl VolumeKeeper {
         if let Some(wanted) = wanted {
             report.removed.retain(|id| wanted.contains_key(id));
             let left = wanted.iter();
-            let left: Vec<_> = left
-                .filter(|(id, _)| !report.removed.contains(id))
-                .collect();
+            let left: Vec<_> = left.filter(|(id, _)| !report.removed.contains(id)).collect();
             for (id, name) in left {
                 if self.is_used(name) {
                     done = false;

@@ -8,8 +8,7 @@ mod tests;
 
 pub use keeper::VolumeKeeper;
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::watch;
 use weft_proto::VolumeId;
 

@@ -1,18 +1,13 @@
 use super::*;
 use crate::desired::Desired;
-use crate::fixture::node_id;
-use crate::fixture::task;
-use crate::runtime::Runtime;
-use crate::runtime::TaskLaunch;
+use crate::fixture::{node_id, task};
 use crate::runtime::fake::FakeRuntime;
+use crate::runtime::{Runtime, TaskLaunch};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
-use weft_proto::spec::Mount;
-use weft_proto::spec::MountSource;
-use weft_proto::spec::TaskSpec;
-use weft_proto::spec::VolumeSource;
+use weft_proto::spec::{Mount, MountSource, TaskSpec, VolumeSource};
 
 fn keeper(dir: &Path, runtime: &Arc<FakeRuntime>, desired: Desired) -> VolumeKeeper {
     VolumeKeeper {
@@ -38,10 +33,7 @@ async fn a_removed_volume_goes_with_its_files_and_others_stay() {
     let keeper = keeper(dir.path(), &Arc::default(), Desired::default());
     assert!(keeper.round(None).await);
     let report = || keeper.link.report.borrow().clone();
-    assert_eq!(
-        report().names,
-        Some(["db", "web"].map(str::to_owned).into())
-    );
+    assert_eq!(report().names, Some(["db", "web"].map(str::to_owned).into()));
 
     let wanted = VolumeRemovals::from([(id(1), "db".to_owned())]);
     assert!(keeper.round(Some(&wanted)).await);

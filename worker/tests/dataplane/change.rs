@@ -1,33 +1,19 @@
 //! The world around changes: the underlay, the ingress, what others do to what is ours.
 
-use crate::traffic::PATIENCE;
-use crate::traffic::ask;
-use crate::traffic::connect;
-use crate::traffic::connect_within;
-use crate::traffic::oracle;
-use crate::traffic::serve;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::placed;
-use crate::world::vip_backend;
+use crate::traffic::{PATIENCE, ask, connect, connect_within, oracle, serve};
+use crate::world::{World, ip, placed, vip_backend};
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 use weft_proto::object::VipBackend;
-use weft_worker::dataplane::DataPlane;
-use weft_worker::dataplane::IngressPlane;
-use weft_worker::dataplane::MeshUnderlay;
-use weft_worker::dataplane::Network;
+use weft_worker::dataplane::{DataPlane, IngressPlane, MeshUnderlay, Network};
 use weft_worker::desired::Desired;
 
 async fn world(underlay: &'static str) -> World {
-    let tasks = vec![
-        placed("ask.1", 1, &[(1, "10.5.1.2")]),
-        placed("web.1", 2, &[(1, "10.5.1.3")]),
-    ];
+    let tasks =
+        vec![placed("ask.1", 1, &[(1, "10.5.1.2")]), placed("web.1", 2, &[(1, "10.5.1.3")])];
     let services = vec![("web", 1, Some("10.5.1.101"))];
     let mut world = World::over(underlay, tasks, services).await;
     world.reconcile().await;
@@ -72,20 +58,11 @@ async fn the_packet_size_follows_the_underlay() {
     web_answers(&world);
     // An address that is away for a moment says nothing about the packets.
     let host = world.host(1);
-    let address = |verb| {
-        oracle(
-            &host,
-            "ip",
-            &["addr", verb, "192.168.50.1/24", "dev", "eth0"],
-        )
-    };
+    let address = |verb| oracle(&host, "ip", &["addr", verb, "192.168.50.1/24", "dev", "eth0"]);
     address("del");
     let (desired, active) = (world.desired(1), world.active(1));
     let round = world.planes[0].reconcile(&desired, &active).await;
-    assert!(
-        round.problems[0].contains("no link of this node has"),
-        "{round:?}"
-    );
+    assert!(round.problems[0].contains("no link of this node has"), "{round:?}");
     assert!(size(&world).contains("mtu 8950"), "{}", size(&world));
     address("add");
 }
@@ -174,28 +151,16 @@ impl IngressPlane for Picky {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_ingress_is_told_of_all_tasks_and_its_problems_are_the_tasks_problems() {
-    let tasks = vec![
-        placed("ask.1", 1, &[(1, "10.5.1.2")]),
-        placed("web.1", 1, &[]),
-    ];
+    let tasks = vec![placed("ask.1", 1, &[(1, "10.5.1.2")]), placed("web.1", 1, &[])];
     let world = World::new(tasks, vec![]).await;
     let told = Arc::new(Mutex::new(Vec::new()));
-    let picky = Picky {
-        dislikes: world.placed("web.1").id(),
-        told: Arc::clone(&told),
-    };
+    let picky = Picky { dislikes: world.placed("web.1").id(), told: Arc::clone(&told) };
     let mut plane = DataPlane::open(world.config(1), picky).await.unwrap();
     let active = world.active(1);
     let round = plane.reconcile(&world.desired(1), &active).await;
-    assert_eq!(
-        *told.lock().unwrap(),
-        active.iter().copied().collect::<Vec<_>>()
-    );
+    assert_eq!(*told.lock().unwrap(), active.iter().copied().collect::<Vec<_>>());
     assert!(round.tasks[&world.placed("ask.1").id()].is_ok());
-    assert_eq!(
-        round.tasks[&world.placed("web.1").id()],
-        Err("no".to_owned())
-    );
+    assert_eq!(round.tasks[&world.placed("web.1").id()], Err("no".to_owned()));
     assert_eq!(plane.clear().await, Vec::<String>::new());
     assert!(told.lock().unwrap().is_empty());
 }

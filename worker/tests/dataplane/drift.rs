@@ -1,22 +1,14 @@
 //! What others take away is made again at once, and what the daemon does itself is no reason to look.
 
-use crate::traffic::PATIENCE;
-use crate::traffic::ask;
-use crate::traffic::connect;
-use crate::traffic::oracle;
-use crate::traffic::serve;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::placed;
+use crate::traffic::{PATIENCE, ask, connect, oracle, serve};
+use crate::world::{World, ip, placed};
 use std::time::Duration;
 use weft_kernel::netns::Netns;
 use weft_worker::dataplane::Network;
 
 async fn world() -> World {
-    let tasks = vec![
-        placed("ask.1", 1, &[(1, "10.5.1.2")]),
-        placed("web.1", 2, &[(1, "10.5.1.3")]),
-    ];
+    let tasks =
+        vec![placed("ask.1", 1, &[(1, "10.5.1.2")]), placed("web.1", 2, &[(1, "10.5.1.3")])];
     let services = vec![("web", 1, Some("10.5.1.101"))];
     let mut world = World::new(tasks, services).await.encrypting();
     world.reconcile().await;
@@ -28,10 +20,7 @@ async fn world() -> World {
 async fn rounds_until_quiet(world: &mut World) -> usize {
     let mut rounds = 0;
     // Whoever looks afterwards does so within a second.
-    while tokio::time::timeout(Duration::from_secs(3), world.planes[0].changed())
-        .await
-        .is_ok()
-    {
+    while tokio::time::timeout(Duration::from_secs(3), world.planes[0].changed()).await.is_ok() {
         world.reconcile_on(1).await;
         rounds += 1;
         assert!(rounds < 20, "it never comes to rest");
@@ -67,11 +56,7 @@ async fn whatever_somebody_takes_away_is_made_again_without_being_asked_for() {
             world.reconcile_on(1).await;
         }
         let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
-        assert_eq!(
-            ask(&mut stream),
-            "web.1 10.5.1.2",
-            "after {program} {words:?}"
-        );
+        assert_eq!(ask(&mut stream), "web.1 10.5.1.2", "after {program} {words:?}");
     }
     rounds_until_quiet(&mut world).await;
 }
@@ -81,9 +66,7 @@ async fn a_daemon_that_changes_much_repairs_nothing_and_comes_to_rest() {
     let mut world = world().await;
     for _ in 0..5 {
         world.tasks.push(placed("web.2", 2, &[(1, "10.5.1.4")]));
-        world
-            .tasks
-            .push(placed("more.1", 1, &[(1, "10.5.1.5"), (2, "10.5.2.5")]));
+        world.tasks.push(placed("more.1", 1, &[(1, "10.5.1.5"), (2, "10.5.2.5")]));
         world.reconcile().await;
         world.tasks.truncate(2);
         world.reconcile().await;

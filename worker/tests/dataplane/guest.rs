@@ -3,32 +3,24 @@
 
 use crate::encryption::flow::SLOWER;
 use crate::world::BACKEND;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use weft_rig::Rig;
-use weft_rig::guest;
 use weft_rig::guest::GuestConfig;
+use weft_rig::{Rig, guest};
 
 /// How long all of them may take where starting a thread takes a hundred times as long.
 const CEILING: Duration = Duration::from_secs(600);
 
 /// What has to do with parts of a kernel: where each instruction is computed, everything would take
 /// too long.
-const SMOKE: [&str; 4] = [
-    "vip::",
-    "encryption::life::nodes_that_encrypt",
-    "encryption::wire::",
-    "lifetime::clearing",
-];
+const SMOKE: [&str; 4] =
+    ["vip::", "encryption::life::nodes_that_encrypt", "encryption::wire::", "lifetime::clearing"];
 
 #[test]
 fn every_other_test_of_this_program_holds_in_a_guest() {
     let rig = rig("dataplane");
-    let guest = rig
-        .guest("n1", &GuestConfig::built(&init()).unwrap())
-        .unwrap();
+    let guest = rig.guest("n1", &GuestConfig::built(&init()).unwrap()).unwrap();
     // All of it holds with nftables on this machine's own kernel.
     for (backend, only) in [("ipvs", &[][..]), ("nftables", &["vip::"])] {
         let mut tests = tests(backend);

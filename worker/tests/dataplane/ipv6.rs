@@ -1,29 +1,14 @@
 //! Networks of both families: what holds for IPv4 holds for IPv6.
 
-use crate::traffic::PATIENCE;
-use crate::traffic::ask;
-use crate::traffic::connect;
-use crate::traffic::connect_within;
-use crate::traffic::dig;
-use crate::traffic::oracle;
-use crate::traffic::serve;
+use crate::traffic::{PATIENCE, ask, connect, connect_within, dig, oracle, serve};
 use crate::vip;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::placed;
-use nix::sys::socket::AddressFamily;
-use nix::sys::socket::MsgFlags;
-use nix::sys::socket::SockFlag;
-use nix::sys::socket::SockProtocol;
-use nix::sys::socket::SockType;
-use nix::sys::socket::SockaddrIn6;
-use nix::sys::socket::sendto;
-use nix::sys::socket::socket;
+use crate::world::{World, ip, placed};
+use nix::sys::socket::{
+    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrIn6, sendto, socket,
+};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::net::Ipv6Addr;
-use std::net::SocketAddrV6;
-use std::net::UdpSocket;
+use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 use weft_kernel::netns::Netns;
@@ -50,20 +35,16 @@ async fn tasks_and_services_answer_at_both_their_addresses() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_encrypted_network_carries_both_families() {
-    let tasks = vec![
-        placed("ask.1", 1, &[(1, "10.5.1.2")]),
-        placed("web.1", 2, &[(1, "10.5.1.3")]),
-    ];
+    let tasks =
+        vec![placed("ask.1", 1, &[(1, "10.5.1.2")]), placed("web.1", 2, &[(1, "10.5.1.3")])];
     let services = vec![("web", 1, Some("10.5.1.101"))];
     let mut world = World::new(tasks, services).await.encrypting();
     world.reconcile().await;
     serve(&world.netns("web.1"), "web.1");
     let from = world.netns("ask.1");
-    for (to, caller) in [
-        ("10.5.1.101", "10.5.1.2"),
-        ("fd05:1::65", "fd05:1::2"),
-        ("fd05:1::3", "fd05:1::2"),
-    ] {
+    for (to, caller) in
+        [("10.5.1.101", "10.5.1.2"), ("fd05:1::65", "fd05:1::2"), ("fd05:1::3", "fd05:1::2")]
+    {
         let answer = ask(&mut connect(&from, ip(to)).unwrap());
         assert_eq!(answer, format!("web.1 {caller}"));
     }
@@ -112,10 +93,7 @@ async fn what_a_task_sends_under_another_ipv6_address_arrives_nowhere() {
     let liar = world.netns("liar.1");
     let bind = |at: &'static str| liar.run_in(move || UdpSocket::bind((at, 0))).unwrap();
     let (honest, lying) = (bind("fd05:1::2").unwrap(), bind("fd05:1::66").unwrap());
-    for (name, at) in [
-        ("near.1", "[fd05:1::3]:7001"),
-        ("far.1", "[fd05:1::4]:7001"),
-    ] {
+    for (name, at) in [("near.1", "[fd05:1::3]:7001"), ("far.1", "[fd05:1::4]:7001")] {
         let receiver = world.netns(name).run_in(|| UdpSocket::bind(at));
         let receiver = receiver.unwrap().unwrap();
         receiver.set_read_timeout(Some(SHORT)).unwrap();

@@ -1,22 +1,13 @@
 //! What stays over a restart of the daemon, and what is left at the end.
 
-use crate::traffic::ask;
-use crate::traffic::connect;
-use crate::traffic::oracle;
-use crate::traffic::serve;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::placed;
+use crate::traffic::{ask, connect, oracle, serve};
+use crate::world::{World, ip, placed};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::net::UdpSocket;
-use std::time::Duration;
-use std::time::Instant;
+use std::net::{SocketAddr, TcpStream, UdpSocket};
+use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
-use weft_worker::dataplane::Network;
-use weft_worker::dataplane::ReconcileOutcome;
+use weft_worker::dataplane::{Network, ReconcileOutcome};
 
 async fn world() -> World {
     let tasks = vec![
@@ -63,9 +54,7 @@ fn picture(world: &World) -> String {
 async fn a_restarted_daemon_takes_over_what_is_there_and_connections_go_on() {
     let mut world = world().await;
     let from = world.netns("ask.1");
-    let mut open: Vec<_> = (0..8)
-        .map(|_| connect(&from, ip("10.5.1.101")).unwrap())
-        .collect();
+    let mut open: Vec<_> = (0..8).map(|_| connect(&from, ip("10.5.1.101")).unwrap()).collect();
     let before: Vec<_> = open.iter_mut().map(ask).collect();
     let picture_before = picture(&world);
 
@@ -101,11 +90,7 @@ async fn questions_for_names_are_lost_and_not_refused_while_no_daemon_runs() {
     drop(world.planes.remove(0));
     let resolver = SocketAddr::from(([127, 0, 0, 11], 53));
     let end = Instant::now() + Duration::from_secs(10);
-    while from
-        .run_in(|| TcpStream::connect(resolver))
-        .unwrap()
-        .is_ok()
-    {
+    while from.run_in(|| TcpStream::connect(resolver)).unwrap().is_ok() {
         assert!(Instant::now() < end, "the resolver goes on");
         tokio::task::yield_now().await;
     }
@@ -136,10 +121,8 @@ async fn a_task_that_ended_leaves_nothing_and_its_last_network_goes_with_it() {
     world.tasks.remove(0);
     world.reconcile().await;
     let left = Netns::list(world.run_dir(1).join("netns")).unwrap();
-    let names: Vec<_> = left
-        .iter()
-        .map(|path| path.file_name().unwrap().to_str().unwrap().to_owned())
-        .collect();
+    let names: Vec<_> =
+        left.iter().map(|path| path.file_name().unwrap().to_str().unwrap().to_owned()).collect();
     let network = crate::world::network_id(1);
     assert_eq!(names, [format!("net-{network}"), format!("task-{stays}")]);
     let inside = world.network_netns(1, 1);
@@ -157,9 +140,7 @@ async fn a_task_that_is_forgotten_while_it_stops_keeps_its_network() {
     let active = world.active(1);
     // One is forgotten altogether, another one keeps the network known.
     desired.tasks.remove(&world.placed("web.2").id());
-    desired
-        .endpoints
-        .retain(|_, endpoint| endpoint.name != "web.2");
+    desired.endpoints.retain(|_, endpoint| endpoint.name != "web.2");
     let round = world.planes[0].reconcile(&desired, &active).await;
     assert!(works(&round), "{round:?}");
     assert_eq!(ask(&mut open), "web.1 10.5.1.4");
@@ -185,11 +166,7 @@ async fn clearing_leaves_no_namespace_and_no_link() {
     let mut world = world().await;
     let host = world.host(1);
     assert_eq!(world.planes[0].clear().await, Vec::<String>::new());
-    assert!(
-        Netns::list(world.run_dir(1).join("netns"))
-            .unwrap()
-            .is_empty()
-    );
+    assert!(Netns::list(world.run_dir(1).join("netns")).unwrap().is_empty());
     let links = oracle(&host, "ip", &["-br", "link"]);
     assert_eq!(links.lines().count(), 2, "only lo and the cable: {links}");
     assert_eq!(oracle(&host, "nft", &["list", "ruleset"]), "");

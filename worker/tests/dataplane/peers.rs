@@ -1,22 +1,12 @@
 //! Another node falls silent, and comes back.
 
-use crate::traffic::PATIENCE;
-use crate::traffic::ask;
-use crate::traffic::connect;
-use crate::traffic::connect_within;
-use crate::traffic::dig;
-use crate::traffic::oracle;
-use crate::traffic::serve;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::placed;
+use crate::traffic::{PATIENCE, ask, connect, connect_within, dig, oracle, serve};
+use crate::world::{World, ip, placed};
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
-use weft_kernel::echo::Echo;
-use weft_kernel::echo::EchoSocket;
+use std::time::{Duration, Instant};
+use weft_kernel::echo::{Echo, EchoSocket};
 use weft_kernel::netlink::IfName;
 use weft_kernel::wireguard::Wireguard;
 use weft_proto::object::WireguardKind;
@@ -32,10 +22,7 @@ async fn world() -> World {
         placed("web.2", 2, &[(1, "10.5.1.4")]),
         placed("far.1", 2, &[(1, "10.5.1.5")]),
     ];
-    let services = vec![
-        ("web", 1, Some("10.5.1.101")),
-        ("far", 1, Some("10.5.1.102")),
-    ];
+    let services = vec![("web", 1, Some("10.5.1.101")), ("far", 1, Some("10.5.1.102"))];
     let mut world = World::new(tasks, services).await.encrypting();
     world.reconcile().await;
     for name in ["web.1", "web.2", "far.1"] {
@@ -77,18 +64,11 @@ async fn a_silent_node_gets_no_new_connections_until_it_answers_and_keeps_open_o
     assert_eq!(who_answers(&world), both);
     let mut open = connect(&from, ip("10.5.1.4")).unwrap();
     assert_eq!(ask(&mut open), "web.2 10.5.1.2");
-    let near = world
-        .netns("web.1")
-        .run_in(|| UdpSocket::bind("0.0.0.0:7000"));
+    let near = world.netns("web.1").run_in(|| UdpSocket::bind("0.0.0.0:7000"));
     let near = near.unwrap().unwrap();
     near.set_read_timeout(Some(PATIENCE)).unwrap();
-    let flows: Vec<_> = (0..4)
-        .map(|_| {
-            from.run_in(|| UdpSocket::bind("0.0.0.0:0"))
-                .unwrap()
-                .unwrap()
-        })
-        .collect();
+    let flows: Vec<_> =
+        (0..4).map(|_| from.run_in(|| UdpSocket::bind("0.0.0.0:0")).unwrap().unwrap()).collect();
 
     let cable = |state| oracle(&world.host(2), "ip", &["link", "set", "eth0", state]);
     cable("down");
@@ -106,10 +86,7 @@ async fn a_silent_node_gets_no_new_connections_until_it_answers_and_keeps_open_o
         flow.send_to(b"lost, perhaps", "10.5.1.101:7000").unwrap();
     }
     until_web_is(&mut world, &["10.5.1.3"]).await;
-    assert_eq!(
-        who_answers(&world),
-        BTreeSet::from(["web.1 10.5.1.2".to_owned()])
-    );
+    assert_eq!(who_answers(&world), BTreeSet::from(["web.1 10.5.1.2".to_owned()]));
     for caller in early {
         assert_eq!(caller.join().unwrap(), "web.1 10.5.1.2");
     }
@@ -121,11 +98,7 @@ async fn a_silent_node_gets_no_new_connections_until_it_answers_and_keeps_open_o
         let (length, _) = near.recv_from(&mut buffer).unwrap();
         arrived += usize::from(&buffer[..length] == b"now");
     }
-    assert_eq!(
-        dig(&from, &["tasks.far"]),
-        ["10.5.1.5"],
-        "nobody else is there"
-    );
+    assert_eq!(dig(&from, &["tasks.far"]), ["10.5.1.5"], "nobody else is there");
 
     let cable = |state| oracle(&world.host(2), "ip", &["link", "set", "eth0", state]);
     cable("up");

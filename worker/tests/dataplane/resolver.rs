@@ -1,9 +1,7 @@
 //! Names, asked from inside tasks.
 
-use crate::traffic::dig;
-use crate::traffic::oracle;
-use crate::world::World;
-use crate::world::placed;
+use crate::traffic::{dig, oracle};
+use crate::world::{World, placed};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_task_finds_services_and_tasks_of_its_networks_and_learns_of_changes() {
@@ -42,11 +40,7 @@ async fn a_task_finds_services_and_tasks_of_its_networks_and_learns_of_changes()
 
 /// What the header of an answer says: NOERROR, NXDOMAIN, SERVFAIL.
 fn status(world: &World, name: &str) -> String {
-    let text = oracle(
-        &world.netns("ask.1"),
-        "dig",
-        &["@127.0.0.11", "+tries=1", "+time=6", name],
-    );
+    let text = oracle(&world.netns("ask.1"), "dig", &["@127.0.0.11", "+tries=1", "+time=6", name]);
     let (_, rest) = text.split_once("status: ").unwrap();
     rest.split_once(',').unwrap().0.to_owned()
 }

@@ -1,13 +1,7 @@
 //! Who must not reach whom.
 
-use crate::traffic::ask;
-use crate::traffic::connect;
-use crate::traffic::connect_within;
-use crate::traffic::oracle;
-use crate::traffic::serve;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::placed;
+use crate::traffic::{ask, connect, connect_within, oracle, serve};
+use crate::world::{World, ip, placed};
 use std::net::UdpSocket;
 use std::time::Duration;
 
@@ -29,25 +23,12 @@ async fn two_networks_do_not_reach_each_other() {
         serve(&world.netns(name), name);
     }
     let both = world.netns("both.1");
-    assert_eq!(
-        ask(&mut connect(&both, ip("10.5.2.3")).unwrap()),
-        "web.1 10.5.2.4"
-    );
-    assert_eq!(
-        ask(&mut connect(&both, ip("10.5.2.100")).unwrap()),
-        "web.1 10.5.2.4"
-    );
+    assert_eq!(ask(&mut connect(&both, ip("10.5.2.3")).unwrap()), "web.1 10.5.2.4");
+    assert_eq!(ask(&mut connect(&both, ip("10.5.2.100")).unwrap()), "web.1 10.5.2.4");
     let from = world.netns("ask.1");
-    assert_eq!(
-        ask(&mut connect(&from, ip("10.5.1.4")).unwrap()),
-        "both.1 10.5.1.2"
-    );
+    assert_eq!(ask(&mut connect(&from, ip("10.5.1.4")).unwrap()), "both.1 10.5.1.2");
     // Not even with a route of its own making, by way of a task on both.
-    oracle(
-        &from,
-        "ip",
-        &["route", "add", "10.5.2.0/24", "via", "10.5.1.4"],
-    );
+    oracle(&from, "ip", &["route", "add", "10.5.2.0/24", "via", "10.5.1.4"]);
     for to in ["10.5.2.3", "10.5.2.5", "10.5.2.100"] {
         connect_within(&from, ip(to), SHORT).unwrap_err();
     }
@@ -69,14 +50,8 @@ async fn what_a_task_sends_under_another_address_arrives_nowhere() {
     let bind = |address: &'static str| liar.run_in(move || UdpSocket::bind((address, 0))).unwrap();
     let (honest, lying) = (bind("10.5.1.2").unwrap(), bind("10.5.1.66").unwrap());
     for (name, at) in [("near.1", "10.5.1.3:7000"), ("far.1", "10.5.1.4:7000")] {
-        let receiver = world
-            .netns(name)
-            .run_in(|| UdpSocket::bind(at))
-            .unwrap()
-            .unwrap();
-        receiver
-            .set_read_timeout(Some(Duration::from_secs(10)))
-            .unwrap();
+        let receiver = world.netns(name).run_in(|| UdpSocket::bind(at)).unwrap().unwrap();
+        receiver.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
         let mut buffer = [0; 16];
         for turn in 0..2 {
             honest.send_to(b"true", at).unwrap();

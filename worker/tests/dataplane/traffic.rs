@@ -1,15 +1,10 @@
 //! Real connections between tasks, and programs of others as oracles.
 
-use std::io;
-use std::io::Read;
-use std::io::Write;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 use weft_kernel::netns::Netns;
 
 /// Longer than any answer takes on a busy machine.
@@ -47,9 +42,7 @@ pub(crate) fn connect(netns: &Netns, to: IpAddr) -> io::Result<TcpStream> {
 
 pub(crate) fn connect_within(netns: &Netns, to: IpAddr, limit: Duration) -> io::Result<TcpStream> {
     let to = SocketAddr::from((to, PORT));
-    let stream = netns
-        .run_in(|| TcpStream::connect_timeout(&to, limit))
-        .unwrap()?;
+    let stream = netns.run_in(|| TcpStream::connect_timeout(&to, limit)).unwrap()?;
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     Ok(stream)
 }
@@ -59,22 +52,13 @@ pub(crate) fn ask(stream: &mut TcpStream) -> String {
     stream.write_all(b"?").unwrap();
     let mut answer = [0; 32];
     stream.read_exact(&mut answer).unwrap();
-    String::from_utf8(answer.to_vec())
-        .unwrap()
-        .trim()
-        .to_owned()
+    String::from_utf8(answer.to_vec()).unwrap().trim().to_owned()
 }
 
 /// The output of a program run in `netns`.
 pub(crate) fn oracle(netns: &Netns, program: &str, arguments: &[&str]) -> String {
-    let output = netns
-        .run_in(|| Command::new(program).args(arguments).output())
-        .unwrap()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{program} {arguments:?}: {output:?}"
-    );
+    let output = netns.run_in(|| Command::new(program).args(arguments).output()).unwrap().unwrap();
+    assert!(output.status.success(), "{program} {arguments:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
 

@@ -1,18 +1,11 @@
 //! Virtual addresses across nodes.
 
-use crate::traffic::PATIENCE;
-use crate::traffic::ask;
-use crate::traffic::connect;
-use crate::traffic::serve;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::placed;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::traffic::{PATIENCE, ask, connect, serve};
+use crate::world::{World, ip, placed};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::net::UdpSocket;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use weft_proto::spec::VipScheduler;
 
 /// One task that asks on node 1, two that answer on node 2.
@@ -75,9 +68,7 @@ async fn a_change_of_scale_steers_new_connections_and_keeps_open_ones() {
     world.tasks.push(placed("web.3", 2, &[(1, "10.5.1.5")]));
     world.reconcile().await;
     serve(&world.netns("web.3"), "web.3");
-    let new: Vec<_> = (0..30)
-        .map(|_| ask(&mut connect(&from, vip).unwrap()))
-        .collect();
+    let new: Vec<_> = (0..30).map(|_| ask(&mut connect(&from, vip).unwrap())).collect();
     assert!(new.iter().all(|answer| !answer.starts_with("web.1")));
     assert!(new.iter().any(|answer| answer.starts_with("web.3")));
     let after: Vec<_> = open.iter_mut().map(ask).collect();
@@ -157,17 +148,10 @@ async fn datagrams_to_an_address_without_backends_are_refused_until_it_has_one()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_ipv6_network_works_alike() {
-    let tasks = vec![
-        placed("ask.1", 1, &[(1, "fd05:1::2")]),
-        placed("web.1", 2, &[(1, "fd05:1::3")]),
-    ];
-    let services = vec![
-        ("web", 1, Some("fd05:1::64")),
-        ("none", 1, Some("fd05:1::65")),
-    ];
-    let mut world = World::new(tasks, services)
-        .await
-        .with_subnets(|n| format!("fd05:{n}::/64"));
+    let tasks =
+        vec![placed("ask.1", 1, &[(1, "fd05:1::2")]), placed("web.1", 2, &[(1, "fd05:1::3")])];
+    let services = vec![("web", 1, Some("fd05:1::64")), ("none", 1, Some("fd05:1::65"))];
+    let mut world = World::new(tasks, services).await.with_subnets(|n| format!("fd05:{n}::/64"));
     world.reconcile().await;
     serve(&world.netns("web.1"), "web.1");
     let from = world.netns("ask.1");
@@ -207,9 +191,7 @@ async fn connections_spread_where_the_one_with_the_fewest_is_asked_for() {
     world.scheduler = VipScheduler::Lc;
     world.reconcile().await;
     let from = world.netns("ask.1");
-    let mut open: Vec<_> = (0..20)
-        .map(|_| connect(&from, ip("10.5.1.101")).unwrap())
-        .collect();
+    let mut open: Vec<_> = (0..20).map(|_| connect(&from, ip("10.5.1.101")).unwrap()).collect();
     let seen: BTreeSet<_> = open.iter_mut().map(ask).collect();
     assert_eq!(seen.len(), 2, "{seen:?}");
 }

@@ -1,57 +1,31 @@
 //! Two nodes in one process: a namespace each as their host, joined by a cable, and a data plane on
 //! each. What a manager would tell is made from a list of tasks.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::sync::watch;
-use weft_kernel::netlink::AddressOptions;
-use weft_kernel::netlink::Alias;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::OperState;
-use weft_kernel::netlink::VethEnd;
+use weft_kernel::netlink::{AddressOptions, Alias, IfName, Netlink, OperState, VethEnd};
 use weft_kernel::netns::Netns;
 use weft_pki::tunnel::TunnelSecret;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
 use weft_proto::addr::Vni;
-use weft_proto::assignment::EndpointRecord;
-use weft_proto::assignment::EpochsRecord;
-use weft_proto::assignment::NetworkRecord;
-use weft_proto::assignment::PeerRecord;
-use weft_proto::assignment::ServiceRecord;
-use weft_proto::assignment::TunnelRecord;
+use weft_proto::assignment::{
+    EndpointRecord, EpochsRecord, NetworkRecord, PeerRecord, ServiceRecord, TunnelRecord,
+};
 use weft_proto::key::SecretKey;
-use weft_proto::object::Meta;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
-use weft_proto::object::VipBackend;
-use weft_proto::object::WireguardKind;
-use weft_proto::spec::NetworkRef;
-use weft_proto::spec::TaskSpec;
-use weft_proto::spec::VipScheduler;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{Meta, Task, TaskStatus, VipBackend, WireguardKind};
+use weft_proto::spec::{NetworkRef, TaskSpec, VipScheduler};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
 use weft_wireguard::control::Client;
-use weft_worker::dataplane::CHECK_EVERY;
-use weft_worker::dataplane::DataPlane;
-use weft_worker::dataplane::DataPlaneConfig;
-use weft_worker::dataplane::Network;
-use weft_worker::dataplane::NoIngress;
+use weft_worker::dataplane::{CHECK_EVERY, DataPlane, DataPlaneConfig, Network, NoIngress};
 use weft_worker::desired::Desired;
 use weft_worker::dns::ResolvConf;
-use weft_worker::encryption::EncryptionConfig;
-use weft_worker::encryption::WireguardChoice;
-use weft_worker::encryption::probe;
+use weft_worker::encryption::{EncryptionConfig, WireguardChoice, probe};
 use weft_worker::keys::KeyTable;
 
 pub(crate) fn ip(text: &str) -> IpAddr {
@@ -76,12 +50,7 @@ pub(crate) struct Placed {
 }
 
 pub(crate) fn placed(name: &'static str, node: usize, at: &[(u8, &'static str)]) -> Placed {
-    Placed {
-        name,
-        node,
-        at: at.to_vec(),
-        ready: true,
-    }
+    Placed { name, node, at: at.to_vec(), ready: true }
 }
 
 impl Placed {
@@ -140,10 +109,7 @@ fn spec(networks: impl Iterator<Item = u8>) -> TaskSpec {
         aliases: Vec::new(),
         address: None,
     });
-    TaskSpec {
-        networks: networks.collect(),
-        ..TaskSpec::of(["true"])
-    }
+    TaskSpec { networks: networks.collect(), ..TaskSpec::of(["true"]) }
 }
 
 /// A service on a network: name, network, virtual address.
@@ -158,9 +124,7 @@ pub(crate) const BACKEND: &str = "WEFT_TEST_VIP_BACKEND";
 )]
 pub(crate) fn vip_backend() -> VipBackend {
     let named = std::env::var(BACKEND).ok();
-    named.map_or(VipBackend::Nftables, |name| {
-        VipBackend::from_name(&name).unwrap()
-    })
+    named.map_or(VipBackend::Nftables, |name| VipBackend::from_name(&name).unwrap())
 }
 
 pub(crate) struct World {
@@ -272,10 +236,7 @@ impl World {
             keys: epochs.iter().map(key).collect(),
         };
         let table = KeyTable {
-            epochs: EpochsRecord {
-                active,
-                newest: *epochs.last().unwrap(),
-            },
+            epochs: EpochsRecord { active, newest: *epochs.last().unwrap() },
             peers: BTreeMap::from([(record.node, record)]),
         };
         self.keys[node - 1].send_replace(Arc::new(table));
@@ -306,10 +267,7 @@ impl World {
         let ends = one.ensure_veth(&end, &two, &end).await.unwrap();
         for (node, device) in [(1, &ends.0), (2, &ends.1)] {
             let net = ipnet::IpNet::new(self.data_addr(node), 24).unwrap();
-            let options = AddressOptions {
-                nodad: true,
-                no_prefix_route: false,
-            };
+            let options = AddressOptions { nodad: true, no_prefix_route: false };
             device.add_address(net, options).await.unwrap();
             device.set_up().await.unwrap();
         }
@@ -380,11 +338,8 @@ impl World {
     /// What the manager tells a node.
     pub(crate) fn desired(&self, node: usize) -> Desired {
         let own: Vec<_> = self.tasks.iter().filter(|task| task.node == node).collect();
-        let networks: BTreeSet<u8> = own
-            .iter()
-            .flat_map(|task| &task.at)
-            .map(|(network, _)| *network)
-            .collect();
+        let networks: BTreeSet<u8> =
+            own.iter().flat_map(|task| &task.at).map(|(network, _)| *network).collect();
         let mut desired = Desired {
             tasks: own.iter().map(|task| (task.id(), task.task())).collect(),
             ..Desired::default()
@@ -428,9 +383,7 @@ impl World {
                     vip: vip.map(ip),
                     scheduler: self.scheduler,
                 };
-                desired
-                    .services
-                    .insert((record.network, record.service), record);
+                desired.services.insert((record.network, record.service), record);
             }
         }
         desired

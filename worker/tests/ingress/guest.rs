@@ -5,9 +5,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use weft_rig::Rig;
-use weft_rig::guest;
 use weft_rig::guest::GuestConfig;
+use weft_rig::{Rig, guest};
 
 /// Timeout of the tests, where every program starts slowly.
 const CEILING: Duration = Duration::from_secs(600);

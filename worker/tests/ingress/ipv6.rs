@@ -2,28 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
-use std::net::UdpSocket;
+use std::net::{IpAddr, Ipv6Addr, UdpSocket};
 
 use weft_proto::ipv6::in_mesh;
 use weft_proto::spec::Protocol;
 
-use crate::traffic::GIVE_UP;
-use crate::traffic::PATIENCE;
-use crate::traffic::ask;
-use crate::traffic::call;
-use crate::traffic::call_within;
-use crate::traffic::serve;
-use crate::traffic::to;
-use crate::world::A;
-use crate::world::B;
-use crate::world::C;
-use crate::world::CLIENT6;
-use crate::world::Placed;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::oracle;
+use crate::traffic::{GIVE_UP, PATIENCE, ask, call, call_within, serve, to};
+use crate::world::{A, B, C, CLIENT6, Placed, World, ip, oracle};
 
 fn client() -> IpAddr {
     CLIENT6.parse().unwrap()
@@ -160,11 +145,7 @@ async fn a_task_that_lies_about_its_ipv6_address_is_not_heard() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stranger_who_takes_a_node_for_an_ipv6_router_reaches_no_task() {
     let (world, b, _) = published().await;
-    let route = format!(
-        "route add {} via {}",
-        weft_proto::ipv6::MESH,
-        world.hosts[B].ip6
-    );
+    let route = format!("route add {} via {}", weft_proto::ipv6::MESH, world.hosts[B].ip6);
     ip(&world.client, &route);
     let direct = call_within(&world.client, to(in_mesh(b.addr), 8000), GIVE_UP);
     assert!(direct.is_err());

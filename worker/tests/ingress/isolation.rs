@@ -1,30 +1,15 @@
 //! Tests which addresses tasks and external hosts cannot reach, and which ones tasks can.
 
 use std::io::ErrorKind;
-use std::net::IpAddr;
-use std::net::UdpSocket;
+use std::net::{IpAddr, UdpSocket};
 use std::thread::sleep;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use weft_kernel::netns::Netns;
 use weft_proto::spec::Protocol;
 
-use crate::traffic::GIVE_UP;
-use crate::traffic::PATIENCE;
-use crate::traffic::ask;
-use crate::traffic::call;
-use crate::traffic::call_within;
-use crate::traffic::serve;
-use crate::traffic::to;
-use crate::world::A;
-use crate::world::B;
-use crate::world::C;
-use crate::world::CLIENT;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::oracle;
-use crate::world::write_sysctl;
+use crate::traffic::{GIVE_UP, PATIENCE, ask, call, call_within, serve, to};
+use crate::world::{A, B, C, CLIENT, World, ip, oracle, write_sysctl};
 
 fn client() -> IpAddr {
     CLIENT.parse().unwrap()
@@ -161,10 +146,7 @@ async fn a_task_cannot_send_vxlan_to_another_node() {
         sleep(Duration::from_millis(10));
     }
     let spied = spied();
-    assert!(
-        spied.contains("udp dport 4789 counter packets 0"),
-        "{spied}"
-    );
+    assert!(spied.contains("udp dport 4789 counter packets 0"), "{spied}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,21 +5,11 @@ use std::process::Command;
 
 use weft_kernel::netns::Netns;
 use weft_proto::spec::Protocol;
-use weft_worker::dataplane::IngressPlane;
-use weft_worker::dataplane::MeshUnderlay;
+use weft_worker::dataplane::{IngressPlane, MeshUnderlay};
 use weft_worker::desired::Desired;
 
-use crate::traffic::GIVE_UP;
-use crate::traffic::call;
-use crate::traffic::call_within;
-use crate::traffic::serve;
-use crate::traffic::to;
-use crate::world::A;
-use crate::world::B;
-use crate::world::C;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::oracle;
+use crate::traffic::{GIVE_UP, call, call_within, serve, to};
+use crate::world::{A, B, C, World, ip, oracle};
 
 /// Returns everything that `ip` and `nft` report of a namespace, without counters and lifetimes.
 fn dump(netns: &Netns) -> String {
@@ -79,11 +69,7 @@ async fn a_round_without_news_changes_nothing() {
     world.settle().await;
     // Recreated routes and links would have other indexes, recreated rules other handles.
     let everything = |world: &World| {
-        let places = [
-            world.hosts[B].netns.clone(),
-            world.inner(B),
-            task.netns.clone(),
-        ];
+        let places = [world.hosts[B].netns.clone(), world.inner(B), task.netns.clone()];
         places.map(|netns| dump(&netns) + &oracle(&netns, "nft", "-a list ruleset"))
     };
     let before = everything(&world);
@@ -108,11 +94,7 @@ async fn links_in_the_hosts_namespace_have_addresses_that_udev_leaves_alone() {
         unshare.args(["--mount", "sh", "-c", script]).output()
     };
     let output = world.hosts[A].netns.run_in(unshare).unwrap().unwrap();
-    assert_eq!(
-        String::from_utf8_lossy(&output.stdout),
-        "weft0 3\n",
-        "{output:?}"
-    );
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "weft0 3\n", "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -226,15 +208,10 @@ async fn without_a_number_tasks_are_told_why_they_have_to_wait() {
     let mut desired = world.desired.clone();
     desired.peers.clear();
     let host = &mut world.hosts[B];
-    let problems = host
-        .ingress
-        .reconcile(&desired, &tasks, &MeshUnderlay::Direct)
-        .await;
+    let problems = host.ingress.reconcile(&desired, &tasks, &MeshUnderlay::Direct).await;
     assert!(problems[&task.id].contains("number"), "{problems:?}");
-    let nobody = host
-        .ingress
-        .reconcile(&Desired::default(), &BTreeMap::new(), &MeshUnderlay::Direct)
-        .await;
+    let nobody =
+        host.ingress.reconcile(&Desired::default(), &BTreeMap::new(), &MeshUnderlay::Direct).await;
     assert!(nobody.is_empty());
 }
 
@@ -247,10 +224,8 @@ async fn an_address_of_another_nodes_slice_is_refused_to_a_task_alone() {
     world.publish(Protocol::Tcp, 8080, &[&right]);
     for at in [A, B] {
         let host = &mut world.hosts[at];
-        let problems = host
-            .ingress
-            .reconcile(&world.desired, &host.tasks, &MeshUnderlay::Direct)
-            .await;
+        let problems =
+            host.ingress.reconcile(&world.desired, &host.tasks, &MeshUnderlay::Direct).await;
         let told: Vec<_> = problems.keys().collect();
         assert_eq!(told, if at == B { vec![&wrong.id] } else { vec![] });
     }

@@ -3,30 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::TcpListener;
-use std::net::UdpSocket;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener, UdpSocket};
 use std::time::Instant;
 
 use weft_proto::spec::Protocol;
 
-use crate::traffic::GIVE_UP;
-use crate::traffic::PATIENCE;
-use crate::traffic::Talk;
-use crate::traffic::ask;
-use crate::traffic::call;
-use crate::traffic::serve;
-use crate::traffic::to;
-use crate::world::A;
-use crate::world::B;
-use crate::world::C;
-use crate::world::Placed;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::oracle;
-use crate::world::write_sysctl;
+use crate::traffic::{GIVE_UP, PATIENCE, Talk, ask, call, serve, to};
+use crate::world::{A, B, C, Placed, World, ip, oracle, write_sysctl};
 
 fn callers(world: &World, count: usize) -> BTreeMap<String, Vec<Talk>> {
     let mut by = BTreeMap::<String, Vec<Talk>>::new();

@@ -1,9 +1,6 @@
 //! Tests the routing mesh with real packets: three hosts and an external client on one wire, tasks
 //! behind the hosts, all in network namespaces.
-#![allow(
-    clippy::unwrap_used,
-    reason = "a failed step of a test is a failed test"
-)]
+#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
 mod guest;
 mod ipv6;

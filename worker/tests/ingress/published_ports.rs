@@ -1,24 +1,12 @@
 //! Tests from where published ports are reachable, and which client address the task sees.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use weft_proto::spec::Protocol;
 
-use crate::traffic::PATIENCE;
-use crate::traffic::ask;
-use crate::traffic::call;
-use crate::traffic::call_from;
-use crate::traffic::serve;
-use crate::traffic::to;
-use crate::world::A;
-use crate::world::B;
-use crate::world::C;
-use crate::world::CLIENT;
-use crate::world::Placed;
-use crate::world::World;
-use crate::world::ip;
+use crate::traffic::{PATIENCE, ask, call, call_from, serve, to};
+use crate::world::{A, B, C, CLIENT, Placed, World, ip};
 
 /// Publishes port 8080 of both protocols, with a task on B and one on C.
 async fn published() -> (World, Placed, Placed) {
@@ -79,11 +67,9 @@ async fn a_node_reaches_the_port_at_its_own_address_at_loopback_and_at_another_n
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_task_reaches_the_port_at_its_own_node_and_at_another() {
     let (world, b, _) = published().await;
-    for (host, seen) in [
-        (B, world.hosts[B].slice.host()),
-        (A, world.hosts[B].ip),
-        (C, world.hosts[B].ip),
-    ] {
+    for (host, seen) in
+        [(B, world.hosts[B].slice.host()), (A, world.hosts[B].ip), (C, world.hosts[B].ip)]
+    {
         for _ in 0..6 {
             let talk = call(&b.netns, to(world.hosts[host].ip, 8080)).unwrap();
             assert_eq!(talk.seen.ip(), IpAddr::from(seen), "host {host}");
@@ -96,11 +82,8 @@ async fn a_port_of_one_network_is_answered_there_and_left_to_others_elsewhere() 
     let mut world = World::new();
     let b = world.task(B, &[]);
     serve(&b.netns, 8000, "b");
-    for (port, network) in [
-        (8080, "192.0.2.0/24"),
-        (8081, "127.0.0.1/32"),
-        (8082, "fd00:50::/64"),
-    ] {
+    for (port, network) in [(8080, "192.0.2.0/24"), (8081, "127.0.0.1/32"), (8082, "fd00:50::/64")]
+    {
         world.publish(Protocol::Tcp, port, &[&b]);
         let record = world.desired.published.get_mut(&(Protocol::Tcp, port));
         record.unwrap().address = Some(network.parse().unwrap());
@@ -170,11 +153,7 @@ async fn large_udp_answers_arrive_whole() {
     let socket = std::net::UdpSocket::bind;
     let server = b.netns.run_in(|| socket("0.0.0.0:8001").unwrap()).unwrap();
     let mut world = world;
-    let port = weft_proto::assignment::Backend {
-        task: b.id,
-        addr: b.addr,
-        port: 8001,
-    };
+    let port = weft_proto::assignment::Backend { task: b.id, addr: b.addr, port: 8001 };
     world.publish(Protocol::Udp, 8081, &[]);
     let record = world.desired.published.get_mut(&(Protocol::Udp, 8081));
     record.unwrap().backends = vec![port];

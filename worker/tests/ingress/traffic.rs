@@ -1,28 +1,14 @@
 //! Test support: servers that report their name and the client's address, and their clients.
 
-use std::io;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Write;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::net::UdpSocket;
-use std::thread;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
+use std::{io, thread};
 
-use nix::sys::socket::AddressFamily;
-use nix::sys::socket::SockFlag;
-use nix::sys::socket::SockType;
-use nix::sys::socket::SockaddrIn;
-use nix::sys::socket::bind;
-use nix::sys::socket::connect;
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::socket;
 use nix::sys::socket::sockopt::ReuseAddr;
+use nix::sys::socket::{
+    AddressFamily, SockFlag, SockType, SockaddrIn, bind, connect, setsockopt, socket,
+};
 use std::os::fd::AsRawFd;
 use weft_kernel::netns::Netns;
 
@@ -35,14 +21,8 @@ pub(crate) const GIVE_UP: Duration = Duration::from_millis(1500);
 pub(crate) fn serve(netns: &Netns, port: u16, name: &str) {
     // Dual-stack socket.
     let any = SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
-    let (tcp, udp) = netns
-        .run_in(|| {
-            (
-                TcpListener::bind(any).unwrap(),
-                UdpSocket::bind(any).unwrap(),
-            )
-        })
-        .unwrap();
+    let (tcp, udp) =
+        netns.run_in(|| (TcpListener::bind(any).unwrap(), UdpSocket::bind(any).unwrap())).unwrap();
     let said = name.to_owned();
     thread::spawn(move || {
         for stream in tcp.incoming() {
@@ -100,12 +80,7 @@ impl Talk {
         let mut banner = String::new();
         stream.read_line(&mut banner)?;
         let (server, seen) = split(&banner)?;
-        Ok(Self {
-            server,
-            seen,
-            local,
-            stream,
-        })
+        Ok(Self { server, seen, local, stream })
     }
 }
 
@@ -126,9 +101,7 @@ pub(crate) fn call(from: &Netns, to: SocketAddr) -> io::Result<Talk> {
 
 /// Connects with a timeout.
 pub(crate) fn call_within(from: &Netns, to: SocketAddr, wait: Duration) -> io::Result<Talk> {
-    let stream = from
-        .run_in(|| TcpStream::connect_timeout(&to, wait))
-        .unwrap()?;
+    let stream = from.run_in(|| TcpStream::connect_timeout(&to, wait)).unwrap()?;
     Talk::begin(stream)
 }
 

@@ -2,43 +2,27 @@
 //! after a panic.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::thread::sleep;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 use weft_kernel::netns::Netns;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::addr::IngressSlice;
-use weft_proto::addr::NodeNumber;
-use weft_proto::assignment::Backend;
-use weft_proto::assignment::HttpRouterRecord;
-use weft_proto::assignment::HttpServiceRecord;
-use weft_proto::assignment::NetworkRecord;
-use weft_proto::assignment::PeerRecord;
-use weft_proto::assignment::PublishedRecord;
-use weft_proto::object::Meta;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::TaskSpec;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::addr::{IngressSlice, NodeNumber};
+use weft_proto::assignment::{
+    Backend, HttpRouterRecord, HttpServiceRecord, NetworkRecord, PeerRecord, PublishedRecord,
+};
+use weft_proto::object::{Meta, Task, TaskStatus};
+use weft_proto::spec::{Protocol, TaskSpec};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_worker::dataplane::IngressPlane;
-use weft_worker::dataplane::MeshUnderlay;
+use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
+use weft_worker::dataplane::{IngressPlane, MeshUnderlay};
 use weft_worker::desired::Desired;
-use weft_worker::ingress::Ingress;
-use weft_worker::ingress::IngressConfig;
+use weft_worker::ingress::{Ingress, IngressConfig};
 
 use crate::traffic::PATIENCE;
 
@@ -121,12 +105,7 @@ impl World {
             write_sysctl(&netns, "net/ipv4/conf/all/rp_filter", "1");
             let peer = PeerRecord {
                 ipv6_addrs: vec![address6],
-                ..PeerRecord::at(
-                    NodeId::from_entropy(n.into()),
-                    name.clone(),
-                    number(n),
-                    data_addr,
-                )
+                ..PeerRecord::at(NodeId::from_entropy(n.into()), name.clone(), number(n), data_addr)
             };
             let run_dir = dir.path().join(format!("run{n}"));
             desired.peers.insert(peer.node, peer.clone());
@@ -143,12 +122,7 @@ impl World {
             }
         });
         let hosts = hosts.collect();
-        Self {
-            dir,
-            client,
-            hosts,
-            desired,
-        }
+        Self { dir, client, hosts, desired }
     }
 
     /// Creates a task on a host, attached to these networks.
@@ -182,11 +156,8 @@ impl World {
 
     /// Publishes a port, or changes its backends, which listen at port 8000.
     pub(crate) fn publish(&mut self, protocol: Protocol, port: u16, tasks: &[&Placed]) {
-        let backends = tasks.iter().map(|task| Backend {
-            task: task.id,
-            addr: task.addr,
-            port: 8000,
-        });
+        let backends =
+            tasks.iter().map(|task| Backend { task: task.id, addr: task.addr, port: 8000 });
         let record = PublishedRecord {
             protocol,
             port,
@@ -223,10 +194,8 @@ impl World {
     /// Reconciles every host and expects no problems.
     pub(crate) async fn settle(&mut self) {
         for host in &mut self.hosts {
-            let problems = host
-                .ingress
-                .reconcile(&self.desired, &host.tasks, &MeshUnderlay::Direct)
-                .await;
+            let problems =
+                host.ingress.reconcile(&self.desired, &host.tasks, &MeshUnderlay::Direct).await;
             assert_eq!(problems, BTreeMap::new());
         }
     }
@@ -262,12 +231,8 @@ impl Drop for World {
 }
 
 fn open(run_dir: &std::path::Path, me: NodeId, data_addr: IpAddr, host: &Netns) -> Ingress {
-    let config = IngressConfig {
-        run_dir: run_dir.to_owned(),
-        me,
-        data_addr,
-        host: Some(host.clone()),
-    };
+    let config =
+        IngressConfig { run_dir: run_dir.to_owned(), me, data_addr, host: Some(host.clone()) };
     Ingress::open(config).unwrap()
 }
 
@@ -325,10 +290,7 @@ pub(crate) fn ip(netns: &Netns, arguments: &str) -> String {
 /// Returns the output of a program run in `netns`.
 pub(crate) fn oracle(netns: &Netns, program: &str, arguments: &str) -> String {
     let arguments = arguments.split_whitespace();
-    let output = netns
-        .run_in(|| Command::new(program).args(arguments).output())
-        .unwrap()
-        .unwrap();
+    let output = netns.run_in(|| Command::new(program).args(arguments).output()).unwrap().unwrap();
     assert!(output.status.success(), "{program}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }

@@ -8,49 +8,30 @@
 
 use futures::StreamExt;
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use weft_kernel::netns::Netns;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::object::Meta;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
+use weft_proto::object::{Meta, Task, TaskStatus};
 use weft_proto::spec::TaskSpec;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
-use weft_proto::time::Timestamp;
-use weft_worker::dataplane::CHECK_EVERY;
-use weft_worker::dataplane::DataPlane;
-use weft_worker::dataplane::DataPlaneConfig;
-use weft_worker::dataplane::NoIngress;
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::time::{Clock, SystemClock, Timestamp};
+use weft_proto::{NodeId, ServiceId, TaskId};
+use weft_worker::dataplane::{CHECK_EVERY, DataPlane, DataPlaneConfig, NoIngress};
 use weft_worker::desired::Desired;
 use weft_worker::dns::ResolvConf;
 use weft_worker::encryption::EncryptionConfig;
 use weft_worker::network::NetnsPaths;
 use weft_worker::observed::TaskReport;
-use weft_worker::reconciler::DRAIN_TIMEOUT;
-use weft_worker::reconciler::LISTEN_TIMEOUT;
-use weft_worker::reconciler::MachineStop;
-use weft_worker::reconciler::NETWORK_TIMEOUT;
-use weft_worker::reconciler::Reconciler;
-use weft_worker::reconciler::ReconcilerConfig;
-use weft_worker::reconciler::RoundCounts;
-use weft_worker::reconciler::clear;
-use weft_worker::runtime::LogQuery;
-use weft_worker::runtime::ProcessRuntime;
-use weft_worker::runtime::ProcessRuntimeConfig;
-use weft_worker::runtime::Runtime;
+use weft_worker::reconciler::{
+    DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,
+    RoundCounts, clear,
+};
+use weft_worker::runtime::{LogQuery, ProcessRuntime, ProcessRuntimeConfig, Runtime};
 use weft_worker::task::NodeFacts;
 
 const CEILING: Duration = Duration::from_secs(30);
@@ -72,11 +53,8 @@ fn task(n: u8, script: &str) -> Task {
         slot: n.into(),
         iteration: 0,
         node: Some(node_id()),
-        spec: TaskSpec {
-            stop_grace: Duration::from_secs(5),
-            ..TaskSpec::of(["sh", "-c", script])
-        }
-        .into(),
+        spec: TaskSpec { stop_grace: Duration::from_secs(5), ..TaskSpec::of(["sh", "-c", script]) }
+            .into(),
         status: TaskStatus {
             state: TaskState::Assigned,
             at: Timestamp::default(),
@@ -190,14 +168,7 @@ impl Node {
             listen_timeout: LISTEN_TIMEOUT,
         });
         let running = tokio::spawn(reconciler.run(stop.clone()));
-        Node {
-            runtime,
-            run_dir,
-            desired,
-            reports,
-            stop,
-            running,
-        }
+        Node { runtime, run_dir, desired, reports, stop, running }
     }
 
     fn want(&self, revision: u64, tasks: impl IntoIterator<Item = Task>) {
@@ -258,10 +229,7 @@ async fn a_task_runs_survives_its_daemon_and_leaves_nothing_behind() {
     let (dir, cgroup_base) = (sweep.dir.path(), sweep.cgroup_base.as_str());
     let mut node = Node::start(dir, cgroup_base).await;
     let lives = task(1, "sleep 1000");
-    let ends = task(
-        2,
-        "echo $WEFT_TASK_NAME on $WEFT_NODE_NAME; hostname; exit 3",
-    );
+    let ends = task(2, "echo $WEFT_TASK_NAME on $WEFT_NODE_NAME; hostname; exit 3");
 
     node.want(1, [lives.clone()]);
     assert_eq!(node.told().await.state, TaskState::Running);
@@ -274,10 +242,7 @@ async fn a_task_runs_survives_its_daemon_and_leaves_nothing_behind() {
             break status;
         }
     };
-    assert_eq!(
-        (end.state, end.error.as_str()),
-        (TaskState::Failed, "exit code 3")
-    );
+    assert_eq!((end.state, end.error.as_str()), (TaskState::Failed, "exit code 3"));
     assert_eq!(node.output(ends.id).await, "web.2 on host\nweb.2");
 
     let before = node.runtime.observe().remove(&lives.id).unwrap();
@@ -286,15 +251,8 @@ async fn a_task_runs_survives_its_daemon_and_leaves_nothing_behind() {
     let mut node = Node::start(dir, cgroup_base).await;
     node.want(3, [lives.clone()]);
     assert_eq!(node.told().await.state, TaskState::Running);
-    assert_eq!(
-        node.runtime.observe().remove(&lives.id),
-        Some(before),
-        "adopted, not restarted"
-    );
-    node.until("the forgotten task is gone", |n| {
-        n.runtime.observe().len() == 1
-    })
-    .await;
+    assert_eq!(node.runtime.observe().remove(&lives.id), Some(before), "adopted, not restarted");
+    node.until("the forgotten task is gone", |n| n.runtime.observe().len() == 1).await;
     assert!(!node.netns(ends.id).exists());
 
     let netns = node.netns(lives.id);

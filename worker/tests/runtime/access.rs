@@ -5,21 +5,13 @@ use std::io::Read;
 use std::os::unix::fs::symlink;
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
-use weft_proto::access::CHUNK;
-use weft_proto::access::CopySource;
-use weft_proto::access::ExecOrder;
-use weft_proto::access::SourceKind;
-use weft_proto::access::TerminalSize;
+use weft_proto::access::{CHUNK, CopySource, ExecOrder, SourceKind, TerminalSize};
 use weft_worker::archive;
-use weft_worker::runtime::AccessError;
-use weft_worker::runtime::FilesOrder;
-use weft_worker::runtime::OpenProgram;
-use weft_worker::runtime::ProcessRuntime;
-use weft_worker::runtime::ProgramEvent;
-use weft_worker::runtime::TaskAccess;
-use weft_worker::runtime::TaskLaunch;
 use weft_worker::runtime::access::Ending;
-use weft_worker::runtime::connect_to_port;
+use weft_worker::runtime::{
+    AccessError, FilesOrder, OpenProgram, ProcessRuntime, ProgramEvent, TaskAccess, TaskLaunch,
+    connect_to_port,
+};
 
 fn sh(script: &str) -> ExecOrder {
     ExecOrder {
@@ -63,10 +55,7 @@ async fn hear(mut open: OpenProgram) -> Told {
 async fn ended(runtime: &ProcessRuntime, task: &TaskLaunch, order: &ExecOrder) -> Told {
     match runtime.exec(task.id, order).await {
         Ok(open) => hear(open).await,
-        Err(AccessError(ending)) => Told {
-            ending,
-            ..Told::default()
-        },
+        Err(AccessError(ending)) => Told { ending, ..Told::default() },
     }
 }
 
@@ -84,16 +73,8 @@ async fn a_command_runs_as_the_task_does_unless_it_is_told_otherwise() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
-    let told = ended(
-        &runtime,
-        &task,
-        &sh("echo $COLOUR $SIZE; echo sad >&2; exit 7"),
-    )
-    .await;
-    assert_eq!(
-        (told.output().as_str(), told.ending.code),
-        ("red large\n", 7)
-    );
+    let told = ended(&runtime, &task, &sh("echo $COLOUR $SIZE; echo sad >&2; exit 7")).await;
+    assert_eq!((told.output().as_str(), told.ending.code), ("red large\n", 7));
     assert_eq!(told.errors, b"sad\n");
     let order = ExecOrder {
         environment: vec!["COLOUR=blue".to_owned()],
@@ -113,29 +94,12 @@ async fn what_cannot_be_run_has_dockers_exit_code_and_a_reason() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
-    let program = |name: &str| ExecOrder {
-        command: vec![name.to_owned()],
-        ..ExecOrder::default()
-    };
+    let program = |name: &str| ExecOrder { command: vec![name.to_owned()], ..ExecOrder::default() };
     for (order, code, reason) in [
         (program("ngnix"), 127, "not found in PATH"),
         (program("/etc/passwd"), 126, "not an executable file"),
-        (
-            ExecOrder {
-                user: Some("nemo".to_owned()),
-                ..sh("true")
-            },
-            126,
-            "\"nemo\"",
-        ),
-        (
-            ExecOrder {
-                working_dir: Some("/no/such".to_owned()),
-                ..sh("true")
-            },
-            126,
-            "/no/such",
-        ),
+        (ExecOrder { user: Some("nemo".to_owned()), ..sh("true") }, 126, "\"nemo\""),
+        (ExecOrder { working_dir: Some("/no/such".to_owned()), ..sh("true") }, 126, "/no/such"),
     ] {
         let told = ended(&runtime, &task, &order).await;
         assert_eq!(told.ending.code, code, "{told:?}");
@@ -157,12 +121,7 @@ async fn input_comes_out_unchanged_and_nobody_waits_for_what_a_command_leaves_be
     assert_eq!(told.ending, Ending::default());
     assert!(told.output == data, "{} bytes", told.output.len());
     // The one in the background holds the output open.
-    let told = ended(
-        &runtime,
-        &task,
-        &sh("sleep 1000 & seq 10000 | tail -1; echo end"),
-    )
-    .await;
+    let told = ended(&runtime, &task, &sh("sleep 1000 & seq 10000 | tail -1; echo end")).await;
     assert_eq!(told.output(), "10000\nend\n");
 }
 
@@ -219,15 +178,9 @@ async fn a_terminal_has_a_size_that_changes_and_control_keys() {
     assert!(shown.starts_with("/dev/pts/0\r\n40 100\r\n"), "{shown:?}");
     open.program.resize(size(50, 120)).await;
     let told = hear(open).await;
-    assert_eq!(
-        (told.output().as_str(), told.ending.code),
-        ("50 120\r\n", 3)
-    );
+    assert_eq!((told.output().as_str(), told.ending.code), ("50 120\r\n", 3));
 
-    let order = ExecOrder {
-        terminal: Some(size(40, 100)),
-        ..sh("echo ready; exec sleep 1000")
-    };
+    let order = ExecOrder { terminal: Some(size(40, 100)), ..sh("echo ready; exec sleep 1000") };
     let mut open = runtime.exec(task.id, &order).await.unwrap();
     let ready = timeout(CEILING, open.program.next()).await.unwrap();
     assert_eq!(ready, ProgramEvent::Output("ready\r\n".into()));
@@ -247,11 +200,7 @@ async fn files_are_copied_within_the_tasks_own_root() {
     let source = archive::describe(here.path()).unwrap();
     let mut packed = Vec::new();
     archive::pack(here.path(), &source, "", &mut packed).unwrap();
-    let order = FilesOrder::Write {
-        path: "/etc/weft-copied".to_owned(),
-        source,
-        owners: false,
-    };
+    let order = FilesOrder::Write { path: "/etc/weft-copied".to_owned(), source, owners: false };
     let mut open = runtime.files(task.id, &order).await.unwrap();
     let mut input = open.input.take().unwrap();
     input.write_all(&packed).await.unwrap();
@@ -262,15 +211,10 @@ async fn files_are_copied_within_the_tasks_own_root() {
     assert_eq!(told.output(), "text/etc/weft-target\n");
     assert!(!std::path::Path::new("/etc/weft-copied").exists());
 
-    let order = FilesOrder::Read {
-        path: "/etc/weft-copied/file".to_owned(),
-        prefix: String::new(),
-    };
+    let order =
+        FilesOrder::Read { path: "/etc/weft-copied/file".to_owned(), prefix: String::new() };
     let open = runtime.files(task.id, &order).await.unwrap();
-    let expected = CopySource {
-        kind: SourceKind::File,
-        name: "file".to_owned(),
-    };
+    let expected = CopySource { kind: SourceKind::File, name: "file".to_owned() };
     assert_eq!(open.source, Some(expected));
     let read = hear(open).await.output;
     let mut archive = tar::Archive::new(read.as_slice());
@@ -279,10 +223,7 @@ async fn files_are_copied_within_the_tasks_own_root() {
     entry.read_to_string(&mut text).unwrap();
     assert_eq!(text, "text");
 
-    let order = FilesOrder::Read {
-        path: "/no/such".to_owned(),
-        prefix: String::new(),
-    };
+    let order = FilesOrder::Read { path: "/no/such".to_owned(), prefix: String::new() };
     let refused = runtime.files(task.id, &order).await.unwrap_err();
     assert!(refused.to_string().contains("/no/such"), "{refused}");
 }
@@ -294,25 +235,15 @@ async fn a_port_of_the_tasks_own_loopback_is_reached() {
     let netns = NetNs::new();
     let serve = "import socket; s = socket.create_server(('127.0.0.1', 7000)); print('up', flush=True); \
                  c, _ = s.accept(); c.sendall(c.recv(100).upper()); c.close(); s.accept()";
-    let launch = TaskLaunch {
-        netns: Some(netns.path()),
-        ..bench.launch(&["python3", "-c", serve])
-    };
+    let launch =
+        TaskLaunch { netns: Some(netns.path()), ..bench.launch(&["python3", "-c", serve]) };
     let task = launch.id;
     start(&runtime, launch).await;
     wait_for_output(&runtime, task, "up").await;
     let refused = connect_to_port(&runtime, task, 7001).await.unwrap_err();
-    assert!(
-        refused.to_string().ends_with("it listens on 7000"),
-        "{refused}"
-    );
+    assert!(refused.to_string().ends_with("it listens on 7000"), "{refused}");
     let mut open = connect_to_port(&runtime, task, 7000).await.unwrap();
-    open.input
-        .as_mut()
-        .unwrap()
-        .write_all(b"hello")
-        .await
-        .unwrap();
+    open.input.as_mut().unwrap().write_all(b"hello").await.unwrap();
     let answer = timeout(CEILING, open.program.next()).await.unwrap();
     assert_eq!(answer, ProgramEvent::Output("HELLO".into()));
     assert_eq!(hear(open).await.ending, Ending::default());

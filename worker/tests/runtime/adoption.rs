@@ -1,8 +1,6 @@
 use crate::support::*;
 use std::fs;
-use weft_worker::runtime::ExitReason;
-use weft_worker::runtime::Runtime;
-use weft_worker::runtime::TaskObservation;
+use weft_worker::runtime::{ExitReason, Runtime, TaskObservation};
 
 #[tokio::test]
 async fn a_restarted_daemon_adopts_a_running_task_and_sees_its_end() {
@@ -60,10 +58,8 @@ async fn a_task_whose_supervisor_was_killed_is_lost_and_ended() {
     let shim = fs::read_to_string(bench.tasks_dir().join(task.as_str()).join("shim.json"));
     let shim: serde_json::Value = serde_json::from_str(&shim.unwrap()).unwrap();
     let shim = i32::try_from(shim["pid"].as_i64().unwrap()).unwrap();
-    let killed = nix::sys::signal::kill(
-        nix::unistd::Pid::from_raw(shim),
-        nix::sys::signal::Signal::SIGKILL,
-    );
+    let killed =
+        nix::sys::signal::kill(nix::unistd::Pid::from_raw(shim), nix::sys::signal::Signal::SIGKILL);
     killed.unwrap();
     let exit = exit(&runtime, task).await;
     assert!(matches!(&exit.reason, ExitReason::Lost(why) if why.contains("supervisor vanished")));

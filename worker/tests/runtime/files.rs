@@ -4,11 +4,7 @@ use crate::support::*;
 use std::fs;
 use std::path::Path;
 use weft_proto::object::Data;
-use weft_worker::runtime::ExitReason;
-use weft_worker::runtime::Runtime;
-use weft_worker::runtime::TaskFile;
-use weft_worker::runtime::TaskLaunch;
-use weft_worker::runtime::TaskObservation;
+use weft_worker::runtime::{ExitReason, Runtime, TaskFile, TaskLaunch, TaskObservation};
 
 /// Found nowhere but where it belongs.
 const CANARY: &str = "canary-7f3a9c51";
@@ -73,10 +69,7 @@ async fn a_task_finds_its_files_with_their_owners_and_modes_and_cannot_change_th
              444 0:0 /etc/weft-test.d/site.conf\ntmpfs\ntmpfs\n4\nread-only\nread-only\n0\n"
         )
     );
-    assert!(
-        !Path::new("/etc/weft-test.d").exists(),
-        "the host has nothing of it"
-    );
+    assert!(!Path::new("/etc/weft-test.d").exists(), "the host has nothing of it");
     assert!(!Path::new("/run/secrets/pw").exists());
 }
 
@@ -103,10 +96,7 @@ async fn secrets_are_on_no_disk_and_stay_with_a_task_over_daemons() {
     fs::write(format!("/proc/{pid}/root/tmp/go"), "").unwrap();
     let exit = exit(&runtime, task).await;
     assert_eq!(exit.reason, ExitReason::Code(0));
-    assert_eq!(
-        output(&runtime, task).await.trim(),
-        CANARY.len().to_string()
-    );
+    assert_eq!(output(&runtime, task).await.trim(), CANARY.len().to_string());
 }
 
 #[tokio::test]
@@ -122,10 +112,7 @@ async fn a_prepared_task_gets_its_files_anew_from_the_next_daemon() {
     drop(runtime);
     let runtime = bench.open().await;
     assert_eq!(runtime.observe()[&task], TaskObservation::Prepared);
-    let again = TaskLaunch {
-        files: vec![file("/run/secrets/pw", "brought again")],
-        ..launch
-    };
+    let again = TaskLaunch { files: vec![file("/run/secrets/pw", "brought again")], ..launch };
     let (_, output) = run(&runtime, again).await;
     assert_eq!(output.trim(), "brought again");
 }
@@ -136,18 +123,12 @@ async fn large_files_arrive_whole_and_a_file_that_cannot_be_is_told() {
     let runtime = bench.open().await;
     let large = "x".repeat(500 << 10);
     let files = (0..6).map(|n| file(&format!("/run/secrets/{n}"), &large));
-    let launch = TaskLaunch {
-        files: files.collect(),
-        ..bench.shell("cat /run/secrets/* | wc -c")
-    };
+    let launch = TaskLaunch { files: files.collect(), ..bench.shell("cat /run/secrets/* | wc -c") };
     let (exit, output) = run(&runtime, launch).await;
     assert_eq!(exit.reason, ExitReason::Code(0), "{output}");
     assert_eq!(output.trim(), (6 * (500 << 10)).to_string());
 
-    let launch = TaskLaunch {
-        files: vec![file("/etc", "x")],
-        ..bench.shell("true")
-    };
+    let launch = TaskLaunch { files: vec![file("/etc", "x")], ..bench.shell("true") };
     let (exit, _) = run(&runtime, launch).await;
     let ExitReason::NotStarted(why) = exit.reason else {
         panic!("{exit:?}");
@@ -159,10 +140,8 @@ async fn large_files_arrive_whole_and_a_file_that_cannot_be_is_told() {
 async fn a_task_is_never_started_without_its_files() {
     let bench = Bench::new();
     let runtime = bench.open().await;
-    let launch = TaskLaunch {
-        files: vec![file("/run/secrets/pw", CANARY)],
-        ..bench.shell("echo ran")
-    };
+    let launch =
+        TaskLaunch { files: vec![file("/run/secrets/pw", CANARY)], ..bench.shell("echo ran") };
     let task = launch.id;
     runtime.prepare(launch).await.unwrap();
     drop(runtime);

@@ -1,12 +1,7 @@
 use crate::support::*;
 use std::fs;
 use weft_proto::TaskId;
-use weft_worker::runtime::Bind;
-use weft_worker::runtime::Exit;
-use weft_worker::runtime::ExitReason;
-use weft_worker::runtime::ProcessRuntime;
-use weft_worker::runtime::Runtime;
-use weft_worker::runtime::TaskLaunch;
+use weft_worker::runtime::{Bind, Exit, ExitReason, ProcessRuntime, Runtime, TaskLaunch};
 
 /// Starts a task on a disk without room, lets it print much more than a pipe holds, and returns how it ended.
 async fn talks(bench: &Bench, runtime: &ProcessRuntime, full_before_start: bool) -> (TaskId, Exit) {

@@ -1,10 +1,7 @@
 use crate::support::*;
 use std::fs;
 use std::path::Path;
-use weft_worker::runtime::Bind;
-use weft_worker::runtime::ExitReason;
-use weft_worker::runtime::Origin;
-use weft_worker::runtime::TaskLaunch;
+use weft_worker::runtime::{Bind, ExitReason, Origin, TaskLaunch};
 
 #[tokio::test]
 async fn a_task_has_its_own_environment_host_name_and_name_resolution() {
@@ -26,10 +23,7 @@ async fn a_task_has_its_own_environment_host_name_and_name_resolution() {
          PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\nPWD=/usr/share\n\
          web-1\nweb-1\nnameserver 127.0.0.11\n10.0.1.7 web-1\n/usr/share\n"
     );
-    assert_ne!(
-        fs::read_to_string("/proc/sys/kernel/hostname").unwrap(),
-        "web-1\n"
-    );
+    assert_ne!(fs::read_to_string("/proc/sys/kernel/hostname").unwrap(), "web-1\n");
 }
 
 #[tokio::test]
@@ -63,18 +57,9 @@ async fn hidden_directories_are_empty_also_below_a_mounted_parent() {
     let secret = bench.state.path().join("ca.key");
     fs::write(&secret, "canary").unwrap();
     let parent = bench.state.path().parent().unwrap().to_owned();
-    let name = bench
-        .state
-        .path()
-        .file_name()
-        .unwrap()
-        .to_str()
-        .unwrap()
-        .to_owned();
-    let looked = format!(
-        "ls -A {0}; ls -A /up/{name}; touch {0}/x 2>&1",
-        bench.state.path().display()
-    );
+    let name = bench.state.path().file_name().unwrap().to_str().unwrap().to_owned();
+    let looked =
+        format!("ls -A {0}; ls -A /up/{name}; touch {0}/x 2>&1", bench.state.path().display());
     let launch = TaskLaunch {
         mounts: vec![Bind {
             source: parent,
@@ -86,10 +71,7 @@ async fn hidden_directories_are_empty_also_below_a_mounted_parent() {
     };
     let (exit, output) = run(&runtime, launch).await;
     assert_eq!(exit.reason, ExitReason::Code(1), "{output}");
-    assert!(
-        output.starts_with("touch:") && output.contains("Read-only"),
-        "{output}"
-    );
+    assert!(output.starts_with("touch:") && output.contains("Read-only"), "{output}");
 }
 
 #[tokio::test]
@@ -103,9 +85,7 @@ async fn writes_of_a_task_do_not_reach_the_host() {
     );
     let output = script(&bench, &runtime, &write).await;
     assert_eq!(output, format!("/etc/{name}\n"));
-    for dir in [
-        "/etc", "/usr/bin", "/var/lib", "/run", "/tmp", "/dev/shm", "/root",
-    ] {
+    for dir in ["/etc", "/usr/bin", "/var/lib", "/run", "/tmp", "/dev/shm", "/root"] {
         assert!(!Path::new(dir).join(&name).exists(), "{dir}");
     }
     assert!(Path::new("/etc/passwd").exists());
@@ -135,14 +115,8 @@ async fn mounts_are_shown_at_their_targets_and_read_only_ones_stay_so() {
         )
     };
     let (_, output) = run(&runtime, launch).await;
-    assert!(
-        output.contains("from the host\n") && output.contains("refused\n"),
-        "{output}"
-    );
-    assert_eq!(
-        fs::read_to_string(volume.path().join("out")).unwrap(),
-        "back\n"
-    );
+    assert!(output.contains("from the host\n") && output.contains("refused\n"), "{output}");
+    assert_eq!(fs::read_to_string(volume.path().join("out")).unwrap(), "back\n");
     assert_eq!(fs::read_to_string(&file).unwrap(), "from the host\n");
 }
 
@@ -203,10 +177,7 @@ async fn a_task_can_run_as_another_user() {
     };
     let (exit, output) = run(&runtime, launch).await;
     assert!(exit.is_success(), "{output}");
-    assert_eq!(
-        output,
-        "www-data\n33\n/var/www\ndirect\nCapEff:\t0000000000000000\n"
-    );
+    assert_eq!(output, "www-data\n33\n/var/www\ndirect\nCapEff:\t0000000000000000\n");
 }
 
 #[tokio::test]

@@ -1,14 +1,10 @@
 use crate::support::*;
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
-use std::time::Instant;
-use weft_worker::runtime::ExitReason;
-use weft_worker::runtime::LaunchOptions;
-use weft_worker::runtime::Runtime;
-use weft_worker::runtime::RuntimeError;
-use weft_worker::runtime::TaskLaunch;
-use weft_worker::runtime::TaskObservation;
+use std::time::{Duration, Instant};
+use weft_worker::runtime::{
+    ExitReason, LaunchOptions, Runtime, RuntimeError, TaskLaunch, TaskObservation,
+};
 
 #[tokio::test]
 async fn the_exit_code_of_a_command_is_reported() {
@@ -18,10 +14,7 @@ async fn the_exit_code_of_a_command_is_reported() {
     assert_eq!(exit.reason, ExitReason::Code(7));
     assert_eq!(exit.shell_code(), Some(7));
     assert!(!exit.oom_killed);
-    assert!(
-        output.contains("out\n") && output.contains("err\n"),
-        "{output}"
-    );
+    assert!(output.contains("out\n") && output.contains("err\n"), "{output}");
 }
 
 #[tokio::test]
@@ -48,46 +41,31 @@ async fn a_misspelt_command_is_named_in_the_exit() {
     let ExitReason::NotStarted(message) = &exit.reason else {
         panic!("{exit:?}");
     };
-    assert!(
-        message.starts_with("command \"ngnix\" not found in PATH"),
-        "{message}"
-    );
+    assert!(message.starts_with("command \"ngnix\" not found in PATH"), "{message}");
 }
 
 #[tokio::test]
 async fn a_missing_working_directory_is_named_in_the_exit() {
     let bench = Bench::new();
     let runtime = bench.open().await;
-    let launch = TaskLaunch {
-        working_dir: "/no/such/dir".into(),
-        ..bench.launch(&["true"])
-    };
+    let launch = TaskLaunch { working_dir: "/no/such/dir".into(), ..bench.launch(&["true"]) };
     let (exit, _) = run(&runtime, launch).await;
     let ExitReason::NotStarted(message) = &exit.reason else {
         panic!("{exit:?}");
     };
-    assert!(
-        message.starts_with("working directory /no/such/dir: No such file"),
-        "{message}"
-    );
+    assert!(message.starts_with("working directory /no/such/dir: No such file"), "{message}");
 }
 
 #[tokio::test]
 async fn a_missing_network_namespace_is_named_in_the_exit() {
     let bench = Bench::new();
     let runtime = bench.open().await;
-    let launch = TaskLaunch {
-        netns: Some("/run/netns/no-such".into()),
-        ..bench.launch(&["true"])
-    };
+    let launch = TaskLaunch { netns: Some("/run/netns/no-such".into()), ..bench.launch(&["true"]) };
     let (exit, _) = run(&runtime, launch).await;
     let ExitReason::NotStarted(message) = &exit.reason else {
         panic!("{exit:?}");
     };
-    assert!(
-        message.contains("network namespace /run/netns/no-such"),
-        "{message}"
-    );
+    assert!(message.contains("network namespace /run/netns/no-such"), "{message}");
 }
 
 #[tokio::test]
@@ -113,10 +91,7 @@ async fn a_task_that_ignores_the_signal_is_killed_after_its_grace() {
     start(&runtime, launch).await;
     wait_for_output(&runtime, task, "ready").await;
     let before = Instant::now();
-    let ended = runtime
-        .stop(task, term(Duration::from_millis(300)))
-        .await
-        .unwrap();
+    let ended = runtime.stop(task, term(Duration::from_millis(300))).await.unwrap();
     assert_eq!(ended.exit().unwrap().reason, ExitReason::Signal(9));
     assert!(before.elapsed() >= Duration::from_millis(300));
 }
@@ -156,16 +131,11 @@ async fn a_server_without_a_handler_finishes_the_request_at_hand() {
                   def do_GET(self):\n    print('asked', flush=True); time.sleep(1)\n    \
                   self.send_response(200); self.end_headers(); self.wfile.write(b'whole')\n\
                   http.server.HTTPServer(('', 8000), Slow).serve_forever()";
-    let launch = TaskLaunch {
-        netns: Some(netns.path()),
-        ..bench.launch(&["python3", "-c", server])
-    };
+    let launch =
+        TaskLaunch { netns: Some(netns.path()), ..bench.launch(&["python3", "-c", server]) };
     let task = launch.id;
     start(&runtime, launch).await;
-    wait("it listens", || {
-        (!runtime.open_ports(task).is_empty()).then_some(())
-    })
-    .await;
+    wait("it listens", || (!runtime.open_ports(task).is_empty()).then_some(())).await;
     let answer = std::thread::spawn(move || (netns.curl("http://127.0.0.1:8000/"), netns));
     wait_for_output(&runtime, task, "asked").await;
     let ended = runtime.stop(task, term(CEILING * 2)).await.unwrap();
@@ -198,20 +168,14 @@ async fn an_init_process_passes_signals_on_and_reaps_what_others_leave() {
     let orphans = "$| = 1; $SIG{TERM} = sub { exit 3 }; system('sleep 0.01 & sleep 0.01 &'); \
                    print qq(ready\\n); sleep 1 while 1";
     let with_init = |command: &[&str]| TaskLaunch {
-        options: LaunchOptions {
-            init: true,
-            ..LaunchOptions::default()
-        },
+        options: LaunchOptions { init: true, ..LaunchOptions::default() },
         ..bench.launch(command)
     };
     let launch = with_init(&["/usr/bin/perl", "-e", orphans]);
     let task = launch.id;
     let init = pid(&start(&runtime, launch).await);
     wait_for_output(&runtime, task, "ready").await;
-    wait("all orphans are reaped", || {
-        (children(init).len() == 1).then_some(())
-    })
-    .await;
+    wait("all orphans are reaped", || (children(init).len() == 1).then_some(())).await;
     let ended = runtime.stop(task, term(CEILING)).await.unwrap();
     assert_eq!(ended.exit().unwrap().reason, ExitReason::Code(3));
 
@@ -235,9 +199,7 @@ async fn health_checks_leave_no_zombies_to_a_program_that_does_not_reap() {
     };
     check("sleep 987 | cat", 200).await.unwrap_err();
     check("setsid sleep 987 & true", 20_000).await.unwrap();
-    check("(sleep 987 & sleep 987 &) ; exit 1", 20_000)
-        .await
-        .unwrap_err();
+    check("(sleep 987 & sleep 987 &) ; exit 1", 20_000).await.unwrap_err();
     assert_eq!(processes(&bench, task), [first]);
     assert_eq!(children(first), [0; 0], "zombies");
 }
@@ -252,10 +214,7 @@ async fn stopping_before_the_start_keeps_the_task_from_starting() {
     assert_eq!(runtime.observe()[&task], TaskObservation::Prepared);
     runtime.stop(task, term(CEILING)).await.unwrap();
     let seen = runtime.start(task).await.unwrap();
-    assert!(
-        matches!(seen.exit().unwrap().reason, ExitReason::NotStarted(_)),
-        "{seen:?}"
-    );
+    assert!(matches!(seen.exit().unwrap().reason, ExitReason::NotStarted(_)), "{seen:?}");
 }
 
 #[tokio::test]
@@ -265,15 +224,9 @@ async fn preparing_twice_is_fine_and_preparing_something_else_is_refused() {
     let launch = bench.launch(&["true"]);
     runtime.prepare(launch.clone()).await.unwrap();
     runtime.prepare(launch.clone()).await.unwrap();
-    let other = TaskLaunch {
-        command: vec!["false".to_owned()],
-        ..launch
-    };
+    let other = TaskLaunch { command: vec!["false".to_owned()], ..launch };
     let refused = runtime.prepare(other).await;
-    assert!(
-        matches!(refused, Err(RuntimeError::Conflict(_))),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(RuntimeError::Conflict(_))), "{refused:?}");
 }
 
 #[tokio::test]
@@ -281,10 +234,7 @@ async fn a_task_that_is_not_here_is_named_unless_it_is_to_be_removed() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let refused = runtime.start(task_id()).await;
-    assert!(
-        matches!(refused, Err(RuntimeError::UnknownTask(_))),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(RuntimeError::UnknownTask(_))), "{refused:?}");
     runtime.remove(task_id()).await.unwrap();
 }
 
@@ -303,10 +253,7 @@ async fn nothing_is_left_of_a_running_task_that_is_removed() {
 
     runtime.remove(task).await.unwrap();
     for member in members {
-        assert!(
-            !Path::new(&format!("/proc/{member}")).exists(),
-            "{member} is alive"
-        );
+        assert!(!Path::new(&format!("/proc/{member}")).exists(), "{member} is alive");
     }
     assert!(cgroup_dirs(&tasks).is_empty());
     assert!(!bench.tasks_dir().join(task.as_str()).exists());
@@ -367,8 +314,5 @@ async fn a_check_runs_in_the_task_as_its_own_command_does() {
     assert!(begun.elapsed() < Duration::from_secs(60));
     let left = check("! grep -l '98[7]' /proc/[0-9]*/cmdline", patient).await;
     assert_eq!(left, Ok(()), "all that it began has ended");
-    assert!(matches!(
-        runtime.observe()[&task],
-        TaskObservation::Running { .. }
-    ));
+    assert!(matches!(runtime.observe()[&task], TaskObservation::Running { .. }));
 }

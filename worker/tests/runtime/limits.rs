@@ -1,23 +1,13 @@
 use crate::support::*;
 use std::fs;
-use weft_worker::runtime::Limits;
-use weft_worker::runtime::NanoCpus;
-use weft_worker::runtime::TaskLaunch;
+use weft_worker::runtime::{Limits, NanoCpus, TaskLaunch};
 
 /// First file of this name in the groups of a task, v1 or v2.
 fn setting(group: &str, names: &[&str]) -> String {
     let dirs = cgroup_dirs(group);
-    let files = dirs
-        .iter()
-        .flat_map(|dir| names.iter().map(|name| dir.join(name)));
-    let texts: Vec<_> = files
-        .filter_map(|file| fs::read_to_string(file).ok())
-        .collect();
-    texts
-        .first()
-        .unwrap_or_else(|| panic!("no {names:?} in {dirs:?}"))
-        .trim()
-        .to_owned()
+    let files = dirs.iter().flat_map(|dir| names.iter().map(|name| dir.join(name)));
+    let texts: Vec<_> = files.filter_map(|file| fs::read_to_string(file).ok()).collect();
+    texts.first().unwrap_or_else(|| panic!("no {names:?} in {dirs:?}")).trim().to_owned()
 }
 
 #[tokio::test]
@@ -36,10 +26,7 @@ async fn limits_are_those_of_the_control_group() {
     start(&runtime, launch).await;
     let cpu = setting(&group, &["cpu.cfs_quota_us", "cpu.max"]);
     assert_eq!(cpu.split(' ').next(), Some("50000"));
-    assert_eq!(
-        setting(&group, &["memory.limit_in_bytes", "memory.max"]),
-        "67108864"
-    );
+    assert_eq!(setting(&group, &["memory.limit_in_bytes", "memory.max"]), "67108864");
     assert_eq!(setting(&group, &["pids.max"]), "50");
 }
 
@@ -48,10 +35,7 @@ async fn a_task_that_takes_too_much_memory_is_killed_and_that_is_said() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = TaskLaunch {
-        limits: Limits {
-            memory_bytes: Some(32 << 20),
-            ..Limits::default()
-        },
+        limits: Limits { memory_bytes: Some(32 << 20), ..Limits::default() },
         ..bench.launch(&["tail", "/dev/zero"])
     };
     let (exit, output) = run(&runtime, launch).await;
@@ -64,10 +48,7 @@ async fn files_a_task_writes_count_as_its_memory() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = TaskLaunch {
-        limits: Limits {
-            memory_bytes: Some(32 << 20),
-            ..Limits::default()
-        },
+        limits: Limits { memory_bytes: Some(32 << 20), ..Limits::default() },
         ..bench.launch(&["head", "-c", "200M", "/dev/zero"])
     };
     let launch = TaskLaunch {
@@ -87,15 +68,9 @@ async fn a_task_that_forks_too_much_is_held_back() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = TaskLaunch {
-        limits: Limits {
-            pids: Some(5),
-            ..Limits::default()
-        },
+        limits: Limits { pids: Some(5), ..Limits::default() },
         ..bench.shell("for i in 1 2 3 4 5 6 7 8; do sleep 5 & done; wait")
     };
     let (exit, output) = run(&runtime, launch).await;
-    assert!(
-        !exit.is_success() && output.contains("annot fork"),
-        "{exit:?} {output}"
-    );
+    assert!(!exit.is_success() && output.contains("annot fork"), "{exit:?} {output}");
 }

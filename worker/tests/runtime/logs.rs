@@ -1,9 +1,6 @@
 use crate::support::*;
 use futures::StreamExt;
-use weft_worker::runtime::LogQuery;
-use weft_worker::runtime::LogStream;
-use weft_worker::runtime::Runtime;
-use weft_worker::runtime::Tail;
+use weft_worker::runtime::{LogQuery, LogStream, Runtime, Tail};
 
 #[tokio::test]
 async fn lines_carry_time_and_stream() {
@@ -15,17 +12,8 @@ async fn lines_carry_time_and_stream() {
     run(&runtime, launch).await;
     let lines = runtime.logs(task, LogQuery::default()).await.unwrap();
     let lines: Vec<_> = lines.map(Result::unwrap).collect().await;
-    let seen: Vec<_> = lines
-        .iter()
-        .map(|line| (line.stream, &line.bytes[..]))
-        .collect();
-    assert_eq!(
-        seen,
-        [
-            (LogStream::Stdout, &b"out"[..]),
-            (LogStream::Stderr, &b"err"[..])
-        ]
-    );
+    let seen: Vec<_> = lines.iter().map(|line| (line.stream, &line.bytes[..])).collect();
+    assert_eq!(seen, [(LogStream::Stdout, &b"out"[..]), (LogStream::Stderr, &b"err"[..])]);
     assert!(before <= lines[0].time && lines[0].time < lines[1].time && lines[1].time <= now());
 }
 
@@ -38,11 +26,7 @@ async fn followed_lines_come_as_they_are_written_and_end_with_the_task() {
     let task = launch.id;
     start(&runtime, launch).await;
     wait_for_output(&runtime, task, "c\n").await;
-    let query = LogQuery {
-        tail: Tail::Last(2),
-        follow: true,
-        since: None,
-    };
+    let query = LogQuery { tail: Tail::Last(2), follow: true, since: None };
     let mut lines = runtime.logs(task, query).await.unwrap();
     let mut seen = Vec::new();
     for _ in 0..2 {
@@ -72,17 +56,7 @@ async fn a_flood_of_output_is_kept_to_its_last_part() {
         .collect();
     assert_eq!(sizes.len(), 3);
     assert!(sizes.iter().sum::<u64>() < 31 << 20, "{sizes:?}");
-    let query = LogQuery {
-        tail: Tail::Last(1),
-        ..LogQuery::default()
-    };
-    let last = runtime
-        .logs(task, query)
-        .await
-        .unwrap()
-        .next()
-        .await
-        .unwrap()
-        .unwrap();
+    let query = LogQuery { tail: Tail::Last(1), ..LogQuery::default() };
+    let last = runtime.logs(task, query).await.unwrap().next().await.unwrap().unwrap();
     assert!(last.bytes.starts_with(b"line 00500000"), "{last:?}");
 }

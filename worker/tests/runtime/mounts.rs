@@ -1,29 +1,19 @@
 use crate::support::*;
-use nix::sys::resource::Resource;
-use nix::sys::resource::getrlimit;
-use nix::sys::resource::setrlimit;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use weft_proto::object::Data;
-use weft_worker::runtime::Bind;
-use weft_worker::runtime::ExitReason;
-use weft_worker::runtime::LaunchOptions;
-use weft_worker::runtime::Origin;
-use weft_worker::runtime::TaskFile;
-use weft_worker::runtime::TaskLaunch;
-use weft_worker::runtime::Tmpfs;
-use weft_worker::runtime::Ulimit;
+use weft_worker::runtime::{
+    Bind, ExitReason, LaunchOptions, Origin, TaskFile, TaskLaunch, Tmpfs, Ulimit,
+};
 
 fn host_dir(source: &Path, target: &str, create: bool) -> Bind {
     Bind {
         source: source.to_owned(),
         target: target.into(),
         read_only: false,
-        origin: Origin::Host {
-            create,
-            follow: false,
-        },
+        origin: Origin::Host { create, follow: false },
     }
 }
 
@@ -47,10 +37,7 @@ async fn a_missing_directory_is_named_and_a_task_starts_once_it_is_there() {
     let ExitReason::NotStarted(why) = &exit.reason else {
         panic!("{exit:?}");
     };
-    assert!(
-        why.contains(&format!("{} does not exist on this node", data.display())),
-        "{why}"
-    );
+    assert!(why.contains(&format!("{} does not exist on this node", data.display())), "{why}");
     let (exit, output) = run(&runtime, try_it(true)).await;
     assert!(exit.is_success(), "{output}");
     assert_eq!(fs::read_to_string(data.join("file")).unwrap(), "kept\n");
@@ -101,10 +88,7 @@ async fn a_volume_begins_with_what_is_there_and_outlives_its_tasks() {
         source: bench.state.path().join("volumes").join(name).join("data"),
         target: target.into(),
         read_only: false,
-        origin: Origin::Volume {
-            copy,
-            subpath: "".into(),
-        },
+        origin: Origin::Volume { copy, subpath: "".into() },
     };
     let as_user = |script: &str, mounts| TaskLaunch {
         user: Some("www-data".to_owned()),
@@ -154,10 +138,7 @@ async fn a_user_that_only_the_tasks_own_list_has_runs_it() {
         mode: 0o444,
         data: Data::new(passwd.as_bytes().to_vec()),
     };
-    let given = TaskLaunch {
-        files: vec![config],
-        ..launch()
-    };
+    let given = TaskLaunch { files: vec![config], ..launch() };
     for launch in [mounted, given] {
         let (exit, output) = run(&runtime, launch).await;
         assert_eq!(output, "4711\n4712\n/srv/planner\n4711\n", "{exit:?}");
@@ -180,21 +161,12 @@ async fn a_tmpfs_has_its_size_and_mode_also_inside_another_mount() {
         mode: 0o700,
         read_only: false,
     };
-    let options = LaunchOptions {
-        tmpfs: vec![tmpfs("/data/cache")],
-        ..LaunchOptions::default()
-    };
+    let options = LaunchOptions { tmpfs: vec![tmpfs("/data/cache")], ..LaunchOptions::default() };
     let script = "stat -c '%a %T' -f /data/cache; stat -c %a /data/cache; \
                   head -c 2M /dev/zero > /data/cache/x || echo full";
-    let launch = with_mounts(
-        bench.shell(script),
-        vec![host_dir(home.path(), "/data", false)],
-    );
+    let launch = with_mounts(bench.shell(script), vec![host_dir(home.path(), "/data", false)]);
     let (_, output) = run(&runtime, with_options(launch, options)).await;
-    assert!(
-        output.contains("tmpfs\n700\n") && output.contains("full\n"),
-        "{output}"
-    );
+    assert!(output.contains("tmpfs\n700\n") && output.contains("full\n"), "{output}");
     assert_eq!(fs::read_dir(home.path().join("cache")).unwrap().count(), 0);
 }
 
@@ -203,16 +175,10 @@ async fn a_read_only_root_leaves_only_mounts_and_memory_writable() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let home = tempfile::tempdir_in("/var/tmp").unwrap();
-    let options = LaunchOptions {
-        read_only: true,
-        ..LaunchOptions::default()
-    };
+    let options = LaunchOptions { read_only: true, ..LaunchOptions::default() };
     let script = "for d in / /etc /usr /var/lib /root /tmp /run /dev/shm /data; do \
                   touch $d/x 2>/dev/null && echo $d; done";
-    let launch = with_mounts(
-        bench.shell(script),
-        vec![host_dir(home.path(), "/data", false)],
-    );
+    let launch = with_mounts(bench.shell(script), vec![host_dir(home.path(), "/data", false)]);
     let (_, output) = run(&runtime, with_options(launch, options)).await;
     assert_eq!(output, "/tmp\n/run\n/dev/shm\n/data\n");
 }
@@ -221,10 +187,7 @@ async fn a_read_only_root_leaves_only_mounts_and_memory_writable() {
 async fn a_disk_of_its_own_has_its_size_and_is_not_memory() {
     let bench = Bench::new();
     let runtime = bench.open().await;
-    let options = LaunchOptions {
-        disk_bytes: Some(3 << 30),
-        ..LaunchOptions::default()
-    };
+    let options = LaunchOptions { disk_bytes: Some(3 << 30), ..LaunchOptions::default() };
     let script = "df -B1M --output=size /var/lib /tmp | tail -n2; \
                   head -c 100M /dev/zero > /var/lib/big && head -c 100M /dev/zero > /tmp/big";
     let mut launch = with_options(bench.shell(script), options);
@@ -232,17 +195,12 @@ async fn a_disk_of_its_own_has_its_size_and_is_not_memory() {
     let task = launch.id;
     let (exit, output) = run(&runtime, launch).await;
     assert!(exit.is_success(), "{exit:?} {output}");
-    let sizes: Vec<u64> = output
-        .lines()
-        .map(|line| line.trim().parse().unwrap())
-        .collect();
+    let sizes: Vec<u64> = output.lines().map(|line| line.trim().parse().unwrap()).collect();
     assert!(
         sizes.len() == 2 && sizes.iter().all(|size| (2_800..3_100).contains(size)),
         "{sizes:?}"
     );
-    weft_worker::runtime::Runtime::remove(&runtime, task)
-        .await
-        .unwrap();
+    weft_worker::runtime::Runtime::remove(&runtime, task).await.unwrap();
     assert!(!bench.tasks_dir().join(task.as_str()).exists());
 }
 
@@ -252,10 +210,7 @@ async fn groups_capabilities_limits_and_kernel_parameters_are_as_asked() {
     let runtime = bench.open().await;
     let netns = NetNs::new();
     let words = |words: &[&str]| words.iter().map(|&word| word.to_owned()).collect();
-    let limit = |soft, hard| Ulimit {
-        soft: Some(soft),
-        hard: Some(hard),
-    };
+    let limit = |soft, hard| Ulimit { soft: Some(soft), hard: Some(hard) };
     let options = LaunchOptions {
         groups: words(&["adm", "4242"]),
         cap_add: words(&["NET_ADMIN"]),

@@ -1,8 +1,7 @@
 use crate::support::*;
 use std::process::Command;
 use std::time::Duration;
-use weft_worker::runtime::Runtime;
-use weft_worker::runtime::TaskLaunch;
+use weft_worker::runtime::{Runtime, TaskLaunch};
 
 #[tokio::test]
 async fn three_unmodified_nginx_run_side_by_side() {
@@ -24,16 +23,9 @@ async fn three_unmodified_nginx_run_side_by_side() {
         let answer = wait("nginx answers", || netns.curl("http://127.0.0.1/me.txt")).await;
         assert_eq!(answer, format!("nginx-{n}\n"));
         // 3 is QUIT, nginx's own graceful stop.
-        let policy = weft_worker::runtime::StopPolicy {
-            signal: 3,
-            grace: Duration::from_secs(10),
-        };
+        let policy = weft_worker::runtime::StopPolicy { signal: 3, grace: Duration::from_secs(10) };
         let ended = runtime.stop(*task, policy).await.unwrap();
-        assert!(
-            ended.exit().unwrap().is_success(),
-            "{ended:?} {}",
-            output(&runtime, *task).await
-        );
+        assert!(ended.exit().unwrap().is_success(), "{ended:?} {}", output(&runtime, *task).await);
     }
 }
 
@@ -42,10 +34,7 @@ async fn unmodified_redis_serves_and_stops_gracefully() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let netns = NetNs::new();
-    let launch = TaskLaunch {
-        netns: Some(netns.path()),
-        ..bench.launch(&["redis-server"])
-    };
+    let launch = TaskLaunch { netns: Some(netns.path()), ..bench.launch(&["redis-server"]) };
     let task = launch.id;
     start(&runtime, launch).await;
     wait_for_output(&runtime, task, "Ready to accept connections").await;

@@ -1,36 +1,21 @@
 //! A runtime of its own for each test, and nothing left of it afterwards.
 
 use futures::StreamExt;
-use nix::mount::MntFlags;
-use nix::mount::MsFlags;
-use nix::mount::mount;
-use nix::mount::umount2;
-use nix::sched::CloneFlags;
-use nix::sched::unshare;
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::sched::{CloneFlags, unshare};
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::ErrorKind;
-use std::io::Write;
-use std::path::Path;
-use std::path::PathBuf;
+use std::io::{ErrorKind, Write};
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
-use std::time::SystemTime;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant, SystemTime};
 use weft_proto::TaskId;
-use weft_worker::runtime::Exit;
-use weft_worker::runtime::ExitReason;
-use weft_worker::runtime::LogQuery;
-use weft_worker::runtime::ProcessRuntime;
-use weft_worker::runtime::ProcessRuntimeConfig;
-use weft_worker::runtime::Runtime;
-use weft_worker::runtime::StopPolicy;
-use weft_worker::runtime::TaskLaunch;
-use weft_worker::runtime::TaskObservation;
-use weft_worker::runtime::cgroup::Cgroups;
-use weft_worker::runtime::cgroup::Group;
+use weft_worker::runtime::cgroup::{Cgroups, Group};
+use weft_worker::runtime::{
+    Exit, ExitReason, LogQuery, ProcessRuntime, ProcessRuntimeConfig, Runtime, StopPolicy,
+    TaskLaunch, TaskObservation,
+};
 
 /// Nothing here takes this long unless it is broken.
 pub(crate) const CEILING: Duration = Duration::from_secs(20);
@@ -39,17 +24,10 @@ static COUNTER: AtomicU32 = AtomicU32::new(0);
 
 /// Unique on this machine.
 pub(crate) fn unique() -> String {
-    format!(
-        "{}-{}",
-        std::process::id(),
-        COUNTER.fetch_add(1, Ordering::Relaxed)
-    )
+    format!("{}-{}", std::process::id(), COUNTER.fetch_add(1, Ordering::Relaxed))
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the clock of these tests is the real one"
-)]
+#[expect(clippy::disallowed_methods, reason = "the clock of these tests is the real one")]
 pub(crate) fn now() -> SystemTime {
     SystemTime::now()
 }
@@ -70,10 +48,7 @@ impl Bench {
             disk: None,
             launch_records_dir: None,
             // Not below /tmp: that is another file system inside tasks anyway.
-            state: tempfile::Builder::new()
-                .prefix("weft-rt-")
-                .tempdir_in("/var/tmp")
-                .unwrap(),
+            state: tempfile::Builder::new().prefix("weft-rt-").tempdir_in("/var/tmp").unwrap(),
             cgroup_base: format!("weft-test-{}", unique()),
         }
     }
@@ -127,16 +102,8 @@ impl Drop for Bench {
         let Ok(cgroups) = Cgroups::detect(&self.cgroup_base) else {
             return;
         };
-        for entry in fs::read_dir(self.tasks_dir())
-            .into_iter()
-            .flatten()
-            .flatten()
-        {
-            if let Some(task) = entry
-                .file_name()
-                .to_str()
-                .and_then(|name| name.parse().ok())
-            {
+        for entry in fs::read_dir(self.tasks_dir()).into_iter().flatten().flatten() {
+            if let Some(task) = entry.file_name().to_str().and_then(|name| name.parse().ok()) {
                 let _ = cgroups.remove(Group::Task(task));
             }
         }
@@ -210,10 +177,7 @@ pub(crate) async fn exit(runtime: &ProcessRuntime, task: TaskId) -> Exit {
 pub(crate) async fn output(runtime: &ProcessRuntime, task: TaskId) -> String {
     let lines = runtime.logs(task, LogQuery::default()).await.unwrap();
     let lines: Vec<_> = lines.map(|line| line.unwrap().bytes).collect().await;
-    lines
-        .iter()
-        .map(|line| format!("{}\n", String::from_utf8_lossy(line)))
-        .collect()
+    lines.iter().map(|line| format!("{}\n", String::from_utf8_lossy(line))).collect()
 }
 
 /// Polls a condition, without luck: it either comes or the test fails.
@@ -265,10 +229,7 @@ pub(crate) fn term(grace: Duration) -> StopPolicy {
 }
 
 pub(crate) fn env(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
-    pairs
-        .iter()
-        .map(|&(key, value)| (key.to_owned(), value.to_owned()))
-        .collect()
+    pairs.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 /// A network namespace with a loopback that is up.
@@ -279,9 +240,7 @@ pub(crate) struct NetNs {
 
 impl NetNs {
     pub(crate) fn new() -> Self {
-        let netns = Self {
-            name: format!("weft-rt-{}", unique()),
-        };
+        let netns = Self { name: format!("weft-rt-{}", unique()) };
         ip(&["netns", "add", &netns.name]);
         ip(&["-n", &netns.name, "link", "set", "lo", "up"]);
         netns
@@ -297,25 +256,18 @@ impl NetNs {
             .args(["netns", "exec", &self.name, "curl", "-sf", "-m", "2", url])
             .output()
             .unwrap();
-        out.status
-            .success()
-            .then(|| String::from_utf8_lossy(&out.stdout).into_owned())
+        out.status.success().then(|| String::from_utf8_lossy(&out.stdout).into_owned())
     }
 }
 
 impl Drop for NetNs {
     fn drop(&mut self) {
-        let _ = Command::new("ip")
-            .args(["netns", "del", &self.name])
-            .status();
+        let _ = Command::new("ip").args(["netns", "del", &self.name]).status();
     }
 }
 
 fn ip(args: &[&str]) {
-    assert!(
-        Command::new("ip").args(args).status().unwrap().success(),
-        "ip {args:?}"
-    );
+    assert!(Command::new("ip").args(args).status().unwrap().success(), "ip {args:?}");
 }
 
 /// Directories of a group in all hierarchies of this machine.

@@ -1,18 +1,13 @@
 //! Opens `/dev/net/tun`, the file from which TUN devices are created.
 
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::{fs, io};
 
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
-use nix::sys::stat::Mode;
-use nix::sys::stat::SFlag;
-use nix::sys::stat::makedev;
-use nix::sys::stat::mknod;
+use nix::sys::stat::{Mode, SFlag, makedev, mknod};
 
 const NODE: &str = "/dev/net/tun";
 

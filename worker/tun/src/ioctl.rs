@@ -1,12 +1,8 @@
 //! Wraps the ioctls that turn a file of `/dev/net/tun` into a device (`linux/if_tun.h`).
-#![expect(
-    unsafe_code,
-    reason = "nix knows how to make ioctls, and not which of them are sound"
-)]
+#![expect(unsafe_code, reason = "nix knows how to make ioctls, and not which of them are sound")]
 
 use std::io;
-use std::os::fd::AsRawFd;
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsRawFd, BorrowedFd};
 
 use nix::libc;
 

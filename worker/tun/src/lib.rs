@@ -10,10 +10,8 @@ mod ioctl;
 
 use std::fs::File;
 use std::io;
-use std::io::Read;
-use std::io::Write;
-use std::os::fd::AsFd;
-use std::os::fd::BorrowedFd;
+use std::io::{Read, Write};
+use std::os::fd::{AsFd, BorrowedFd};
 
 /// TUN device, removed with its last handle. Calls never block.
 #[derive(Debug)]

@@ -2,12 +2,9 @@
 #![forbid(unsafe_code)]
 
 use std::io::ErrorKind;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use weft_kernel::netlink::AddressOptions;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Netlink;
+use weft_kernel::netlink::{AddressOptions, IfName, Netlink};
 use weft_kernel::netns::Netns;
 use weft_tun::Tun;
 
@@ -19,9 +16,7 @@ const OTHER: [u8; 4] = [192, 0, 2, 2];
 
 /// Internet checksum (RFC 1071).
 fn checksum(bytes: &[u8]) -> [u8; 2] {
-    let words = bytes
-        .chunks(2)
-        .map(|pair| u32::from(pair[0]) << 8 | u32::from(pair[1]));
+    let words = bytes.chunks(2).map(|pair| u32::from(pair[0]) << 8 | u32::from(pair[1]));
     let sum: u32 = words.sum();
     let folded = (sum & 0xffff) + (sum >> 16);
     let folded = (folded & 0xffff) + (folded >> 16);
@@ -54,10 +49,7 @@ async fn the_kernel_answers_what_is_sent_to_it_once_the_device_is_up() {
 
     let netlink = Netlink::open(&netns).unwrap();
     let device = netlink.device(&IfName::new("tun7").unwrap()).await.unwrap();
-    device
-        .add_address("192.0.2.1/24".parse().unwrap(), AddressOptions::default())
-        .await
-        .unwrap();
+    device.add_address("192.0.2.1/24".parse().unwrap(), AddressOptions::default()).await.unwrap();
     device.set_up().await.unwrap();
     tun.send(&echo()).unwrap();
     let (mut packet, asked) = ([0; 1500], Instant::now());

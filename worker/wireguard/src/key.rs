@@ -1,7 +1,6 @@
 //! Defines WireGuard keys. Secret ones are wiped from memory when dropped.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use zeroize::Zeroizing;
 

@@ -1,13 +1,9 @@
 //! Defines the desired configuration of a WireGuard device.
 
-use crate::key::PublicKey;
-use crate::key::Secret;
-use serde::Deserialize;
-use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use crate::key::{PublicKey, Secret};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 
 /// The complete configuration of a device: peers that are not in it are removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,10 +1,7 @@
 //! Turns a watch stream into events, across reconnects. Pure.
 
 use crate::render::event;
-use crate::render::event::Action;
-use crate::render::event::EventRow;
-use crate::render::event::Key;
-use crate::render::event::ObjectSnapshot;
+use crate::render::event::{Action, EventRow, Key, ObjectSnapshot};
 use std::collections::BTreeMap;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -42,10 +39,7 @@ pub(super) struct WatchState {
 impl WatchState {
     /// Starts after a revision; 0 starts with the current state.
     pub(super) fn new(since: u64) -> Self {
-        WatchState {
-            seen_revision: since,
-            ..WatchState::default()
-        }
+        WatchState { seen_revision: since, ..WatchState::default() }
     }
 
     /// Revision up to which everything has been seen.
@@ -63,8 +57,7 @@ impl WatchState {
         match event.kind {
             Some(Kind::Snapshot(portion)) => {
                 let seen = portion.objects.into_iter().filter_map(event::snapshot);
-                self.coming
-                    .extend(seen.map(|seen| (seen.key.clone(), seen)));
+                self.coming.extend(seen.map(|seen| (seen.key.clone(), seen)));
                 if portion.last {
                     self.objects = std::mem::take(&mut self.coming);
                     self.seen_revision = portion.revision;
@@ -74,10 +67,7 @@ impl WatchState {
             Some(Kind::Change(change)) => self.change(change).map(WatchUpdate::Rows),
             Some(Kind::Resync(resync)) => {
                 self.interrupted();
-                Ok(WatchUpdate::Missed {
-                    since: self.seen_revision,
-                    reason: resync.reason,
-                })
+                Ok(WatchUpdate::Missed { since: self.seen_revision, reason: resync.reason })
             }
             Some(Kind::Progress(progress)) => {
                 self.seen_revision = self.seen_revision.max(progress.revision);
@@ -94,10 +84,7 @@ impl WatchState {
             return Ok(Vec::new());
         }
         if change.previous > self.seen_revision {
-            return Err(MissingEvents {
-                seen_revision: self.seen_revision,
-                next: change.revision,
-            });
+            return Err(MissingEvents { seen_revision: self.seen_revision, next: change.revision });
         }
         self.seen_revision = change.revision;
         let at = Timestamp::from_millis(change.at_ms);
@@ -117,11 +104,7 @@ impl WatchState {
     fn put(&mut self, revision: u64, at: Timestamp, object: wire::Object) -> Option<EventRow> {
         let seen = event::snapshot(object)?;
         let old = self.objects.insert(seen.key.clone(), seen.clone());
-        let action = if old.is_none() && seen.new {
-            Action::Create
-        } else {
-            Action::Update
-        };
+        let action = if old.is_none() && seen.new { Action::Create } else { Action::Update };
         Some(EventRow {
             revision,
             at,
@@ -162,29 +145,17 @@ mod tests {
         let kind = wire::object::Kind::Service(service);
         let object = wire::Object { kind: Some(kind) };
         let kind = StepKind::Put(object);
-        wire::WatchStep {
-            kind: Some(kind),
-            before: None,
-        }
+        wire::WatchStep { kind: Some(kind), before: None }
     }
 
     fn service(version: u64, created: i64, updated: i64, replicas: u32) -> wire::Service {
         let mut service = wire::Service::from(&test_objects::service(replicas));
-        service.meta = Some(wire::Meta {
-            version,
-            created_at_ms: created,
-            updated_at_ms: updated,
-        });
+        service.meta = Some(wire::Meta { version, created_at_ms: created, updated_at_ms: updated });
         service
     }
 
     fn change(previous: u64, revision: u64, steps: Vec<wire::WatchStep>) -> wire::WatchEvent {
-        let change = wire::WatchChange {
-            revision,
-            previous,
-            at_ms: 7,
-            steps,
-        };
+        let change = wire::WatchChange { revision, previous, at_ms: 7, steps };
         let kind = Kind::Change(change);
         wire::WatchEvent { kind: Some(kind) }
     }
@@ -204,9 +175,8 @@ mod tests {
         let changed = rows(state.take(change(5, 6, vec![put(service(6, 1, 9, 5))])));
         assert_eq!(changed[0].action, Action::Update);
         assert_eq!(changed[0].changes.len(), 1, "{changed:?}");
-        let key = wire::ObjectKey {
-            kind: Some(wire::object_key::Kind::Service(changed[0].id.clone())),
-        };
+        let key =
+            wire::ObjectKey { kind: Some(wire::object_key::Kind::Service(changed[0].id.clone())) };
         let step = wire::WatchStep {
             kind: Some(StepKind::Deleted(wire::WatchDeleted {
                 key: Some(key),
@@ -215,10 +185,7 @@ mod tests {
             before: None,
         };
         let removed = rows(state.take(change(6, 7, vec![step])));
-        assert_eq!(
-            (removed[0].action, removed[0].name.as_str()),
-            (Action::Remove, "web")
-        );
+        assert_eq!((removed[0].action, removed[0].name.as_str()), (Action::Remove, "web"));
         assert_eq!(state.seen_revision(), 7);
     }
 
@@ -243,13 +210,7 @@ mod tests {
         assert_eq!(rows(state.take(again())).len(), 1);
         assert_eq!(rows(state.take(again())), []);
         let gap = state.take(change(6, 7, vec![put(service(7, 1, 1, 3))]));
-        assert_eq!(
-            gap,
-            Err(MissingEvents {
-                seen_revision: 5,
-                next: 7
-            })
-        );
+        assert_eq!(gap, Err(MissingEvents { seen_revision: 5, next: 7 }));
         assert_eq!(state.seen_revision(), 5);
     }
 }

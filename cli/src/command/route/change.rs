@@ -4,10 +4,9 @@ use crate::client::Control;
 use crate::command::cli_context::CliContext;
 use crate::command::output;
 use crate::command::service::create::print_warnings;
-use crate::command::service::fetch;
 use crate::command::service::repeat::until_current;
-use crate::command::service::wait;
 use crate::command::service::wait::WaitArgs;
+use crate::command::service::{fetch, wait};
 use crate::command::value::label::Label;
 use anyhow::anyhow;
 use clap::Args;
@@ -92,9 +91,7 @@ fn described(args: &CreateArgs) -> Labels {
     let others = args.opt.iter();
     let others = others.map(|label| (label.key.clone(), label.value.clone()));
     let prefix = prefix(args.name.as_deref());
-    { settings.chain(others) }
-        .map(|(key, value)| (format!("{prefix}{key}"), value))
-        .collect()
+    { settings.chain(others) }.map(|(key, value)| (format!("{prefix}{key}"), value)).collect()
 }
 
 /// Checks whether a label belongs to a route of the service. `names`: those of its named routes.
@@ -160,9 +157,7 @@ pub(super) async fn create(context: &CliContext, args: &CreateArgs) -> anyhow::R
     let routes = crate::render::route::read(&service).routes.into_iter();
     let name = args.name.as_deref().unwrap_or_default();
     let new = routes.filter(|route| route.dialect == Dialect::Weft && route.name == name);
-    let lines: Vec<String> = new
-        .map(|route| route.line(service.spec.name.as_str()))
-        .collect();
+    let lines: Vec<String> = new.map(|route| route.line(service.spec.name.as_str())).collect();
     match lines.is_empty() {
         true => output::text(&format!("{}: {prefix}* was set", service.spec.name)),
         false => output::text(&lines.join("\n")),
@@ -236,9 +231,7 @@ mod tests {
 
     fn labels(pairs: &[(&str, &str)]) -> Labels {
         let pairs = pairs.iter();
-        pairs
-            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-            .collect()
+        pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
     #[test]
@@ -254,14 +247,7 @@ mod tests {
         assert_eq!(one, labels(&expected));
         let again = added(&one, &only, &[]).unwrap_err();
         assert!(again.contains("--name"), "{again}");
-        let options = [
-            "--name",
-            "api",
-            "--host",
-            "a.example",
-            "--opt",
-            "sticky=true",
-        ];
+        let options = ["--name", "api", "--host", "a.example", "--opt", "sticky=true"];
         let named = parsed(&options);
         let two = added(&tier, &named, &[]).unwrap();
         let names = ["api".to_owned()];
@@ -274,11 +260,7 @@ mod tests {
         assert_eq!(removed(&one, None, &[]), Ok(tier.clone()));
         assert_eq!(removed(&two, Some("api"), &names), Ok(tier.clone()));
         assert!(removed(&two, None, &names).unwrap_err().contains("api"));
-        assert!(
-            removed(&two, Some("x"), &names)
-                .unwrap_err()
-                .contains("api")
-        );
+        assert!(removed(&two, Some("x"), &names).unwrap_err().contains("api"));
         assert!(removed(&tier, None, &[]).is_err());
         let foreign = labels(&[("com.docker.lb.hosts", "a.example")]);
         let refused = removed(&foreign, None, &[]).unwrap_err();

@@ -4,27 +4,20 @@ use crate::command::cli_context::CliContext;
 use crate::command::output;
 use crate::command::output::Format;
 use crate::command::service::fetch;
-use crate::render::route;
-use crate::render::route_explained;
+use crate::render::{route, route_explained};
 use anyhow::anyhow;
 use clap::Args;
-use http::HeaderMap;
-use http::HeaderName;
-use http::HeaderValue;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use std::net::{IpAddr, Ipv4Addr};
 use std::process::ExitCode;
 use std::str::FromStr;
 use weft_proto::object::Service;
-use weft_routes::Entry;
-use weft_routes::Target;
+use weft_routes::{Entry, Target};
 
 /// Options of `weft route explain`.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Exit status 1: no route takes the request.\nExample: weft route explain \
-                  https://app.example.com/api --header 'X-Version: 2'"
-)]
+#[command(after_help = "Exit status 1: no route takes the request.\nExample: weft route explain \
+                  https://app.example.com/api --header 'X-Version: 2'")]
 pub(crate) struct ExplainArgs {
     /// Address of the request
     #[arg(value_name = "URL")]
@@ -88,9 +81,8 @@ pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Res
     let (tasks, nodes, _) = fetch::tasks_and_nodes(&client, "").await?;
     let entries = entries(&services, args.service_cluster.as_deref());
     let headers = args.header.iter();
-    let headers: HeaderMap = headers
-        .map(|Header(name, value)| (name.clone(), value.clone()))
-        .collect();
+    let headers: HeaderMap =
+        headers.map(|Header(name, value)| (name.clone(), value.clone())).collect();
     let method = args.method.to_ascii_uppercase();
     let request = target.request(&method, &headers, args.from);
     let found = weft_routes::explain(&entries, &request);
@@ -123,10 +115,7 @@ mod tests {
     #[test]
     fn a_header_has_a_name_and_a_value() {
         let header: Header = "X-Version:  2".parse().unwrap();
-        assert_eq!(
-            (header.0.as_str(), header.1.as_bytes()),
-            ("x-version", &b"2"[..])
-        );
+        assert_eq!((header.0.as_str(), header.1.as_bytes()), ("x-version", &b"2"[..]));
         for wrong in ["X-Version", ": 2", "a b: 2"] {
             assert!(wrong.parse::<Header>().is_err(), "{wrong}");
         }

@@ -2,17 +2,14 @@
 
 use crate::command::output;
 use crate::command::output::Format;
-use crate::command::stack::ANY_STACK;
-use crate::command::stack::files;
 use crate::command::stack::files::FileArgs;
+use crate::command::stack::{ANY_STACK, files};
 use crate::render::table;
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use weft_proto::wire;
 use weft_routes::Route;
 
@@ -84,10 +81,7 @@ fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> a
             let others = known.iter();
             let others = others.map(|(name, routes)| (name.as_str(), routes.as_slice()));
             let conflict = weft_routes::conflict(std::slice::from_ref(route), others);
-            rows.push(row(
-                Some(route),
-                conflict.map(|conflict| conflict.to_string()),
-            ));
+            rows.push(row(Some(route), conflict.map(|conflict| conflict.to_string())));
         }
         let problems = reading.problems.iter();
         rows.extend(problems.map(|problem| row(None, Some(problem.to_string()))));
@@ -135,12 +129,7 @@ fn text(rows: &[CheckedRoute]) -> String {
     }
     let or_none = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
     let line = |row: &CheckedRoute| {
-        [
-            row.file.clone(),
-            row.service.clone(),
-            or_none(&row.route),
-            or_none(&row.problem),
-        ]
+        [row.file.clone(), row.service.clone(), or_none(&row.route), or_none(&row.problem)]
     };
     let header = ["FILE", "SERVICE", "ROUTE", "PROBLEM"];
     table::table(header, rows.iter().map(line))
@@ -198,10 +187,7 @@ mod tests {
         assert_eq!(route, Some("http://api.example.com -> api:9000"));
         let clash = [of("web"), of("old")].map(|row| row.problem.clone());
         let clash = clash.into_iter().flatten().collect::<String>();
-        assert!(
-            clash.contains("shop.example.com belongs to service"),
-            "{clash}"
-        );
+        assert!(clash.contains("shop.example.com belongs to service"), "{clash}");
         let problem = of("mislaid").problem.as_deref().unwrap();
         assert!(problem.contains("move it to deploy.labels"), "{problem}");
         let problem = of("wrong").problem.as_deref().unwrap();

@@ -1,15 +1,12 @@
 //! `weft route ls`.
 
 use crate::command::cli_context::CliContext;
-use crate::command::filter::Fact;
-use crate::command::filter::FilterKey;
-use crate::command::output::ListArgs;
-use crate::command::output::Row;
+use crate::command::filter::{Fact, FilterKey};
+use crate::command::output::{ListArgs, Row};
 use crate::command::row_format::ShownFields;
 use crate::command::service::fetch;
-use crate::render::route;
 use crate::render::route::RouteRow;
-use crate::render::route_certificate;
+use crate::render::{route, route_certificate};
 use weft_proto::object::Service;
 
 impl Row for RouteRow {

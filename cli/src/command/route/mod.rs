@@ -7,8 +7,7 @@ mod ls;
 
 pub(in crate::command) use explain::explain_url;
 
-use crate::client::Client;
-use crate::client::RequestError;
+use crate::client::{Client, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::output::ListArgs;
 use clap::Subcommand;
@@ -46,9 +45,7 @@ pub(super) async fn run(context: &CliContext, command: RouteCommand) -> anyhow::
 
 /// Fetches the settings of HTTP routing; `None` for people who are limited to a stack.
 async fn settings(client: &Client) -> anyhow::Result<Option<HttpSettings>> {
-    let request = wire::GetClusterRequest {
-        read: client.read_options(),
-    };
+    let request = wire::GetClusterRequest { read: client.read_options() };
     match client.control().get_cluster(request).await {
         Ok(answer) => {
             let settings = answer.into_inner().settings.unwrap_or_default();

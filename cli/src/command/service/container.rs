@@ -1,19 +1,15 @@
 //! Options of images and containers.
 
-use crate::command::service::list_changes::Warnings;
-use crate::command::service::list_changes::keep_order;
-use crate::command::value::amount;
+use crate::command::service::list_changes::{Warnings, keep_order};
 use crate::command::value::label::Label;
-use crate::command::value::mount;
+use crate::command::value::{amount, mount};
 use anyhow::bail;
-use clap::Args;
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 use std::net::IpAddr;
 use std::path::Path;
 use weft_proto::convert::capability_name;
-use weft_proto::defaults;
 use weft_proto::spec::ImageRef;
-use weft_proto::wire;
+use weft_proto::{defaults, wire};
 
 /// When nodes pull the image.
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -111,10 +107,8 @@ impl ContainerFlags {
         options.shm_bytes = self.shm_size.unwrap_or(options.shm_bytes);
         options.oom_score_adj = self.oom_score_adj.or(options.oom_score_adj);
         if let Some(name) = self.log_driver {
-            options.log_driver = (!name.is_empty()).then(|| wire::LogDriver {
-                name,
-                options: Vec::new(),
-            });
+            options.log_driver =
+                (!name.is_empty()).then(|| wire::LogDriver { name, options: Vec::new() });
         }
         if !self.log_opt.is_empty() {
             let Some(driver) = &mut options.log_driver else {
@@ -341,10 +335,8 @@ impl ContainerChanges {
             |entry, gone| entry.name == gone || host(gone).is_ok_and(|gone| *entry == gone),
             |old, new| old == new,
         );
-        let container_labels = (
-            labels(self.container_label_add),
-            self.container_label_rm.as_slice(),
-        );
+        let container_labels =
+            (labels(self.container_label_add), self.container_label_rm.as_slice());
         let kind = ("container label", &mut options.labels);
         list.change(kind, container_labels, has_key, by_key);
         let servers = self.dns_add.iter().map(ToString::to_string).collect();
@@ -388,8 +380,7 @@ impl ListChange<'_> {
     ) {
         let before = list.clone();
         for gone in gone {
-            self.warnings
-                .remove(list, kind, gone, |item| is(item, gone));
+            self.warnings.remove(list, kind, gone, |item| is(item, gone));
         }
         for item in added {
             match list.iter_mut().find(|old| same(old, &item)) {
@@ -447,11 +438,7 @@ fn ulimit(text: &str) -> Result<wire::Ulimit, String> {
     let (name, limits) = text.split_once('=').ok_or_else(wrong)?;
     let (soft, hard) = limits.split_once(':').unwrap_or((limits, limits));
     let number = |text: &str| text.parse::<i64>().map_err(|_| wrong());
-    Ok(wire::Ulimit {
-        name: name.to_owned(),
-        soft: number(soft)?,
-        hard: number(hard)?,
-    })
+    Ok(wire::Ulimit { name: name.to_owned(), soft: number(soft)?, hard: number(hard)? })
 }
 
 /// Parses `NAME:IP` as in Docker; IPv6 addresses contain colons themselves.
@@ -459,10 +446,7 @@ fn host(text: &str) -> Result<wire::ExtraHost, String> {
     let wrong = || "expected NAME:IP, e.g. db:192.0.2.7".to_owned();
     let (name, addr) = text.split_once([':', '=']).ok_or_else(wrong)?;
     let addr: IpAddr = addr.trim_matches(['[', ']']).parse().map_err(|_| wrong())?;
-    Ok(wire::ExtraHost {
-        name: name.to_owned(),
-        addr: addr.to_string(),
-    })
+    Ok(wire::ExtraHost { name: name.to_owned(), addr: addr.to_string() })
 }
 
 #[cfg(test)]

@@ -138,9 +138,5 @@ fn a_program_of_the_node_gives_way_to_an_image() {
     pinned.image.as_mut().unwrap().digest = "sha256:0".to_owned();
     let (next, _) = updated(pinned, "--image nginx:1.28");
     assert_eq!(next.command, ["-v"], "arguments stay");
-    assert_eq!(
-        next.image.unwrap().digest,
-        "",
-        "another image has another digest"
-    );
+    assert_eq!(next.image.unwrap().digest, "", "another image has another digest");
 }

@@ -3,35 +3,25 @@
 use crate::client::Control;
 use crate::command::cli_context::CliContext;
 use crate::command::output;
-use crate::command::service::container::ContainerChanges;
-use crate::command::service::container::ContainerLists;
+use crate::command::service::container::{ContainerChanges, ContainerLists};
 use crate::command::service::flags::ServiceFlags;
-use crate::command::service::image;
 use crate::command::service::list_changes::Warnings;
-use crate::command::service::vip_scheduler;
-use crate::command::service::wait;
 use crate::command::service::wait::WaitArgs;
-use crate::command::value::env;
+use crate::command::service::{image, vip_scheduler, wait};
 use crate::command::value::env::Lookup;
-use crate::command::value::file;
 use crate::command::value::file::FileArg;
 use crate::command::value::generic::GenericResource;
 use crate::command::value::label::Label;
-use crate::command::value::network;
-use crate::command::value::port;
 use crate::command::value::port::PublishedPort;
-use crate::config;
+use crate::command::value::{env, file, network, port};
 use crate::render::service as render;
-use crate::text_file;
+use crate::{config, text_file};
 use anyhow::Context as _;
-use clap::Args;
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 use std::path::PathBuf;
-use weft_proto::Name;
 use weft_proto::object::Service;
-use weft_proto::spec::Constraint;
-use weft_proto::spec::SpreadPreference;
-use weft_proto::wire;
+use weft_proto::spec::{Constraint, SpreadPreference};
+use weft_proto::{Name, wire};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -124,11 +114,7 @@ pub(crate) struct CreateArgs {
     wait: WaitArgs,
     /// Command to run in each task, with its arguments; with an image, its arguments only [default:
     /// the image's]
-    #[arg(
-        required_unless_present = "image",
-        trailing_var_arg = true,
-        value_name = "COMMAND"
-    )]
+    #[arg(required_unless_present = "image", trailing_var_arg = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
 
@@ -151,10 +137,8 @@ impl Mode {
             Mode::Replicated => spec.replicated = Some(wire::ReplicatedMode { replicas: 1 }),
             Mode::Global => spec.global = Some(wire::GlobalMode {}),
             Mode::ReplicatedJob => {
-                spec.replicated_job = Some(wire::ReplicatedJobMode {
-                    completions: 1,
-                    max_concurrent: 0,
-                });
+                spec.replicated_job =
+                    Some(wire::ReplicatedJobMode { completions: 1, max_concurrent: 0 });
             }
             Mode::GlobalJob => spec.global_job = Some(wire::GlobalJobMode {}),
         }
@@ -182,9 +166,7 @@ fn spec(
             runtime: wire::Runtime::Process.into(),
             env: env::merge(&entries, lookup).map_err(anyhow::Error::msg)?,
             networks: args.network,
-            files: { args.secret.into_iter().chain(args.config) }
-                .map(Into::into)
-                .collect(),
+            files: { args.secret.into_iter().chain(args.config) }.map(Into::into).collect(),
             constraints: args.constraint.iter().map(ToString::to_string).collect(),
             preferences: args.placement_pref.iter().map(preference).collect(),
             reserved_generic: args.generic_resource.into_iter().map(Into::into).collect(),
@@ -208,9 +190,7 @@ fn spec(
 
 /// Converts a placement preference to its API message.
 pub(super) fn preference(preference: &SpreadPreference) -> wire::SpreadPreference {
-    wire::SpreadPreference {
-        key: preference.key.clone(),
-    }
+    wire::SpreadPreference { key: preference.key.clone() }
 }
 
 /// Generates a service name with 32 random bits: short, and unlikely to collide.
@@ -228,10 +208,7 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
     }
     let client = context.connect().await?;
     image::share_login(context, &client, &spec, with_login).await?;
-    let request = wire::CreateServiceRequest {
-        spec: Some(spec),
-        request_id: context.request_id(),
-    };
+    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
     let create = |mut control: Control| {
         let request = request.clone();
         async move { control.create_service(request).await }

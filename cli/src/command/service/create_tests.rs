@@ -36,10 +36,7 @@ fn a_command_is_all_a_service_needs() {
     assert_eq!(domain.update, weft_proto::defaults::UPDATE);
     assert_eq!(domain.task.restart, weft_proto::defaults::RESTART);
     assert_eq!(domain.task.stop_grace, weft_proto::defaults::STOP_GRACE);
-    assert_eq!(
-        domain.task.stop_signal.as_deref(),
-        Some(weft_proto::defaults::STOP_SIGNAL)
-    );
+    assert_eq!(domain.task.stop_signal.as_deref(), Some(weft_proto::defaults::STOP_SIGNAL));
     assert_eq!(domain.task.limits, weft_proto::defaults::RESOURCES);
 }
 
@@ -60,10 +57,8 @@ fn every_flag_reaches_the_spec() {
     );
     let path = file.path().display().to_string();
     words.extend(["--env-file", &path, "--", "prog", "--name", "inner"]);
-    let label = |key: &str, value: &str| wire::Label {
-        key: key.to_owned(),
-        value: value.to_owned(),
-    };
+    let label =
+        |key: &str, value: &str| wire::Label { key: key.to_owned(), value: value.to_owned() };
     let port = |protocol: wire::Protocol, published, target| wire::Port {
         protocol: protocol.into(),
         target,
@@ -81,14 +76,8 @@ fn every_flag_reaches_the_spec() {
             working_dir: "/srv".to_owned(),
             user: "www-data:adm".to_owned(),
             hostname: "box".to_owned(),
-            limits: Some(wire::Resources {
-                nano_cpus: 500_000_000,
-                memory_bytes: 64 << 20,
-            }),
-            reservations: Some(wire::Resources {
-                nano_cpus: 250_000_000,
-                memory_bytes: 32 << 20,
-            }),
+            limits: Some(wire::Resources { nano_cpus: 500_000_000, memory_bytes: 64 << 20 }),
+            reservations: Some(wire::Resources { nano_cpus: 250_000_000, memory_bytes: 32 << 20 }),
             restart: Some(wire::RestartPolicy {
                 condition: wire::RestartCondition::OnFailure.into(),
                 delay_ms: 90_000,
@@ -143,10 +132,7 @@ fn bad_input_is_refused_with_what_is_wrong_and_what_to_write() {
         ("--bogus x", "--bogus"),
         ("--name my.web x", "invalid name"),
         ("--publish 99999:80 x", "1 to 65535"),
-        (
-            "--publish target=2,mode=host x",
-            "requires a published port",
-        ),
+        ("--publish target=2,mode=host x", "requires a published port"),
         ("--network alias=a x", "missing name"),
         ("--constraint node.role=worker x", "no operator"),
         ("--constraint node.colour==red x", "unknown constraint key"),
@@ -155,14 +141,8 @@ fn bad_input_is_refused_with_what_is_wrong_and_what_to_write() {
         ("--restart-delay 5 x", "e.g. 500ms, 5s"),
         ("--stop-signal SIGNOPE x", "expected a signal"),
         ("--mode everywhere x", "replicated-job"),
-        (
-            "--mode global --replicas 2 x",
-            "one task on every eligible node",
-        ),
-        (
-            "--max-concurrent 2 x",
-            "only be used with mode replicated-job",
-        ),
+        ("--mode global --replicas 2 x", "one task on every eligible node"),
+        ("--max-concurrent 2 x", "only be used with mode replicated-job"),
         ("--schedule tomorrow x", "30 4 * * *"),
         ("--placement-pref node.labels.zone x", "spread="),
         ("--generic-resource gpu x", "NAME=COUNT"),
@@ -186,10 +166,7 @@ fn modes_of_services_and_jobs_are_told_apart() {
     let job = spec("--mode replicated-job --replicas 8 --max-concurrent 2 x");
     assert_eq!(
         job.replicated_job,
-        Some(wire::ReplicatedJobMode {
-            completions: 8,
-            max_concurrent: 2
-        })
+        Some(wire::ReplicatedJobMode { completions: 8, max_concurrent: 2 })
     );
     let restart = job.task.unwrap().restart.unwrap();
     assert_eq!(
@@ -245,11 +222,8 @@ fn secrets_and_configs_reach_the_spec() {
     );
     let task = parsed(&words).unwrap().task.unwrap();
     assert_eq!(task.hostname, "{{.Task.Name}}");
-    let files: Vec<_> = task
-        .files
-        .iter()
-        .map(|f| (f.kind(), &*f.material_id, &*f.target, f.mode))
-        .collect();
+    let files: Vec<_> =
+        task.files.iter().map(|f| (f.kind(), &*f.material_id, &*f.target, f.mode)).collect();
     assert_eq!(
         files,
         [
@@ -258,10 +232,7 @@ fn secrets_and_configs_reach_the_spec() {
         ]
     );
     let refused = parsed(&split("--hostname {{.Nope}} prog")).unwrap_err();
-    assert!(
-        refused.contains("unknown placeholder {{.Nope}}"),
-        "{refused}"
-    );
+    assert!(refused.contains("unknown placeholder {{.Nope}}"), "{refused}");
 }
 
 #[test]

@@ -1,20 +1,13 @@
 //! Fetches services and tasks from a manager.
 
-use crate::client::Client;
-use crate::client::RequestError;
+use crate::client::{Client, RequestError};
 use crate::render::service::Counts;
 use crate::render::task;
-use crate::render::task::NodeNames;
-use crate::render::task::TaskRow;
+use crate::render::task::{NodeNames, TaskRow};
 use std::collections::BTreeSet;
 use tonic::Code;
-use weft_proto::NodeId;
-use weft_proto::object::AcmeCertificate;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::wire;
+use weft_proto::object::{AcmeCertificate, Node, NodeState, Service, Task};
+use weft_proto::{NodeId, wire};
 
 /// Fetches a service, or all with an empty target, with its task counts.
 pub(in crate::command) async fn services(
@@ -31,10 +24,8 @@ pub(in crate::command) async fn services_and_certificates(
     client: &Client,
     target: &str,
 ) -> anyhow::Result<ListedServices> {
-    let request = wire::ListServicesRequest {
-        target: target.to_owned(),
-        read: client.read_options(),
-    };
+    let request =
+        wire::ListServicesRequest { target: target.to_owned(), read: client.read_options() };
     let answer = client.control().list_services(request).await;
     let answer = answer.map_err(RequestError::from)?.into_inner();
     client.report_revision(answer.shown.as_ref());
@@ -68,10 +59,8 @@ pub(in crate::command) async fn service(
 /// Fetches the host names of nodes whose data plane does not know the service's current tasks yet.
 /// Empty if the manager does not know, or is too old to say.
 pub(super) async fn unprogrammed(client: &Client, target: &str) -> anyhow::Result<Vec<String>> {
-    let request = wire::GetProgrammedRequest {
-        service: target.to_owned(),
-        read: client.read_options(),
-    };
+    let request =
+        wire::GetProgrammedRequest { service: target.to_owned(), read: client.read_options() };
     match client.control().get_programmed(request).await {
         Ok(answer) => Ok(answer.into_inner().behind_hostnames),
         Err(status) if status.code() == Code::Unimplemented => Ok(Vec::new()),

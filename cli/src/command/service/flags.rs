@@ -2,18 +2,13 @@
 
 use crate::command::service::container::ContainerFlags;
 use crate::command::service::health::HealthFlags;
-use crate::command::service::update_flags::RollbackFlags;
-use crate::command::service::update_flags::UpdateFlags;
-use crate::command::value::amount;
-use crate::command::value::duration;
+use crate::command::service::update_flags::{RollbackFlags, UpdateFlags};
+use crate::command::value::{amount, duration};
 use anyhow::bail;
-use clap::Args;
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 use weft_proto::convert::signal_name;
-use weft_proto::defaults;
-use weft_proto::spec::Hostname;
-use weft_proto::spec::Schedule;
-use weft_proto::wire;
+use weft_proto::spec::{Hostname, Schedule};
+use weft_proto::{defaults, wire};
 
 /// Condition for restarting a task.
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -181,9 +176,7 @@ impl ServiceFlags {
             true => &defaults::JOB_RESTART,
             false => &defaults::RESTART,
         };
-        let restart = task
-            .restart
-            .get_or_insert_with(|| wire::RestartPolicy::from(default));
+        let restart = task.restart.get_or_insert_with(|| wire::RestartPolicy::from(default));
         let condition = self.restart_condition.map(|condition| match condition {
             RestartCondition::None => wire::RestartCondition::None.into(),
             RestartCondition::OnFailure => wire::RestartCondition::OnFailure.into(),

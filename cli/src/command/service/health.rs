@@ -3,9 +3,8 @@
 use crate::command::value::duration;
 use anyhow::bail;
 use clap::Args;
-use weft_proto::defaults;
 use weft_proto::spec::HealthCheck;
-use weft_proto::wire;
+use weft_proto::{defaults, wire};
 
 /// Health check of a service's tasks.
 #[derive(Debug, Default, Args)]
@@ -43,11 +42,7 @@ impl HealthFlags {
             task.health = image.then(|| (&HealthCheck::off()).into());
             return Ok(());
         }
-        let times = [
-            self.health_interval,
-            self.health_timeout,
-            self.health_start_period,
-        ];
+        let times = [self.health_interval, self.health_timeout, self.health_start_period];
         let said = times.iter().any(Option::is_some) || self.health_retries.is_some();
         if self.health_cmd.is_some() || (image && said) {
             task.health.get_or_insert_with(|| wire::HealthCheck {

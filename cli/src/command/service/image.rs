@@ -5,8 +5,7 @@ use crate::client::Client;
 use crate::command::cli_context::CliContext;
 use crate::command::registry;
 use anyhow::Context as _;
-use weft_proto::spec::Image;
-use weft_proto::spec::PullPolicy;
+use weft_proto::spec::{Image, PullPolicy};
 use weft_proto::wire;
 
 /// Gives the cluster the user's login at the registry of a service's image, if `asked`.

@@ -53,9 +53,7 @@ pub(super) async fn run(context: &CliContext, args: &InspectArgs) -> anyhow::Res
         return missing;
     }
     let networks = network::fetch(&client, "").await?;
-    let networks = { networks.into_iter() }
-        .map(|network| (network.id, network))
-        .collect();
+    let networks = { networks.into_iter() }.map(|network| (network.id, network)).collect();
     let now = context.now();
     let shown = services.iter().map(|(service, counts)| Shown {
         service,

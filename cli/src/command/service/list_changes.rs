@@ -1,22 +1,17 @@
 //! Changes the lists of a service: its ports, networks, variables, files, labels and placement.
 
 use crate::command::service::create::preference;
-use crate::command::value::env;
 use crate::command::value::env::Lookup;
-use crate::command::value::file;
 use crate::command::value::file::FileArg;
 use crate::command::value::generic::GenericResource;
 use crate::command::value::label::Label;
-use crate::command::value::network;
-use crate::command::value::port;
 use crate::command::value::port::PublishedPort;
 use crate::command::value::port_selector::PortSelector;
+use crate::command::value::{env, file, network, port};
 use clap::Args;
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use weft_proto::spec::Constraint;
-use weft_proto::spec::HOST_NETWORK;
-use weft_proto::spec::SpreadPreference;
+use weft_proto::spec::{Constraint, HOST_NETWORK, SpreadPreference};
 use weft_proto::wire;
 
 /// Options that add to or remove from lists. Removals are applied first. What is added never takes
@@ -91,9 +86,7 @@ pub(super) struct Warnings(pub(super) Vec<String>);
 
 impl Warnings {
     fn missing(&mut self, kind: &str, item: impl Display) {
-        self.0.push(format!(
-            "the service has no {kind} {item}: nothing to remove"
-        ));
+        self.0.push(format!("the service has no {kind} {item}: nothing to remove"));
     }
 
     /// Removes the entries that fit, or notes that there are none.
@@ -174,11 +167,7 @@ impl ListChanges {
         };
         keep_order(&mut spec.ports, &old.ports, same);
         let hosts = &old.task.unwrap_or_default().host_ports;
-        keep_order(
-            &mut spec.task.get_or_insert_default().host_ports,
-            hosts,
-            same,
-        );
+        keep_order(&mut spec.task.get_or_insert_default().host_ports, hosts, same);
         Ok(())
     }
 
@@ -286,10 +275,7 @@ impl ListChanges {
             warnings.remove(generic, "reserved generic resource", gone, fits);
         }
         for added in &self.generic_resource_add {
-            match generic
-                .iter_mut()
-                .find(|old| old.name == added.name.as_str())
-            {
+            match generic.iter_mut().find(|old| old.name == added.name.as_str()) {
                 Some(old) => old.count = added.count,
                 None => generic.push(added.clone().into()),
             }

@@ -1,8 +1,6 @@
 //! `weft service logs`.
 
-use crate::client::Client;
-use crate::client::ReadArgs;
-use crate::client::RequestError;
+use crate::client::{Client, ReadArgs, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::service::fetch;
 use crate::command::value::time_point;
@@ -10,14 +8,11 @@ use crate::command::value::time_point::TimePoint;
 use crate::render::task::NodeNames;
 use crate::render::time;
 use clap::Args;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::io::Write;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{NodeId, TaskId, wire};
 
 /// Options of `weft service logs`.
 #[derive(Debug, Args)]
@@ -94,10 +89,8 @@ pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<
     let mut sources = Sources::default();
     // Without a leader, names cost no more time than with one.
     let names = client.continued();
-    let request = wire::ServiceLogsRequest {
-        read: client.read_options(),
-        ..request(&args, context.now())
-    };
+    let request =
+        wire::ServiceLogsRequest { read: client.read_options(), ..request(&args, context.now()) };
     let answer = client.control().service_logs(request).await;
     let mut lines = answer.map_err(RequestError::from)?.into_inner();
     while let Some(line) = lines.message().await.map_err(RequestError::from)? {
@@ -155,9 +148,7 @@ impl Sources {
         }
         self.add(line.task_name.clone(), line.task_id.clone());
         if let Ok(node) = line.node_id.parse::<NodeId>() {
-            self.nodes
-                .entry(node)
-                .or_insert_with(|| node.short().to_owned());
+            self.nodes.entry(node).or_insert_with(|| node.short().to_owned());
         }
     }
 
@@ -275,37 +266,26 @@ mod tests {
             String::from_utf8(text(args, &sources(), line)).unwrap()
         };
         assert_eq!(show(&args(), &line(b"hello\n", "")), "web.1@n2 | hello\n");
-        let stamped = LogsArgs {
-            timestamps: true,
-            ..args()
-        };
+        let stamped = LogsArgs { timestamps: true, ..args() };
         assert_eq!(
             show(&stamped, &line(b"hello", "")),
             "2026-11-20T15:04:05.678Z web.1@n2 | hello\n"
         );
-        let raw = LogsArgs {
-            raw: true,
-            ..args()
-        };
+        let raw = LogsArgs { raw: true, ..args() };
         assert_eq!(show(&raw, &line(b"hello", "")), "hello\n");
         assert_eq!(
             show(&raw, &line(b"", "node n2 does not answer")),
             "weft: web.1@n2: node n2 does not answer\n"
         );
-        let nobody = wire::LogLine {
-            note: "no task has a node yet".to_owned(),
-            ..wire::LogLine::default()
-        };
+        let nobody =
+            wire::LogLine { note: "no task has a node yet".to_owned(), ..wire::LogLine::default() };
         assert_eq!(show(&args(), &nobody), "weft: no task has a node yet\n");
     }
 
     #[test]
     fn the_lines_of_a_task_and_of_the_one_it_replaced_can_be_told_apart() {
         let [old, new] = [1, 2].map(TaskId::from_entropy);
-        let by = |task: TaskId| wire::LogLine {
-            task_id: task.to_string(),
-            ..line(b"hello", "")
-        };
+        let by = |task: TaskId| wire::LogLine { task_id: task.to_string(), ..line(b"hello", "") };
         let mut sources = sources();
         sources.add("web.1".to_owned(), old.to_string());
         assert_eq!(sources.prefix(&by(old)), "web.1@n2");
@@ -328,10 +308,7 @@ mod tests {
             ..args()
         };
         let request = request(&some, now);
-        assert_eq!(
-            (request.all, request.tail, request.follow),
-            (false, 5, true)
-        );
+        assert_eq!((request.all, request.tail, request.follow), (false, 5, true));
         assert_eq!((request.since_ms, request.until_ms), (400_000, 900_000));
         assert!(tail("-1").is_err());
     }

@@ -1,10 +1,8 @@
 //! `weft service ls`.
 
 use crate::command::cli_context::CliContext;
-use crate::command::filter::Fact;
-use crate::command::filter::FilterKey;
-use crate::command::output::ListArgs;
-use crate::command::output::Row;
+use crate::command::filter::{Fact, FilterKey};
+use crate::command::output::{ListArgs, Row};
 use crate::command::row_format::ShownFields;
 use crate::command::service::fetch;
 use crate::render::service;
@@ -14,10 +12,7 @@ impl Row for ServiceRow {
     const FILTERS: &'static [FilterKey] = &[
         ("id", &[]),
         ("label", &[]),
-        (
-            "mode",
-            &["replicated", "global", "replicated-job", "global-job"],
-        ),
+        ("mode", &["replicated", "global", "replicated-job", "global-job"]),
         ("name", &[]),
     ];
 
@@ -58,8 +53,7 @@ pub(super) async fn run(context: &CliContext, list: ListArgs) -> anyhow::Result<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::row_format::ListFormat;
-    use crate::command::row_format::lines;
+    use crate::command::row_format::{ListFormat, lines};
     use crate::command::test_objects;
     use crate::render::service::Counts;
     use weft_proto::object::Service;
@@ -71,11 +65,7 @@ mod tests {
             panic!("no template");
         };
         let shown = |service: &Service| {
-            let counts = Counts {
-                running: 1,
-                wanted: 1,
-                completed: 0,
-            };
+            let counts = Counts { running: 1, wanted: 1, completed: 0 };
             let rows = service::rows(&[(service.clone(), counts)]);
             let value = serde_json::to_value(&rows[0]).unwrap();
             lines(&template, false, &[(value, rows[0].shown())]).unwrap()

@@ -27,8 +27,7 @@ pub(super) mod wait;
 use crate::command::cli_context::CliContext;
 use crate::command::output::ListArgs;
 use clap::Subcommand;
-use switch::Switch;
-use switch::SwitchArgs;
+use switch::{Switch, SwitchArgs};
 
 /// Subcommands of `weft service`. Targets are names, IDs or unique ID prefixes.
 #[derive(Debug, Subcommand)]

@@ -1,39 +1,26 @@
 //! `weft run`: runs a command once, with the settings of a service. It is a job that is removed afterwards.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::command::Interrupted;
+use crate::client::{Client, Control};
 use crate::command::cli_context::CliContext;
 use crate::command::drain::passes;
-use crate::command::exec;
-use crate::command::output;
 use crate::command::service::create::print_warnings;
-use crate::command::service::fetch;
-use crate::command::service::logs;
 use crate::command::service::progress_reporter::ProgressReporter;
+use crate::command::service::{fetch, logs};
 use crate::command::value::env;
 use crate::command::value::env::Lookup;
+use crate::command::{Interrupted, exec, output};
 use crate::config;
 use anyhow::bail;
 use clap::Args;
 use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
-use tokio::signal::unix::SignalKind;
-use tokio::signal::unix::signal;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use weft_proto::Name;
-use weft_proto::TaskId;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::spec::DOCKER_STACK_LABEL;
-use weft_proto::spec::HealthCheck;
-use weft_proto::spec::RUN_LABEL;
-use weft_proto::spec::STACK_LABEL;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
-use weft_proto::wire;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::{Instant, sleep};
+use weft_proto::object::{Service, Task};
+use weft_proto::spec::{DOCKER_STACK_LABEL, HealthCheck, RUN_LABEL, STACK_LABEL};
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::{Name, TaskId, wire};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -104,10 +91,7 @@ async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<i32> {
     let client = context.connect().await?;
     let (like, _) = fetch::service(&client, &args.like).await?;
     let spec = spec(&like, args, &config::variable, rand::random::<u32>())?;
-    let request = wire::CreateServiceRequest {
-        spec: Some(spec),
-        request_id: context.request_id(),
-    };
+    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
     let create = |mut control: Control| {
         let request = request.clone();
         async move { control.create_service(request).await }
@@ -192,10 +176,7 @@ async fn follow(context: &CliContext, client: &Client, service: &Service) -> any
                 let status = &task.status;
                 let why = [status.error.as_str(), status.message.as_str()];
                 let why = why.into_iter().find(|why| !why.is_empty());
-                bail!(
-                    "the command did not run: {}",
-                    why.unwrap_or("no reason is known")
-                );
+                bail!("the command did not run: {}", why.unwrap_or("no reason is known"));
             }
             Some((task, Step::Wait)) if heard.is_none() && begun.elapsed() >= NOTABLE => {
                 progress.show_error(&task.status.message);
@@ -281,10 +262,7 @@ fn spec(
             }
         }
     }
-    let run = wire::Label {
-        key: RUN_LABEL.to_owned(),
-        value: like.spec.name.to_string(),
-    };
+    let run = wire::Label { key: RUN_LABEL.to_owned(), value: like.spec.name.to_string() };
     if image {
         let options = task.options.get_or_insert_default();
         options.labels.retain(|label| label.key != run.key);
@@ -304,10 +282,7 @@ fn spec(
         },
         labels: labels.cloned().chain([run.clone()]).collect(),
         task: Some(task),
-        replicated_job: Some(wire::ReplicatedJobMode {
-            completions: 1,
-            max_concurrent: 0,
-        }),
+        replicated_job: Some(wire::ReplicatedJobMode { completions: 1, max_concurrent: 0 }),
         // Nobody calls it.
         endpoint_mode: wire::EndpointMode::Dnsrr.into(),
         ..wire::ServiceSpec::default()

@@ -1,6 +1,5 @@
 use super::*;
-use crate::command::Command;
-use crate::command::test_objects;
+use crate::command::{Command, test_objects};
 use crate::config::Cli;
 use clap::Parser;
 use weft_proto::spec::Image;
@@ -59,9 +58,7 @@ fn a_volume_of_each_task_is_not_that_of_the_run() {
         like.spec = settings.try_into().unwrap();
         let spec = spec(&like, &args("weft run --like web true"), &|_| None, 1).unwrap();
         let mounts = spec.task.unwrap().mounts;
-        let shown = mounts
-            .iter()
-            .map(|mount| (mount.kind(), mount.target.clone()));
+        let shown = mounts.iter().map(|mount| (mount.kind(), mount.target.clone()));
         shown.collect::<Vec<_>>()
     };
     let shared = (wire::mount::Kind::Volume, "/shareddata".to_owned());

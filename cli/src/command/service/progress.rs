@@ -1,14 +1,10 @@
 //! Evaluates how far a service has converged, from the tasks that a manager lists. Pure.
 
 use crate::render::task as render;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::TaskId;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::object::UpdateState;
-use weft_proto::spec::Mode;
-use weft_proto::spec::RestartCondition;
+use weft_proto::object::{Service, Task, UpdateState};
+use weft_proto::spec::{Mode, RestartCondition};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
@@ -135,12 +131,7 @@ impl Progress {
 
     /// Formats the first few reasons.
     pub(super) fn reasons(&self) -> String {
-        let shown: Vec<&str> = self
-            .reasons
-            .iter()
-            .take(MAX_REASONS)
-            .map(|r| &**r)
-            .collect();
+        let shown: Vec<&str> = self.reasons.iter().take(MAX_REASONS).map(|r| &**r).collect();
         let mut text = shown.join("; ");
         if let Some(more @ 1..) = self.reasons.len().checked_sub(MAX_REASONS) {
             text.push_str(&format!("; and {more} more"));
@@ -153,10 +144,7 @@ impl Progress {
 pub(super) fn evaluate(service: &Service, tasks: &[Task], goal: &Goal) -> Progress {
     if service.stopped {
         let alive = |task: &&Task| task.service == service.id && !task.status.state.is_terminal();
-        return Progress {
-            surplus: tasks.iter().filter(alive).count(),
-            ..Progress::default()
-        };
+        return Progress { surplus: tasks.iter().filter(alive).count(), ..Progress::default() };
     }
     let mut slots: BTreeMap<u32, Vec<&Task>> = BTreeMap::new();
     for task in tasks.iter().filter(|task| task.service == service.id) {
@@ -165,9 +153,7 @@ pub(super) fn evaluate(service: &Service, tasks: &[Task], goal: &Goal) -> Progre
     let mut progress = Progress {
         is_job: service.spec.mode.is_job(),
         unbegun: service.spec.mode == Mode::GlobalJob
-            && service
-                .run
-                .is_none_or(|run| run.started == Timestamp::default()),
+            && service.run.is_none_or(|run| run.started == Timestamp::default()),
         total: usize::try_from(goal.wanted).unwrap_or(usize::MAX),
         ..Progress::default()
     };
@@ -241,11 +227,8 @@ fn evaluate_job_slot(service: &Service, tasks: &[&Task], progress: &mut Progress
 
 /// Evaluates one slot of a service; `tasks` newest first.
 fn evaluate_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut Progress) {
-    let recent: Vec<&Task> = tasks
-        .iter()
-        .filter(|task| task.meta.created_at >= goal.since)
-        .copied()
-        .collect();
+    let recent: Vec<&Task> =
+        tasks.iter().filter(|task| task.meta.created_at >= goal.since).copied().collect();
     let current = |task: &Task| task.spec == service.spec.task;
     for task in tasks.iter().filter(|task| !task.status.state.is_terminal()) {
         let runs = task.status.state == TaskState::Running;
@@ -259,9 +242,7 @@ fn evaluate_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut
                 progress.unproven.insert(task.id, task.status.at);
             }
             if let Some(odd) = render::warning(task.status.state, &task.status.message) {
-                progress
-                    .warnings
-                    .push(format!("{} runs, {odd}", task.name()));
+                progress.warnings.push(format!("{} runs, {odd}", task.name()));
             }
         } else {
             progress.reasons.push(reason(task));
@@ -314,11 +295,8 @@ fn failure(service: &Service, tasks: &[&Task]) -> Option<String> {
             FAILURE_LIMIT.min(attempts.saturating_add(1))
         }
     };
-    let ended: Vec<&&Task> = tasks
-        .iter()
-        .filter(|task| task.spec == service.spec.task)
-        .filter(ended)
-        .collect();
+    let ended: Vec<&&Task> =
+        tasks.iter().filter(|task| task.spec == service.spec.task).filter(ended).collect();
     let last = ended.first().filter(|_| ended.len() >= enough)?;
     let times = match ended.len() {
         1 => "once".to_owned(),
@@ -333,11 +311,7 @@ fn reason(task: &Task) -> String {
 
 fn why(task: &Task) -> String {
     let status = &task.status;
-    match (
-        status.error.as_str(),
-        status.exit_code,
-        status.message.as_str(),
-    ) {
+    match (status.error.as_str(), status.exit_code, status.message.as_str()) {
         ("", Some(code), _) => format!("exit code {code}"),
         ("", None, "") => status.state.to_string(),
         ("", None, message) => message.to_owned(),

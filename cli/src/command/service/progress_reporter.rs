@@ -1,9 +1,7 @@
 //! Reports progress on standard error: as a bar on a terminal, otherwise as a line per change.
 
 use crate::command::service::progress::Progress;
-use indicatif::MultiProgress;
-use indicatif::ProgressBar;
-use indicatif::ProgressStyle;
+use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::io::Write;
 
 /// The terminal, on which the bars of several services are below each other.
@@ -32,10 +30,7 @@ impl ProgressReporter {
             (true, Some(ProgressScreen(screen))) => Output::Bar(screen.add(bar(name))),
             (true, None) => Output::Lines(String::new()),
         };
-        ProgressReporter {
-            name: name.to_owned(),
-            output,
-        }
+        ProgressReporter { name: name.to_owned(), output }
     }
 
     pub(super) fn show(&mut self, progress: &Progress) {

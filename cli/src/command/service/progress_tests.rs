@@ -1,15 +1,8 @@
-use super::Goal;
-use super::Progress;
-use crate::command::test_objects::service;
-use crate::command::test_objects::task;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::object::UpdateState;
-use weft_proto::object::UpdateStatus;
-use weft_proto::spec::Mode;
-use weft_proto::spec::RestartCondition;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use super::{Goal, Progress};
+use crate::command::test_objects::{service, task};
+use weft_proto::object::{Service, Task, UpdateState, UpdateStatus};
+use weft_proto::spec::{Mode, RestartCondition};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
@@ -41,19 +34,15 @@ fn what_a_task_waits_for_is_told() {
     let mut pending = task(&service, 1, 1, TaskState::Pending);
     pending.status.message = "no node has 64 MiB free (3 nodes)".to_owned();
     let progress = evaluate(&service, &[pending]);
-    assert_eq!(
-        progress.line(),
-        "0/1 tasks running; web.1: no node has 64 MiB free (3 nodes)"
-    );
+    assert_eq!(progress.line(), "0/1 tasks running; web.1: no node has 64 MiB free (3 nodes)");
     assert_eq!(progress.failure, None);
 }
 
 #[test]
 fn many_reasons_are_cut_short() {
     let service = service(5);
-    let tasks: Vec<Task> = (1..=5)
-        .map(|slot| task(&service, slot, slot, TaskState::Preparing))
-        .collect();
+    let tasks: Vec<Task> =
+        (1..=5).map(|slot| task(&service, slot, slot, TaskState::Preparing)).collect();
     assert_eq!(
         evaluate(&service, &tasks).reasons(),
         "web.1: preparing; web.2: preparing; web.3: preparing; and 2 more"
@@ -92,10 +81,7 @@ fn a_port_on_which_nothing_listens_is_warned_of() {
     mute.status.message = "running, though nothing in it listens on port 80/tcp".to_owned();
     let progress = evaluate(&service, std::slice::from_ref(&mute));
     assert!(progress.is_complete());
-    assert_eq!(
-        progress.warnings,
-        ["web.1 runs, though nothing in it listens on port 80/tcp"]
-    );
+    assert_eq!(progress.warnings, ["web.1 runs, though nothing in it listens on port 80/tcp"]);
     mute.status.message = "running".to_owned();
     assert!(evaluate(&service, &[mute]).warnings.is_empty());
 }
@@ -127,28 +113,17 @@ fn a_service_scaled_down_is_complete_when_the_others_have_ended() {
 #[test]
 fn a_slot_that_fails_three_times_is_given_up_with_its_last_error() {
     let service = service(1);
-    let mut tasks = vec![
-        failed(&service, 1, "first"),
-        failed(&service, 2, "exec nope: no such file"),
-    ];
+    let mut tasks =
+        vec![failed(&service, 1, "first"), failed(&service, 2, "exec nope: no such file")];
     let twice = evaluate(&service, &tasks);
     assert_eq!(twice.failure, None);
-    assert_eq!(
-        twice.line(),
-        "0/1 tasks running; web.1: exec nope: no such file"
-    );
+    assert_eq!(twice.line(), "0/1 tasks running; web.1: exec nope: no such file");
     tasks.push(failed(&service, 3, "exec nope: still no such file"));
     let expected = "web.1 ended 3 times: exec nope: still no such file";
-    assert_eq!(
-        evaluate(&service, &tasks).failure.as_deref(),
-        Some(expected)
-    );
+    assert_eq!(evaluate(&service, &tasks).failure.as_deref(), Some(expected));
     // Also while its replacement is starting.
     tasks.push(task(&service, 1, 4, TaskState::Starting));
-    assert_eq!(
-        evaluate(&service, &tasks).failure.as_deref(),
-        Some(expected)
-    );
+    assert_eq!(evaluate(&service, &tasks).failure.as_deref(), Some(expected));
 }
 
 #[test]
@@ -182,11 +157,7 @@ fn a_task_that_is_done_counts_where_it_is_not_to_be_run_again() {
     let mut service = service(1);
     let complete = |service: &Service, number| task(service, 1, number, TaskState::Complete);
     let again: Vec<Task> = (1..=3).map(|n| complete(&service, n)).collect();
-    assert!(
-        evaluate(&service, &again)
-            .failure
-            .is_some_and(|why| why.contains("ended 3 times"))
-    );
+    assert!(evaluate(&service, &again).failure.is_some_and(|why| why.contains("ended 3 times")));
     service.spec.task.restart.condition = RestartCondition::OnFailure;
     let done = evaluate(&service, &[complete(&service, 1)]);
     assert!(done.is_complete() && done.failure.is_none());
@@ -206,9 +177,7 @@ fn a_service_without_replicas_is_complete_without_tasks() {
 #[test]
 fn more_tasks_than_asked_for_are_told_as_such_before_a_manager_chose_among_them() {
     let three = service(3);
-    let tasks: Vec<Task> = (1..=3)
-        .map(|n| task(&three, n, n, TaskState::Running))
-        .collect();
+    let tasks: Vec<Task> = (1..=3).map(|n| task(&three, n, n, TaskState::Running)).collect();
     let less = evaluate(&service(1), &tasks);
     assert_eq!(less.line(), "1/1 tasks running, 2 stopping");
     assert!(!less.is_complete());
@@ -235,16 +204,10 @@ fn a_change_that_rolls_over_is_through_when_the_managers_say_so() {
     };
     let watched = evaluate(UpdateState::Updating, "waits for web.2: no suitable node");
     assert!(!watched.is_complete());
-    assert_eq!(
-        watched.line(),
-        "1/1 tasks running; updating: waits for web.2: no suitable node"
-    );
+    assert_eq!(watched.line(), "1/1 tasks running; updating: waits for web.2: no suitable node");
     assert!(evaluate(UpdateState::Completed, "").is_complete());
     let failure = |state| evaluate(state, "1 of 1 tasks failed").failure.unwrap();
-    assert_eq!(
-        failure(UpdateState::Paused),
-        "the update is paused: 1 of 1 tasks failed"
-    );
+    assert_eq!(failure(UpdateState::Paused), "the update is paused: 1 of 1 tasks failed");
     assert_eq!(
         failure(UpdateState::RollbackCompleted),
         "the update was rolled back: 1 of 1 tasks failed"
@@ -267,10 +230,7 @@ fn a_rollback_that_was_asked_for_is_what_is_waited_for() {
 #[test]
 fn a_job_is_complete_when_all_its_slots_are() {
     let mut job = service(2);
-    job.spec.mode = Mode::ReplicatedJob {
-        completions: 2,
-        max_concurrent: 0,
-    };
+    job.spec.mode = Mode::ReplicatedJob { completions: 2, max_concurrent: 0 };
     job.spec.task.restart.condition = RestartCondition::OnFailure;
     job.run = Some(weft_proto::object::JobRun::new(2));
     let at = |slot, number, iteration, state| {
@@ -294,15 +254,9 @@ fn a_job_is_complete_when_all_its_slots_are() {
 #[test]
 fn a_job_that_waits_for_its_next_time_is_not_waited_for() {
     let mut job = service(3);
-    job.spec.mode = Mode::ReplicatedJob {
-        completions: 3,
-        max_concurrent: 0,
-    };
+    job.spec.mode = Mode::ReplicatedJob { completions: 3, max_concurrent: 0 };
     let run = weft_proto::object::JobRun::new(1);
-    job.run = Some(weft_proto::object::JobRun {
-        closed: true,
-        ..run
-    });
+    job.run = Some(weft_proto::object::JobRun { closed: true, ..run });
     let mut done = task(&job, 1, 1, TaskState::Complete);
     let mut gave_up = task(&job, 2, 2, TaskState::Failed);
     (done.iteration, gave_up.iteration) = (1, 1);
@@ -340,22 +294,11 @@ fn a_service_is_everywhere_when_no_node_is_behind() {
     assert!(behind(&[]).is_converged());
     let one = behind(&["n3"]);
     assert!(one.is_complete() && !one.is_converged());
-    assert!(
-        one.line()
-            .ends_with("; load balancing not updated yet on n3"),
-        "{}",
-        one.line()
-    );
+    assert!(one.line().ends_with("; load balancing not updated yet on n3"), "{}", one.line());
     let two = behind(&["n3", "n4"]).line();
-    assert!(
-        two.ends_with("; load balancing not updated yet on n3 and n4"),
-        "{two}"
-    );
+    assert!(two.ends_with("; load balancing not updated yet on n3 and n4"), "{two}");
     let more = behind(&["n3", "n4", "n5"]).line();
-    assert!(
-        more.ends_with("; load balancing not updated yet on n3 and 2 other nodes"),
-        "{more}"
-    );
+    assert!(more.ends_with("; load balancing not updated yet on n3 and 2 other nodes"), "{more}");
 }
 
 #[test]
@@ -363,11 +306,7 @@ fn a_global_job_is_not_complete_before_its_run_has_begun() {
     let mut job = service(1);
     job.spec.mode = Mode::GlobalJob;
     let run = |started| {
-        let run = wire::JobRun {
-            iteration: 1,
-            started_ms: started,
-            ..wire::JobRun::default()
-        };
+        let run = wire::JobRun { iteration: 1, started_ms: started, ..wire::JobRun::default() };
         Some(run.into())
     };
     for unbegun in [None, run(0)] {

@@ -2,16 +2,13 @@
 
 use crate::command::cli_context::CliContext;
 use crate::command::each::each;
-use crate::command::filter::Fact;
-use crate::command::filter::FilterKey;
-use crate::command::output::ListArgs;
-use crate::command::output::Row;
+use crate::command::filter::{Fact, FilterKey};
+use crate::command::output::{ListArgs, Row};
 use crate::command::row_format::ShownFields;
 use crate::command::service::fetch;
-use crate::render::service;
 use crate::render::table::capitalize;
-use crate::render::task;
 use crate::render::task::TaskRow;
+use crate::render::{service, task};
 use clap::Args;
 use weft_proto::NodeId;
 use weft_proto::task_state::DesiredState;

@@ -2,16 +2,13 @@
 
 use crate::client::Control;
 use crate::command::cli_context::CliContext;
-use crate::command::each::both;
-use crate::command::each::each;
+use crate::command::each::{both, each};
 use crate::command::output;
-use crate::command::service::fetch;
-use crate::command::service::wait;
 use crate::command::service::wait::WaitArgs;
+use crate::command::service::{fetch, wait};
 use clap::Args;
 use std::collections::BTreeSet;
-use weft_proto::NodeId;
-use weft_proto::wire;
+use weft_proto::{NodeId, wire};
 
 /// Options of `weft service rm`.
 #[derive(Debug, Args)]

@@ -3,10 +3,9 @@
 use crate::client::Control;
 use crate::command::cli_context::CliContext;
 use crate::command::output;
-use crate::command::service::update;
 use crate::command::service::update::UpdateArgs;
-use crate::command::service::wait;
 use crate::command::service::wait::WaitArgs;
+use crate::command::service::{update, wait};
 use clap::Args;
 use weft_proto::object::Service;
 use weft_proto::wire;

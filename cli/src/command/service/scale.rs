@@ -1,16 +1,13 @@
 //! `weft service scale`.
 
-use crate::client::Client;
-use crate::client::Control;
+use crate::client::{Client, Control};
 use crate::command::cli_context::CliContext;
-use crate::command::each::both;
-use crate::command::each::each;
+use crate::command::each::{both, each};
 use crate::command::output;
 use crate::command::service::create::print_warnings;
-use crate::command::service::fetch;
 use crate::command::service::repeat::until_current;
-use crate::command::service::wait;
 use crate::command::service::wait::WaitArgs;
+use crate::command::service::{fetch, wait};
 use crate::command::value::amount;
 use anyhow::bail;
 use clap::Args;
@@ -45,10 +42,7 @@ impl FromStr for Scale {
             .ok_or("expected SERVICE=N")?;
         let replicas = amount::replicas(replicas)
             .map_err(|error| format!("invalid number of replicas {replicas:?}: {error}"))?;
-        Ok(Scale {
-            service: service.to_owned(),
-            replicas,
-        })
+        Ok(Scale { service: service.to_owned(), replicas })
     }
 }
 
@@ -62,9 +56,8 @@ pub(super) async fn run(context: &CliContext, args: &ScaleArgs) -> anyhow::Resul
         output::text(&format!("{name} scaled to {}", scale.replicas))
     });
     let refused = refused.await;
-    let waited = each(&changed, async |service| {
-        wait::converge(context, &client, &args.wait, service).await
-    });
+    let waited =
+        each(&changed, async |service| wait::converge(context, &client, &args.wait, service).await);
     both(refused, waited.await)
 }
 
@@ -104,13 +97,7 @@ mod tests {
     #[test]
     fn a_service_is_scaled_to_a_number() {
         let scale = |text: &str| text.parse::<Scale>();
-        assert_eq!(
-            scale("web=3"),
-            Ok(Scale {
-                service: "web".to_owned(),
-                replicas: 3
-            })
-        );
+        assert_eq!(scale("web=3"), Ok(Scale { service: "web".to_owned(), replicas: 3 }));
         for bad in ["web", "=3", "web=", "web=-1", "web=many", "web=10001"] {
             assert!(scale(bad).is_err(), "{bad}");
         }

@@ -1,15 +1,12 @@
 //! `weft service restart`, `weft service stop` and `weft service start`.
 
-use crate::client::Client;
-use crate::client::Control;
+use crate::client::{Client, Control};
 use crate::command::cli_context::CliContext;
-use crate::command::each::both;
-use crate::command::each::each;
+use crate::command::each::{both, each};
 use crate::command::output;
-use crate::command::service::fetch;
 use crate::command::service::repeat::until_current;
-use crate::command::service::wait;
 use crate::command::service::wait::WaitArgs;
+use crate::command::service::{fetch, wait};
 use clap::Args;
 use weft_proto::object::Service;
 use weft_proto::wire;
@@ -54,9 +51,8 @@ pub(super) async fn run(
         output::text(&name)
     });
     let refused = refused.await;
-    let waited = each(&changed, async |service| {
-        wait::converge(context, &client, &args.wait, service).await
-    });
+    let waited =
+        each(&changed, async |service| wait::converge(context, &client, &args.wait, service).await);
     both(refused, waited.await)
 }
 
@@ -83,10 +79,8 @@ async fn restart(context: &CliContext, client: &Client, target: &str) -> anyhow:
 }
 
 async fn stop(context: &CliContext, client: &Client, target: &str) -> anyhow::Result<Service> {
-    let request = wire::StopServiceRequest {
-        target: target.to_owned(),
-        request_id: context.request_id(),
-    };
+    let request =
+        wire::StopServiceRequest { target: target.to_owned(), request_id: context.request_id() };
     let stop = |mut control: Control| {
         let request = request.clone();
         async move { control.stop_service(request).await }
@@ -95,10 +89,8 @@ async fn stop(context: &CliContext, client: &Client, target: &str) -> anyhow::Re
 }
 
 async fn start(context: &CliContext, client: &Client, target: &str) -> anyhow::Result<Service> {
-    let request = wire::StartServiceRequest {
-        target: target.to_owned(),
-        request_id: context.request_id(),
-    };
+    let request =
+        wire::StartServiceRequest { target: target.to_owned(), request_id: context.request_id() };
     let start = |mut control: Control| {
         let request = request.clone();
         async move { control.start_service(request).await }

@@ -1,23 +1,16 @@
 //! `weft service update`.
 
-use crate::client::Client;
-use crate::client::Control;
+use crate::client::{Client, Control};
 use crate::command::cli_context::CliContext;
-use crate::command::network as networks;
-use crate::command::output;
 use crate::command::service::container::ContainerChanges;
 use crate::command::service::create::print_warnings;
-use crate::command::service::fetch;
 use crate::command::service::flags::ServiceFlags;
-use crate::command::service::image;
-use crate::command::service::list_changes::ListChanges;
-use crate::command::service::list_changes::Networks;
-use crate::command::service::list_changes::Warnings;
-use crate::command::service::vip_scheduler;
-use crate::command::service::wait;
+use crate::command::service::list_changes::{ListChanges, Networks, Warnings};
 use crate::command::service::wait::WaitArgs;
+use crate::command::service::{fetch, image, vip_scheduler, wait};
 use crate::command::value::env::Lookup;
 use crate::command::value::words::Words;
+use crate::command::{network as networks, output};
 use crate::config;
 use clap::Args;
 use weft_proto::object::Service;
@@ -61,12 +54,7 @@ pub(crate) struct UpdateArgs {
     rebalance: bool,
     /// Replace the arguments of the command, and keep its program; quotes and backslashes keep words
     /// together, as in a shell, but nothing is expanded
-    #[arg(
-        long,
-        value_name = "ARGS",
-        allow_hyphen_values = true,
-        conflicts_with = "command"
-    )]
+    #[arg(long, value_name = "ARGS", allow_hyphen_values = true, conflicts_with = "command")]
     args: Option<Words>,
     /// Give the cluster your login at the image's registry, as "docker login" keeps it; also: weft
     /// registry login
@@ -110,9 +98,8 @@ fn spec(
 
 async fn network_names(client: &Client) -> anyhow::Result<Networks> {
     let all = networks::fetch(client, "").await?;
-    let named = all
-        .into_iter()
-        .map(|network| (network.id.to_string(), network.spec.name.to_string()));
+    let named =
+        all.into_iter().map(|network| (network.id.to_string(), network.spec.name.to_string()));
     Ok(named.collect())
 }
 

@@ -1,11 +1,9 @@
 //! Options for rolling updates and rollbacks.
 
 use crate::command::value::duration;
-use clap::Args;
-use clap::ValueEnum;
-use weft_proto::defaults;
+use clap::{Args, ValueEnum};
 use weft_proto::spec::Ratio;
-use weft_proto::wire;
+use weft_proto::{defaults, wire};
 
 /// Order of stopping the old task and starting the new one.
 #[derive(Clone, Copy, Debug, ValueEnum)]

@@ -1,7 +1,6 @@
 use super::*;
-use crate::command::Command;
 use crate::command::service::ServiceCommand;
-use crate::command::test_objects;
+use crate::command::{Command, test_objects};
 use crate::config::Cli;
 use clap::Parser;
 
@@ -14,9 +13,7 @@ fn changed_from(old: &Service, line: &str) -> Result<wire::ServiceSpec, String> 
 }
 
 fn with_warnings(old: &Service, line: &str) -> Result<(wire::ServiceSpec, Warnings), String> {
-    let words = ["weft", "service", "update", "web"]
-        .into_iter()
-        .chain(line.split_whitespace());
+    let words = ["weft", "service", "update", "web"].into_iter().chain(line.split_whitespace());
     let cli = Cli::try_parse_from(words).map_err(|error| error.to_string())?;
     let Command::Service(command) = cli.command else {
         panic!("not a service command");
@@ -54,10 +51,7 @@ fn what_was_limited_reserved_or_named_is_free_again() {
 
 #[test]
 fn the_command_is_replaced_whole_or_in_its_arguments() {
-    assert_eq!(
-        task("-- redis-server --save").command,
-        ["redis-server", "--save"]
-    );
+    assert_eq!(task("-- redis-server --save").command, ["redis-server", "--save"]);
     assert_eq!(task("--args=-c/x").command, ["nginx", "-c/x"]);
     assert_eq!(task("--force").force_update, 1);
 }
@@ -72,10 +66,7 @@ fn what_is_added_takes_no_place_of_another_entry() {
     };
     assert_eq!(ports("--publish-add 9000:90"), [(8080, 80), (9000, 90)]);
     assert_eq!(ports("--publish-add 8081:80"), [(8080, 80), (8081, 80)]);
-    assert_eq!(
-        ports("--publish-add mode=host,published=8103,target=80"),
-        [(8080, 80), (8103, 80)]
-    );
+    assert_eq!(ports("--publish-add mode=host,published=8103,target=80"), [(8080, 80), (8103, 80)]);
     assert_eq!(ports("--publish-rm 80"), []);
     assert_eq!(
         ports("--publish-add 9000:90 --publish-rm 8080:80 --publish-add 8080:80"),
@@ -132,18 +123,13 @@ fn lists_gain_and_lose_items() {
         task("--constraint-add node.hostname!=n1 --constraint-rm node.role==worker").constraints,
         ["node.hostname!=n1"]
     );
-    let labels = changed("--label-add tier=back --label-add x=y")
-        .unwrap()
-        .labels;
+    let labels = changed("--label-add tier=back --label-add x=y").unwrap().labels;
     let labels: Vec<_> = labels.iter().map(|l| (&*l.key, &*l.value)).collect();
     assert_eq!(labels, [("tier", "back"), ("x", "y")]);
     assert!(changed("--label-rm tier").unwrap().labels.is_empty());
     let networks = |line: &str| {
         let networks = task(line).networks;
-        networks
-            .into_iter()
-            .map(|n| (n.network_id, n.aliases))
-            .collect::<Vec<_>>()
+        networks.into_iter().map(|n| (n.network_id, n.aliases)).collect::<Vec<_>>()
     };
     assert_eq!(networks("--network-rm net"), []);
     assert_eq!(
@@ -161,10 +147,8 @@ fn lists_gain_and_lose_items() {
 fn a_service_leaves_the_network_of_its_nodes_by_name() {
     let mut old = test_objects::service(3);
     let mut host = wire::ServiceSpec::from(&old.spec);
-    let options = wire::ContainerOptions {
-        host_network: true,
-        ..wire::ContainerOptions::default()
-    };
+    let options =
+        wire::ContainerOptions { host_network: true, ..wire::ContainerOptions::default() };
     host.task.as_mut().unwrap().options = Some(options);
     old.spec = host.try_into().unwrap();
     let left = changed_from(&old, "--network-rm host").unwrap();
@@ -182,10 +166,7 @@ fn removing_what_is_not_there_warns_and_does_the_rest() {
         ("--network-rm other", "no network other"),
         ("--secret-rm pw", "no secret pw"),
         ("--config-rm site", "no config site"),
-        (
-            "--generic-resource-rm gpu",
-            "no reserved generic resource gpu",
-        ),
+        ("--generic-resource-rm gpu", "no reserved generic resource gpu"),
         (
             "--placement-pref-rm spread=node.labels.zone",
             "no placement preference spread=node.labels.zone",
@@ -225,10 +206,7 @@ fn placement_is_changed_item_by_item() {
 #[test]
 fn numbers_are_refused_where_the_mode_has_none() {
     let error = changed("--max-concurrent 2").unwrap_err();
-    assert!(
-        error.contains("only be used with mode replicated-job"),
-        "{error}"
-    );
+    assert!(error.contains("only be used with mode replicated-job"), "{error}");
 }
 
 #[test]
@@ -264,11 +242,7 @@ fn secrets_and_configs_come_and_go() {
     }
     assert_eq!(
         files("--config-add pw --secret-add source=pw,target=b"),
-        Ok(vec![
-            known(4),
-            "Secret pw 0 b".to_owned(),
-            "Config pw 0 ".to_owned()
-        ]),
+        Ok(vec![known(4), "Secret pw 0 b".to_owned(), "Config pw 0 ".to_owned()]),
         "nothing takes its place"
     );
     let taken = files("--secret-add source=other,target=pw").unwrap_err();

@@ -2,9 +2,7 @@
 
 use crate::client::Client;
 use crate::command::node;
-use weft_proto::object::NodeDescription;
-use weft_proto::object::Service;
-use weft_proto::object::VipBackend;
+use weft_proto::object::{NodeDescription, Service, VipBackend};
 use weft_proto::spec::VipScheduler;
 
 /// Prints the warning to standard error; nothing if the user may not list nodes.
@@ -25,11 +23,8 @@ pub(super) async fn warn_unsupported(client: &Client, service: &Service) {
 /// Builds the warning; `None` if all nodes support the algorithm. Pure.
 fn unsupported_warning(vip_scheduler: VipScheduler, nodes: &[&NodeDescription]) -> Option<String> {
     let counts_none = |node: &&&NodeDescription| node.vip_backend == Some(VipBackend::Nftables);
-    let names: Vec<&str> = nodes
-        .iter()
-        .filter(counts_none)
-        .map(|node| node.hostname.as_str())
-        .collect();
+    let names: Vec<&str> =
+        nodes.iter().filter(counts_none).map(|node| node.hostname.as_str()).collect();
     let one = vip_scheduler == VipScheduler::Lc && !names.is_empty();
     one.then(|| {
         format!(

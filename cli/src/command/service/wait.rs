@@ -1,28 +1,19 @@
 //! Waits until a service has converged.
 
-use crate::client::Client;
-use crate::client::RequestError;
+use crate::client::{Client, RequestError};
 use crate::command::Interrupted;
 use crate::command::cli_context::CliContext;
-use crate::command::service::fetch;
-use crate::command::service::progress;
-use crate::command::service::progress::Goal;
-use crate::command::service::progress::Progress;
+use crate::command::service::progress::{Goal, Progress};
 use crate::command::service::progress_reporter::ProgressReporter;
+use crate::command::service::{fetch, progress};
 use crate::command::value::duration;
 use anyhow::bail;
 use clap::Args;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
+use tokio::time::{Instant, sleep};
+use weft_proto::object::{Node, NodeState, Service, Task};
+use weft_proto::{NodeId, TaskId};
 
 /// Polling interval: a part of the time waited so far, so that it adds little to that, within limits
 /// that suit the managers.
@@ -193,11 +184,7 @@ async fn state(client: &Client, known: &Service) -> anyhow::Result<ServiceState>
     let (listed, counts) = fetch::service(client, id).await?;
     let client = &client.continued();
     let tasks = fetch::tasks_on_live_nodes(client, id).await?;
-    let service = if listed.meta.version < known.meta.version {
-        known.clone()
-    } else {
-        listed
-    };
+    let service = if listed.meta.version < known.meta.version { known.clone() } else { listed };
     Ok(ServiceState {
         tasks,
         wanted: progress::slots(&service).unwrap_or(counts.wanted),
@@ -254,10 +241,7 @@ async fn watch_removal(
     loop {
         match remaining_tasks(client, service, nodes).await {
             Ok(RemainingTasks { surplus, lost }) => {
-                let progress = Progress {
-                    surplus,
-                    ..Progress::default()
-                };
+                let progress = Progress { surplus, ..Progress::default() };
                 progress_reporter.show(&progress);
                 if progress.is_complete() {
                     return Ok(lost);
@@ -333,9 +317,6 @@ mod tests {
         };
         assert_eq!(lost(&[]), None);
         let several = lost(&[("n4", &["web.1", "web.2"]), ("n5", &["web.3"])]).unwrap();
-        assert!(
-            several.ends_with("back: web.1, web.2 on n4; web.3 on n5"),
-            "{several}"
-        );
+        assert!(several.ends_with("back: web.1, web.2 on n4; web.3 on n5"), "{several}");
     }
 }

@@ -1,8 +1,6 @@
 //! Calls that change one object of a stack. Repeated while there is no leader.
 
-use crate::client::Client;
-use crate::client::Control;
-use crate::client::RequestError;
+use crate::client::{Client, Control, RequestError};
 use crate::command::cli_context::CliContext;
 use crate::command::service::create::print_warnings;
 use weft_proto::object::Service;
@@ -67,18 +65,8 @@ impl Calls<'_> {
                 }
             }
         };
-        let versions = self
-            .client
-            .retry(update)
-            .await?
-            .material
-            .unwrap_or_default()
-            .versions;
-        Ok(versions
-            .iter()
-            .map(|version| version.number)
-            .max()
-            .unwrap_or_default())
+        let versions = self.client.retry(update).await?.material.unwrap_or_default().versions;
+        Ok(versions.iter().map(|version| version.number).max().unwrap_or_default())
     }
 
     pub(super) async fn create_service(&self, spec: &wire::ServiceSpec) -> anyhow::Result<Service> {

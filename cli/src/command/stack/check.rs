@@ -6,10 +6,8 @@ use crate::command::stack::files;
 use crate::command::stack::files::FileArgs;
 use crate::render::stack;
 use crate::render::stack::CheckRow;
-use anyhow::Context as _;
-use anyhow::bail;
-use std::path::Path;
-use std::path::PathBuf;
+use anyhow::{Context as _, bail};
+use std::path::{Path, PathBuf};
 use weft_stack::Problems;
 
 /// Endings of stack files.
@@ -61,10 +59,7 @@ fn files_of(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
 
 /// Reads one file as a stack of its own.
 fn row(path: &Path) -> CheckRow {
-    let mut row = CheckRow {
-        file: path.display().to_string(),
-        ..CheckRow::default()
-    };
+    let mut row = CheckRow { file: path.display().to_string(), ..CheckRow::default() };
     let read = FileArgs::of(path).read(false).and_then(|project| {
         row.hints.extend(project.hints.iter().cloned());
         let every = ["*".to_owned()];
@@ -107,10 +102,7 @@ mod tests {
         let refused = run(&[dir.path().to_owned()], Format::Json).unwrap_err();
         assert!(refused.to_string().starts_with("1 of 2 files"), "{refused}");
         let gone = row(&dir.path().join("gone.yml"));
-        assert!(
-            gone.problems[0].contains("cannot read stack file"),
-            "{gone:?}"
-        );
+        assert!(gone.problems[0].contains("cannot read stack file"), "{gone:?}");
         std::fs::create_dir(dir.path().join("empty")).unwrap();
         assert!(files_of(&dir.path().join("empty")).is_err());
     }

@@ -2,11 +2,9 @@
 
 use crate::command::output;
 use crate::command::output::Format as TableFormat;
-use crate::command::stack::check;
-use crate::command::stack::files;
 use crate::command::stack::files::FileArgs;
-use clap::Args;
-use clap::ValueEnum;
+use crate::command::stack::{check, files};
+use clap::{Args, ValueEnum};
 use std::path::PathBuf;
 
 /// Options of `weft stack config`.

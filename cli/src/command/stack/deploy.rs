@@ -1,36 +1,22 @@
 //! `weft stack deploy`.
 
-use crate::client::Client;
-use crate::client::RequestError;
+use crate::client::{Client, RequestError};
 use crate::command::cli_context::CliContext;
-use crate::command::network;
-use crate::command::output;
-use crate::command::registry;
-use crate::command::secret_or_config;
 use crate::command::service::fetch;
 use crate::command::service::wait::WaitArgs;
 use crate::command::stack::calls::Calls;
-use crate::command::stack::files;
 use crate::command::stack::files::FileArgs;
-use crate::command::stack::members;
 use crate::command::stack::plan::Cluster;
 use crate::command::stack::rollout::Rollout;
-use anyhow::Context as _;
-use anyhow::bail;
-use clap::Args;
-use clap::ValueEnum;
+use crate::command::stack::{files, members};
+use crate::command::{network, output, registry, secret_or_config};
+use anyhow::{Context as _, bail};
+use clap::{Args, ValueEnum};
 use std::collections::BTreeSet;
-use weft_proto::Name;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::spec::ImageRef;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::stack_of;
-use weft_proto::wire;
-use weft_stack::File;
-use weft_stack::Network;
-use weft_stack::Problems;
-use weft_stack::Stack;
+use weft_proto::object::{Node, NodeState};
+use weft_proto::spec::{ImageRef, SecretOrConfigKind, stack_of};
+use weft_proto::{Name, wire};
+use weft_stack::{File, Network, Problems, Stack};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -93,17 +79,11 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     let stack = project.stack(args.stack.as_str(), &args.profile, files::SOURCES)?;
     files::print_hints(&stack.hints);
     if let Some(name) = project.name().filter(|name| *name != stack.name) {
-        eprintln!(
-            "weft: the file calls itself {name}, and is deployed as {}",
-            stack.name
-        );
+        eprintln!("weft: the file calls itself {name}, and is deployed as {}", stack.name);
     }
     let client = context.connect().await?;
     let mut deployment = Deployment {
-        calls: Calls {
-            context,
-            client: &client,
-        },
+        calls: Calls { context, client: &client },
         cluster: Cluster::fetch(&client, &stack).await?,
         stack: &stack,
         args: &args,
@@ -143,10 +123,7 @@ fn is_overtaken(error: &anyhow::Error) -> bool {
 
 /// Registries of all images of a stack.
 fn registries(stack: &Stack) -> BTreeSet<String> {
-    let tasks = stack
-        .services
-        .iter()
-        .filter_map(|service| service.spec.task.as_ref());
+    let tasks = stack.services.iter().filter_map(|service| service.spec.task.as_ref());
     let images = tasks.filter_map(|task| task.image.as_ref()?.reference.parse::<ImageRef>().ok());
     images.map(|image| image.registry().to_owned()).collect()
 }
@@ -309,32 +286,21 @@ impl Deployment<'_> {
 
     async fn config_differs(&self, file: &File) -> anyhow::Result<bool> {
         let found = secret_or_config::fetch(self.calls.client, file.kind, &file.spec.name).await?;
-        let same = found
-            .first()
-            .is_some_and(|(old, _)| old.data() == file.data.as_ref());
+        let same = found.first().is_some_and(|(old, _)| old.data() == file.data.as_ref());
         Ok(!same)
     }
 }
 
 /// Checks whether tasks can run on more than one node.
 async fn several_nodes(client: &Client) -> anyhow::Result<bool> {
-    let request = wire::ListNodesRequest {
-        read: client.read_options(),
-    };
-    let listed = match client
-        .control()
-        .list_nodes(request)
-        .await
-        .map_err(RequestError::from)
-    {
+    let request = wire::ListNodesRequest { read: client.read_options() };
+    let listed = match client.control().list_nodes(request).await.map_err(RequestError::from) {
         Ok(listed) => listed.into_inner().nodes,
         Err(error) if error.is_transient() => return Err(error.into()),
         // People who are limited to a stack do not see nodes.
         Err(_) => return Ok(true),
     };
     let nodes: Result<Vec<_>, _> = listed.into_iter().map(Node::try_from).collect();
-    let up = nodes?
-        .into_iter()
-        .filter(|node| node.status.state != NodeState::Down);
+    let up = nodes?.into_iter().filter(|node| node.status.state != NodeState::Down);
     Ok(up.count() > 1)
 }

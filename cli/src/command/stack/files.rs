@@ -1,24 +1,16 @@
 //! Reads stack files from disk or standard input.
 
 use crate::config;
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use std::io;
 use std::io::Read;
-use std::path::Path;
-use std::path::PathBuf;
-use weft_stack::Project;
-use weft_stack::SourceFile;
-use weft_stack::Sources;
+use std::path::{Path, PathBuf};
+use weft_stack::{Project, SourceFile, Sources};
 
 /// Files that are looked for where none is named, as Docker Compose does.
-const USUAL: [&str; 4] = [
-    "compose.yaml",
-    "compose.yml",
-    "docker-compose.yaml",
-    "docker-compose.yml",
-];
+const USUAL: [&str; 4] =
+    ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 
 /// Largest stack file, and largest file that one names; those of people have a few KiB.
 const MAX_BYTES: u64 = 4 << 20;
@@ -33,10 +25,8 @@ pub(in crate::command) struct FileArgs {
 }
 
 /// What files may take from this machine.
-pub(in crate::command) const SOURCES: Sources<'static> = Sources {
-    environment: &config::variable,
-    read: &read_file,
-};
+pub(in crate::command) const SOURCES: Sources<'static> =
+    Sources { environment: &config::variable, read: &read_file };
 
 /// Reads a file that a stack file names. One of that size is a mistake, and some have no end.
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
@@ -44,10 +34,7 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     let file = std::fs::File::open(path)?;
     file.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
     match bytes.len() as u64 > MAX_BYTES {
-        true => Err(io::Error::other(format!(
-            "it is too large (limit {} MiB)",
-            MAX_BYTES >> 20
-        ))),
+        true => Err(io::Error::other(format!("it is too large (limit {} MiB)", MAX_BYTES >> 20))),
         false => Ok(bytes),
     }
 }
@@ -55,9 +42,7 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
 impl FileArgs {
     /// Names a single file.
     pub(in crate::command) fn of(path: &Path) -> Self {
-        FileArgs {
-            compose_file: vec![path.to_owned()],
-        }
+        FileArgs { compose_file: vec![path.to_owned()] }
     }
 
     /// Reads and merges the files. `verbatim` leaves variables as they are.
@@ -75,9 +60,7 @@ impl FileArgs {
             paths.push(found);
         }
         let files: anyhow::Result<Vec<SourceFile>> = paths.iter().map(|path| read(path)).collect();
-        let first = paths
-            .first()
-            .filter(|path| path.as_path() != Path::new("-"));
+        let first = paths.first().filter(|path| path.as_path() != Path::new("-"));
         let folder = first.and_then(|path| here.join(path).parent().map(Path::to_owned));
         let folder = folder.unwrap_or(here);
         Ok(Project::read(&files?, &folder, SOURCES, verbatim)?)
@@ -124,9 +107,7 @@ mod tests {
         write("a.yml", "secrets: {s: {file: s.txt}}\nx-a: $WEFT_TEST_A\n");
         write("b.yml", "x-b: 1\n");
         write(".env", "WEFT_TEST_A=from file\n");
-        let compose_file = ["a.yml", "b.yml"]
-            .map(|name| dir.path().join(name))
-            .to_vec();
+        let compose_file = ["a.yml", "b.yml"].map(|name| dir.path().join(name)).to_vec();
         let json = FileArgs { compose_file }.read(false).unwrap().to_json();
         assert_eq!(json["x-a"], "from file");
         assert_eq!(json["x-b"], 1);

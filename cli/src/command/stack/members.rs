@@ -1,23 +1,15 @@
 //! Finds the objects of a stack in the cluster, by their labels.
 
-use crate::client::Client;
-use crate::client::RequestError;
-use crate::command::network;
-use crate::command::secret_or_config;
+use crate::client::{Client, RequestError};
 use crate::command::service::fetch;
+use crate::command::{network, secret_or_config};
 use crate::render::service::Counts;
 use anyhow::bail;
 use std::collections::BTreeSet;
 use tonic::Code;
-use weft_proto::Name;
-use weft_proto::object::Network;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::Service;
-use weft_proto::object::Volume;
-use weft_proto::spec::Labels;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::stack_of;
-use weft_proto::wire;
+use weft_proto::object::{Network, SecretOrConfig, Service, Volume};
+use weft_proto::spec::{Labels, SecretOrConfigKind, stack_of};
+use weft_proto::{Name, wire};
 
 /// Checks whether an object belongs to a stack.
 pub(super) fn is_member(labels: &Labels, stack: &Name) -> bool {
@@ -33,9 +25,7 @@ pub(super) async fn services(
     stack: &Name,
 ) -> anyhow::Result<Vec<(Service, Counts)>> {
     let all = fetch::services(client, "").await?;
-    let stacks = all
-        .iter()
-        .filter_map(|(service, _)| stack_of(&service.spec.labels));
+    let stacks = all.iter().filter_map(|(service, _)| stack_of(&service.spec.labels));
     let stacks: BTreeSet<String> = stacks.map(str::to_owned).collect();
     if !stacks.contains(stack.as_str()) {
         bail!("{}", unknown(stack, &stacks));
@@ -68,17 +58,12 @@ pub(super) async fn files(
 ) -> anyhow::Result<Vec<SecretOrConfig>> {
     let files = secret_or_config::fetch(client, kind, "").await?;
     let files = files.into_iter().map(|(file, _)| file);
-    Ok(files
-        .filter(|file| is_member(&file.spec.labels, stack))
-        .collect())
+    Ok(files.filter(|file| is_member(&file.spec.labels, stack)).collect())
 }
 
 /// Fetches the volumes of the cluster; none from a manager that is too old to know them.
 pub(super) async fn all_volumes(client: &Client) -> anyhow::Result<Vec<Volume>> {
-    let request = wire::ListVolumesRequest {
-        target: String::new(),
-        read: client.read_options(),
-    };
+    let request = wire::ListVolumesRequest { target: String::new(), read: client.read_options() };
     let listed = match client.control().list_volumes(request).await {
         Ok(answer) => answer.into_inner().volumes,
         Err(status) if status.code() == Code::Unimplemented => return Ok(Vec::new()),
@@ -105,9 +90,6 @@ mod tests {
         let none = unknown(&shop, &BTreeSet::new());
         assert_eq!(none, "there is no stack shop: there are no stacks yet");
         let stacks = ["a", "b"].map(str::to_owned).into();
-        assert_eq!(
-            unknown(&shop, &stacks),
-            "there is no stack shop: there are a, b"
-        );
+        assert_eq!(unknown(&shop, &stacks), "there is no stack shop: there are a, b");
     }
 }

@@ -19,10 +19,8 @@ pub(super) use config::ANY_STACK;
 use crate::command::cli_context::CliContext;
 use crate::command::output::ListArgs;
 use crate::command::service::fetch;
-use crate::render::service;
-use crate::render::task;
-use clap::Args;
-use clap::Subcommand;
+use crate::render::{service, task};
+use clap::{Args, Subcommand};
 use weft_proto::Name;
 
 /// Subcommands of `weft stack`.

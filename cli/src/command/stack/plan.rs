@@ -2,20 +2,11 @@
 
 use crate::render::service::Counts;
 use std::collections::BTreeMap;
-use weft_proto::NetworkId;
-use weft_proto::SecretOrConfigId;
-use weft_proto::object::Data;
-use weft_proto::object::Network;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::SecretOrConfigVersion;
-use weft_proto::object::Service;
-use weft_proto::object::Volume;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::ServiceSpec;
+use weft_proto::object::{Data, Network, SecretOrConfig, SecretOrConfigVersion, Service, Volume};
+use weft_proto::spec::{SecretOrConfigKind, ServiceSpec};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
-use weft_stack::changes;
-use weft_stack::keep_unsaid;
+use weft_proto::{NetworkId, SecretOrConfigId, wire};
+use weft_stack::{changes, keep_unsaid};
 
 /// Objects of the cluster that the stack may use, whoever they belong to.
 #[derive(Clone, Debug, Default)]
@@ -60,12 +51,8 @@ impl Cluster {
         let same =
             |file: &&mut SecretOrConfig| file.kind == kind && file.spec.name.as_str() == name;
         if let Some(file) = files.find(same) {
-            let version = SecretOrConfigVersion {
-                at: Timestamp::default(),
-                data: Data::default(),
-            };
-            file.versions
-                .insert(file.current().saturating_add(1), version);
+            let version = SecretOrConfigVersion { at: Timestamp::default(), data: Data::default() };
+            file.versions.insert(file.current().saturating_add(1), version);
         }
     }
 
@@ -81,11 +68,7 @@ impl Cluster {
             Some(new) if new == old.spec => {
                 let updating =
                     { old.update.as_ref() }.is_some_and(|update| !update.state.has_ended());
-                let done = if old.spec.mode.is_job() {
-                    counts.completed
-                } else {
-                    counts.running
-                };
+                let done = if old.spec.mode.is_job() { counts.completed } else { counts.running };
                 ServiceChange::Keep(old, !updating && done >= counts.wanted)
             }
             other => {
@@ -133,10 +116,7 @@ impl Cluster {
         task.template_labels = pinned
             .filter_map(|label| {
                 let value = labels.get(label.key.as_str())?;
-                Some(wire::Label {
-                    value: (*value).to_owned(),
-                    ..label
-                })
+                Some(wire::Label { value: (*value).to_owned(), ..label })
             })
             .collect();
         spec

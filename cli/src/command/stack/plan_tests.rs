@@ -1,32 +1,15 @@
 //! Tests of what a deployment changes.
 
-use crate::command::stack::plan::Cluster;
-use crate::command::stack::plan::ServiceChange;
+use crate::command::stack::plan::{Cluster, ServiceChange};
 use crate::command::test_objects;
 use crate::render::service::Counts;
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::path::PathBuf;
-use weft_proto::NetworkId;
-use weft_proto::SecretOrConfigId;
-use weft_proto::ServiceId;
-use weft_proto::object::Data;
-use weft_proto::object::Meta;
-use weft_proto::object::Network;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::SecretOrConfigVersion;
-use weft_proto::object::Service;
-use weft_proto::spec::FileRef;
-use weft_proto::spec::NetworkSpec;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::SecretOrConfigSpec;
-use weft_proto::spec::ServiceSpec;
+use std::path::{Path, PathBuf};
+use weft_proto::object::{Data, Meta, Network, SecretOrConfig, SecretOrConfigVersion, Service};
+use weft_proto::spec::{FileRef, NetworkSpec, SecretOrConfigKind, SecretOrConfigSpec, ServiceSpec};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
-use weft_stack::Project;
-use weft_stack::SourceFile;
-use weft_stack::Sources;
-use weft_stack::Stack;
+use weft_proto::{NetworkId, SecretOrConfigId, ServiceId, wire};
+use weft_stack::{Project, SourceFile, Sources, Stack};
 
 fn network(id: NetworkId, name: &str) -> Network {
     Network {
@@ -40,10 +23,7 @@ fn network(id: NetworkId, name: &str) -> Network {
 }
 
 fn secret(newest: u64) -> SecretOrConfig {
-    let version = SecretOrConfigVersion {
-        at: Timestamp::default(),
-        data: Data::default(),
-    };
+    let version = SecretOrConfigVersion { at: Timestamp::default(), data: Data::default() };
     SecretOrConfig {
         meta: Meta::default(),
         id: SecretOrConfigId::from_entropy(9),
@@ -82,11 +62,7 @@ pub(super) fn cluster() -> (Cluster, wire::ServiceSpec) {
     task.files[0].material_id = "pw".to_owned();
     task.files[0].version = 0;
     task.files[0].mode = None;
-    let counts = Counts {
-        running: 2,
-        wanted: 2,
-        completed: 0,
-    };
+    let counts = Counts { running: 2, wanted: 2, completed: 0 };
     let cluster = Cluster {
         networks: vec![network(test_objects::network(), "front")],
         volumes: Vec::new(),
@@ -99,15 +75,9 @@ pub(super) fn cluster() -> (Cluster, wire::ServiceSpec) {
 #[test]
 fn a_second_deployment_without_a_change_changes_nothing() {
     let (mut cluster, spec) = cluster();
-    assert!(matches!(
-        cluster.service(&spec),
-        ServiceChange::Keep(_, true)
-    ));
+    assert!(matches!(cluster.service(&spec), ServiceChange::Keep(_, true)));
     cluster.services[0].1.running = 1;
-    assert!(matches!(
-        cluster.service(&spec),
-        ServiceChange::Keep(_, false)
-    ));
+    assert!(matches!(cluster.service(&spec), ServiceChange::Keep(_, false)));
 }
 
 #[test]
@@ -160,10 +130,7 @@ fn a_dry_run_names_what_changes_although_nothing_was_made() {
     let ServiceChange::Update(_, update) = cluster.service(&spec) else {
         panic!("not updated");
     };
-    assert_eq!(
-        update.keys,
-        ["networks", "secrets and configs./run/secrets/pw"]
-    );
+    assert_eq!(update.keys, ["networks", "secrets and configs./run/secrets/pw"]);
 }
 
 /// Stack files of the project.
@@ -178,14 +145,8 @@ fn samples() -> Vec<PathBuf> {
 /// Reads a sample, with this value for all variables; `None` if it is refused.
 fn read(path: &Path, value: Option<&str>) -> Option<Stack> {
     let environment = |_: &str| value.map(str::to_owned);
-    let sources = Sources {
-        environment: &environment,
-        read: &|_| Ok(b"STAND_IN=1\n".to_vec()),
-    };
-    let file = SourceFile {
-        name: path.display().to_string(),
-        bytes: std::fs::read(path).unwrap(),
-    };
+    let sources = Sources { environment: &environment, read: &|_| Ok(b"STAND_IN=1\n".to_vec()) };
+    let file = SourceFile { name: path.display().to_string(), bytes: std::fs::read(path).unwrap() };
     let project = Project::read(&[file], Path::new("/srv"), sources, false).ok()?;
     project.stack("shop", &["*".to_owned()], sources).ok()
 }
@@ -194,9 +155,7 @@ fn read(path: &Path, value: Option<&str>) -> Option<Stack> {
 fn deployed(stack: &Stack) -> Cluster {
     let mut cluster = Cluster::default();
     for (number, wanted) in (1..).zip(&stack.networks) {
-        cluster
-            .networks
-            .push(network(NetworkId::from_entropy(number), &wanted.spec.name));
+        cluster.networks.push(network(NetworkId::from_entropy(number), &wanted.spec.name));
     }
     for (number, wanted) in (1..).zip(&stack.files) {
         cluster.files.push(SecretOrConfig {

@@ -2,12 +2,8 @@
 
 use crate::command::stack::plan::Cluster;
 use weft_proto::object::Service;
-use weft_proto::spec::DOCKER_STACK_LABEL;
-use weft_proto::spec::stack_of;
-use weft_stack::Place;
-use weft_stack::Problem;
-use weft_stack::Stack;
-use weft_stack::Volume;
+use weft_proto::spec::{DOCKER_STACK_LABEL, stack_of};
+use weft_stack::{Place, Problem, Stack, Volume};
 
 impl Cluster {
     /// Problems that only the cluster shows.
@@ -21,10 +17,7 @@ impl Cluster {
     fn taken(&self, stack: &Stack) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut refuse = |place: &Place, text: String| {
-            problems.push(Problem {
-                place: place.clone(),
-                text,
-            });
+            problems.push(Problem { place: place.clone(), text });
         };
         for service in &stack.services {
             let name = service.spec.name.as_str();
@@ -99,10 +92,7 @@ impl Cluster {
                 }
                 Some(_) | None => return None,
             };
-            Some(Problem {
-                place: volume.place.clone(),
-                text,
-            })
+            Some(Problem { place: volume.place.clone(), text })
         };
         stack.volumes.iter().filter_map(hint).collect()
     }
@@ -133,10 +123,8 @@ impl Cluster {
             );
             (&file.place, text)
         });
-        let problem = |(place, text): (&weft_stack::Place, String)| Problem {
-            place: place.clone(),
-            text,
-        };
+        let problem =
+            |(place, text): (&weft_stack::Place, String)| Problem { place: place.clone(), text };
         networks.chain(files).map(problem).collect()
     }
 }

@@ -4,10 +4,7 @@ use weft_proto::spec::STACK_LABEL;
 
 /// Reads stack `shop` out of a file.
 fn stack(text: &str) -> Stack {
-    let file = weft_stack::SourceFile {
-        name: "f.yml".to_owned(),
-        bytes: text.as_bytes().to_vec(),
-    };
+    let file = weft_stack::SourceFile { name: "f.yml".to_owned(), bytes: text.as_bytes().to_vec() };
     let sources = weft_stack::Sources {
         environment: &|_| None,
         read: &|_| Err(std::io::ErrorKind::NotFound.into()),
@@ -31,14 +28,8 @@ fn what_the_stack_does_not_make_has_to_exist() {
          secrets: {pw: {external: true}, other: {external: true}}",
     );
     assert_eq!(missing.len(), 2, "{missing:?}");
-    assert!(
-        missing[0].starts_with("f.yml:2:43: there is no network back"),
-        "{missing:?}"
-    );
-    assert!(
-        missing[1].contains("weft secret create other FILE"),
-        "{missing:?}"
-    );
+    assert!(missing[0].starts_with("f.yml:2:43: there is no network back"), "{missing:?}");
+    assert!(missing[1].contains("weft secret create other FILE"), "{missing:?}");
 }
 
 #[test]
@@ -60,11 +51,7 @@ fn services_of_others_are_refused_with_their_owner() {
             "f.yml:1:17: service shop_web belongs to stack bank: give this one another name",
         ),
         ("shop_web", None, "belongs to no stack: remove it with"),
-        (
-            "shop_WEB",
-            Some("shop"),
-            "differs from shop_web in case only",
-        ),
+        ("shop_WEB", Some("shop"), "differs from shop_web in case only"),
     ] {
         let problems = existing(name, owner);
         assert_eq!(problems.len(), 1, "{problems:?}");
@@ -101,10 +88,7 @@ fn volumes_that_are_others_than_in_the_file_are_told() {
     };
     let missing = told(&cluster);
     assert_eq!(missing.len(), 1, "{missing:?}");
-    assert!(
-        missing[0].starts_with("there is no volume out yet"),
-        "{missing:?}"
-    );
+    assert!(missing[0].starts_with("there is no volume out yet"), "{missing:?}");
     let volume = |name: &str| {
         let spec = weft_proto::wire::VolumeSpec {
             name: name.to_owned(),
@@ -120,8 +104,5 @@ fn volumes_that_are_others_than_in_the_file_are_told() {
     cluster.volumes = vec![volume("shop_data"), volume("out")];
     let differs = told(&cluster);
     assert_eq!(differs.len(), 1, "{differs:?}");
-    assert!(
-        differs[0].contains("exists with another driver"),
-        "{differs:?}"
-    );
+    assert!(differs[0].contains("exists with another driver"), "{differs:?}");
 }

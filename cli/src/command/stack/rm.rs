@@ -1,30 +1,20 @@
 //! `weft stack rm`.
 
-use crate::client::Client;
-use crate::client::RequestError;
-use crate::client::is_denied;
+use crate::client::{Client, RequestError, is_denied};
 use crate::command::cli_context::CliContext;
-use crate::command::output;
-use crate::command::secret_or_config;
-use crate::command::service::fetch;
-use crate::command::service::wait;
 use crate::command::service::wait::WaitArgs;
+use crate::command::service::{fetch, wait};
 use crate::command::stack::calls::Calls;
 use crate::command::stack::members;
+use crate::command::{output, secret_or_config};
 use anyhow::bail;
 use clap::Args;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use weft_proto::Name;
-use weft_proto::NodeId;
-use weft_proto::object::Network;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::Service;
-use weft_proto::object::Volume;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::stack_of;
+use tokio::time::{Instant, sleep};
+use weft_proto::object::{Network, SecretOrConfig, Service, Volume};
+use weft_proto::spec::{SecretOrConfigKind, stack_of};
+use weft_proto::{Name, NodeId};
 
 /// What managers say of an object whose last tasks are about to end.
 const STOPPING: &str = "still stopping";
@@ -56,10 +46,7 @@ struct Members {
 
 pub(super) async fn run(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    let calls = Calls {
-        context,
-        client: &client,
-    };
+    let calls = Calls { context, client: &client };
     for stack in &args.stacks {
         let members = find(&client, stack, args.volumes).await?;
         remove(calls, stack, members, &args.wait).await?;
@@ -69,9 +56,7 @@ pub(super) async fn run(context: &CliContext, args: RmArgs) -> anyhow::Result<()
 
 async fn find(client: &Client, stack: &Name, volumes: bool) -> anyhow::Result<Members> {
     let all = fetch::services(client, "").await?;
-    let stacks = all
-        .iter()
-        .filter_map(|(service, _)| stack_of(&service.spec.labels));
+    let stacks = all.iter().filter_map(|(service, _)| stack_of(&service.spec.labels));
     let stacks: BTreeSet<String> = stacks.map(str::to_owned).collect();
     let services = all.into_iter().map(|(service, _)| service);
     let services = services.filter(|service| members::is_member(&service.spec.labels, stack));

@@ -2,20 +2,15 @@
 
 use crate::command::Interrupted;
 use crate::command::service::wait;
-use crate::command::stack::deploy::Deployment;
-use crate::command::stack::deploy::ResolveImage;
+use crate::command::stack::deploy::{Deployment, ResolveImage};
 use crate::command::stack::members;
 use crate::command::stack::plan::ServiceChange;
-use anyhow::Context as _;
-use anyhow::bail;
-use futures::StreamExt;
-use futures::stream;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use weft_proto::ServiceId;
+use anyhow::{Context as _, bail};
+use futures::{StreamExt, stream};
+use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::object::Service;
 use weft_proto::spec::RUN_LABEL;
-use weft_proto::wire;
+use weft_proto::{ServiceId, wire};
 use weft_stack::Condition;
 
 /// Services that are waited for at a time: each asks a manager up to 20 times a second.
@@ -149,11 +144,7 @@ impl Deployment<'_> {
         if self.args.dry_run {
             return Ok(());
         }
-        let Rollout {
-            present,
-            settled,
-            mut failures,
-        } = rollout;
+        let Rollout { present, settled, mut failures } = rollout;
         let left = present.into_values();
         let left = left.filter(|service| !settled.contains(&service.id));
         let (calls, args) = (self.calls, &self.args.wait);

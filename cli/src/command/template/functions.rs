@@ -1,12 +1,8 @@
 //! Adds the functions that Docker's templates have beside those of Go.
 
 use crate::command::template::translate::SHOW;
-use crate::command::template::values::in_words;
-use crate::command::template::values::to_json;
-use gotmpl::Result;
-use gotmpl::Template;
-use gotmpl::TemplateError;
-use gotmpl::Value;
+use crate::command::template::values::{in_words, to_json};
+use gotmpl::{Result, Template, TemplateError, Value};
 
 /// Adds the functions. `absent` stands for values that are not there.
 pub(super) fn add(template: Template, absent: &'static str) -> Template {
@@ -39,9 +35,7 @@ pub(super) fn add(template: Template, absent: &'static str) -> Template {
         .func("split", |arguments| {
             let (text, separator) = (word(arguments, 0)?, word(arguments, 1)?);
             let parts = text.split(separator.as_str());
-            Ok(Value::List(
-                parts.map(|part| Value::String(part.into())).collect(),
-            ))
+            Ok(Value::List(parts.map(|part| Value::String(part.into())).collect()))
         })
         .func("pad", |arguments| {
             let text = word(arguments, 0)?;
@@ -88,9 +82,7 @@ fn wrong(problem: &str) -> TemplateError {
 }
 
 fn argument(arguments: &[Value], place: usize) -> Result<&Value> {
-    arguments
-        .get(place)
-        .ok_or_else(|| wrong("a function has too few arguments"))
+    arguments.get(place).ok_or_else(|| wrong("a function has too few arguments"))
 }
 
 fn word(arguments: &[Value], place: usize) -> Result<String> {

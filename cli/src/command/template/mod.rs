@@ -7,15 +7,12 @@ mod functions;
 mod translate;
 mod values;
 
-use gotmpl::MissingKey;
-use gotmpl::TemplateError;
-use gotmpl::Value;
+use gotmpl::{MissingKey, TemplateError, Value};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
-use translate::check_blocks;
 pub(super) use translate::field_key;
-use translate::translate;
+use translate::{check_blocks, translate};
 pub(super) use values::ROW_MARK;
 
 /// Template whose syntax was checked.
@@ -142,15 +139,9 @@ mod tests {
             ("{{.ID}} {{ .Spec.Name }}", "abc web"),
             ("{{.Spec.Mode.Replicated.Replicas}}", "3"),
             ("{{range .Spec.Task.Env}}{{println .}}{{end}}", "A=1\nB=2\n"),
-            (
-                "{{range $i, $e := .Spec.Task.Env}}{{if $i}},{{end}}{{$e}}{{end}}",
-                "A=1,B=2",
-            ),
+            ("{{range $i, $e := .Spec.Task.Env}}{{if $i}},{{end}}{{$e}}{{end}}", "A=1,B=2"),
             ("{{len .Spec.Task.Env}}", "2"),
-            (
-                "{{index .Spec.Labels \"tier\"}}{{index .Spec.Labels \"none\"}}",
-                "front",
-            ),
+            ("{{index .Spec.Labels \"tier\"}}{{index .Spec.Labels \"none\"}}", "front"),
             ("{{.Spec.Labels.Owner}}", "ada"),
             ("{{join .Spec.Task.Env \"; \"}}", "A=1; B=2"),
             ("{{upper .Spec.Name}} {{.Spec.Name | title}}", "WEB Web"),

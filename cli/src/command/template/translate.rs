@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 
 /// Words that begin an action without a value to print.
-const CONTROL: [&str; 10] = [
-    "if", "else", "end", "range", "with", "define", "template", "block", "break", "continue",
-];
+const CONTROL: [&str; 10] =
+    ["if", "else", "end", "range", "with", "define", "template", "block", "break", "continue"];
 
 /// Words that begin a block.
 const BLOCKS: [&str; 5] = ["if", "range", "with", "define", "block"];
@@ -187,10 +186,7 @@ mod tests {
         for (source, translated) in [
             ("{{.DesiredState}}", "{{.desired_state | show}}"),
             ("{{.Ports}} {{.ID}}", "{{.Ports | show}} {{.id | show}}"),
-            (
-                "{{printf \".Name}}\" 1.5}}",
-                "{{printf \".Name}}\" 1.5 | show}}",
-            ),
+            ("{{printf \".Name}}\" 1.5}}", "{{printf \".Name}}\" 1.5 | show}}"),
             ("{{if $x.IsUp}}{{end}}", "{{if $x.is_up}}{{end}}"),
             ("{{- `{{.A}}` -}}", "{{- `{{.A}}` | show -}}"),
             ("{{$x := .A}}{{$x = 2}}", "{{$x := .a}}{{$x = 2}}"),

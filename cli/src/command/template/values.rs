@@ -1,8 +1,7 @@
 //! Converts values between JSON and templates, and shows them in words.
 
 use gotmpl::Value;
-use serde_json::Map;
-use serde_json::Value as Json;
+use serde_json::{Map, Value as Json};
 use std::sync::Arc;
 
 /// Key that marks a row whose fields with capitals are shown in another form than JSON, and are no part of

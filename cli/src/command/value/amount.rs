@@ -23,9 +23,7 @@ pub(in crate::command) fn nano_cpus(text: &str) -> Result<u64, String> {
         text => text.parse::<u64>().map_err(|_| wrong()),
     };
     let whole = number(whole)?.checked_mul(NANO).ok_or_else(wrong)?;
-    whole
-        .checked_add(number(&format!("{part:0<9}"))?)
-        .ok_or_else(wrong)
+    whole.checked_add(number(&format!("{part:0<9}"))?).ok_or_else(wrong)
 }
 
 /// Parses sizes such as `1000`, `64k`, `64M`, `64MiB` or `1g` into bytes; units are powers of 1024,
@@ -35,9 +33,7 @@ pub(in crate::command) fn nano_cpus(text: &str) -> Result<u64, String> {
 /// The expected format.
 pub(in crate::command) fn bytes(text: &str) -> Result<u64, String> {
     let wrong = || "expected an amount of memory, e.g. 64M or 1G".to_owned();
-    let digits = text
-        .find(|c: char| !c.is_ascii_digit())
-        .unwrap_or(text.len());
+    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
     let number: u64 = number.parse().map_err(|_| wrong())?;
     let unit = unit.to_ascii_lowercase();
@@ -49,9 +45,7 @@ pub(in crate::command) fn bytes(text: &str) -> Result<u64, String> {
         "t" | "tb" | "tib" => 40,
         _ => return Err(wrong()),
     };
-    number
-        .checked_mul(1 << shift)
-        .ok_or_else(|| "the amount is too large".to_owned())
+    number.checked_mul(1 << shift).ok_or_else(|| "the amount is too large".to_owned())
 }
 
 /// Parses a replica count.

@@ -53,11 +53,7 @@ pub(in crate::command) fn resolve(
 
 /// Refuses names that are empty or have blanks, which come from shell syntax or typing errors.
 fn check_name(name: &str) -> Result<(), String> {
-    let wrong = |why: &str| {
-        Err(format!(
-            "invalid name {name:?} of an environment variable: {why}"
-        ))
-    };
+    let wrong = |why: &str| Err(format!("invalid name {name:?} of an environment variable: {why}"));
     let odd = |c: char| c.is_whitespace() || c.is_control() || "\"'`".contains(c);
     match name.strip_prefix("export") {
         _ if name.is_empty() => wrong("expected NAME=VALUE"),
@@ -109,9 +105,7 @@ pub(in crate::command) fn lines(text: &str) -> Result<Vec<String>, String> {
             Some(_) | None => Ok(vec![line.to_owned()]),
         };
         let parsed = parsed.and_then(|parsed| {
-            parsed
-                .iter()
-                .try_for_each(|entry| check_name(name(entry)))?;
+            parsed.iter().try_for_each(|entry| check_name(name(entry)))?;
             Ok(parsed)
         });
         entries.extend(parsed.map_err(|why| format!("line {}: {why}", index + 1))?);
@@ -141,11 +135,7 @@ mod tests {
         let entries = ["A=1", "B=2", "HOME", "GONE", "A=3=4"].map(str::to_owned);
         assert_eq!(
             merge(&entries, &here),
-            Ok(vec![
-                "A=3=4".to_owned(),
-                "B=2".to_owned(),
-                "HOME=/root".to_owned()
-            ])
+            Ok(vec!["A=3=4".to_owned(), "B=2".to_owned(), "HOME=/root".to_owned()])
         );
         assert!(merge(&["=x".to_owned()], &here).is_err());
     }
@@ -163,10 +153,7 @@ mod tests {
     #[test]
     fn a_line_for_a_shell_is_read_as_a_shell_reads_it() {
         let file = "export A=1\nexport\tB='two words' C=\"3\"\nexported=4\n";
-        assert_eq!(
-            lines(file).unwrap(),
-            ["A=1", "B=two words", "C=3", "exported=4"]
-        );
+        assert_eq!(lines(file).unwrap(), ["A=1", "B=two words", "C=3", "exported=4"]);
     }
 
     #[test]

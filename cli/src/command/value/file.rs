@@ -1,8 +1,7 @@
 //! Parses secrets and configs of a service: `NAME`, or
 //! `source=NAME,target=FILE,uid=1,gid=1,mode=0400`.
 
-use weft_proto::defaults;
-use weft_proto::wire;
+use weft_proto::{defaults, wire};
 
 /// Secret or config as a file of the tasks. What was not said is `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,14 +106,8 @@ pub(in crate::command) fn config(text: &str) -> Result<FileArg, String> {
 }
 
 fn parse(text: &str, kind: wire::MaterialKind) -> Result<FileArg, String> {
-    let mut file = FileArg {
-        kind,
-        source: String::new(),
-        target: None,
-        uid: None,
-        gid: None,
-        mode: None,
-    };
+    let mut file =
+        FileArg { kind, source: String::new(), target: None, uid: None, gid: None, mode: None };
     if !text.contains('=') {
         text.clone_into(&mut file.source);
     } else {

@@ -1,8 +1,7 @@
 //! Parses generic resources: `NAME=COUNT`.
 
 use std::str::FromStr;
-use weft_proto::Name;
-use weft_proto::wire;
+use weft_proto::{Name, wire};
 
 /// Amount of a generic resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,10 +26,7 @@ impl FromStr for GenericResource {
 
 impl From<GenericResource> for wire::GenericResource {
     fn from(resource: GenericResource) -> Self {
-        wire::GenericResource {
-            name: resource.name.to_string(),
-            count: resource.count,
-        }
+        wire::GenericResource { name: resource.name.to_string(), count: resource.count }
     }
 }
 
@@ -43,9 +39,7 @@ mod tests {
         let parsed: GenericResource = "gpu=2".parse().unwrap();
         assert_eq!((parsed.name.as_str(), parsed.count), ("gpu", 2));
         assert!("NVIDIA-GPU=1".parse::<GenericResource>().is_ok());
-        for text in [
-            "", "gpu", "gpu=", "gpu=0", "gpu=-1", "=1", "g pu=1", "gpu=x",
-        ] {
+        for text in ["", "gpu", "gpu=", "gpu=0", "gpu=-1", "=1", "g pu=1", "gpu=x"] {
             assert!(text.parse::<GenericResource>().is_err(), "{text}");
         }
     }

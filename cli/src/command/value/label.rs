@@ -18,18 +18,12 @@ impl FromStr for Label {
         if key.is_empty() {
             return Err("expected KEY=VALUE".to_owned());
         }
-        Ok(Label {
-            key: key.to_owned(),
-            value: value.to_owned(),
-        })
+        Ok(Label { key: key.to_owned(), value: value.to_owned() })
     }
 }
 
 impl From<Label> for wire::Label {
     fn from(label: Label) -> Self {
-        wire::Label {
-            key: label.key,
-            value: label.value,
-        }
+        wire::Label { key: label.key, value: label.value }
     }
 }

@@ -10,10 +10,7 @@ use weft_proto::wire::mount::Kind;
 /// # Errors
 /// The expected format.
 pub(in crate::command) fn parse(text: &str) -> Result<wire::Mount, String> {
-    let mut mount = wire::Mount {
-        kind: Kind::Volume.into(),
-        ..wire::Mount::default()
-    };
+    let mut mount = wire::Mount { kind: Kind::Volume.into(), ..wire::Mount::default() };
     for field in fields(text)? {
         let (key, value) = match field.split_once('=') {
             Some((key, value)) => (key, Some(value)),
@@ -101,9 +98,7 @@ pub(in crate::command) fn parse_short(text: &str) -> Result<wire::Mount, String>
                 option.clone_into(&mut mount.propagation);
             }
             _ => {
-                return Err(format!(
-                    "unknown option {option:?}: expected ro, rw or nocopy"
-                ));
+                return Err(format!("unknown option {option:?}: expected ro, rw or nocopy"));
             }
         }
     }
@@ -144,10 +139,7 @@ fn switch(key: &str, value: Option<&str>) -> Result<bool, String> {
 
 fn label(text: &str) -> wire::Label {
     let (key, value) = text.split_once('=').unwrap_or((text, ""));
-    wire::Label {
-        key: key.to_owned(),
-        value: value.to_owned(),
-    }
+    wire::Label { key: key.to_owned(), value: value.to_owned() }
 }
 
 #[cfg(test)]
@@ -197,11 +189,7 @@ mod tests {
     #[test]
     fn mistakes_say_what_to_write() {
         assert!(parse("source=a").unwrap_err().contains("missing target"));
-        assert!(
-            parse("type=nfs,target=/a")
-                .unwrap_err()
-                .contains("bind, volume or tmpfs")
-        );
+        assert!(parse("type=nfs,target=/a").unwrap_err().contains("bind, volume or tmpfs"));
         assert!(parse("traget=/a").unwrap_err().contains("unknown option"));
     }
 }

@@ -1,8 +1,7 @@
 //! Parses networks of a service: `NAME`, or `name=NAME,alias=ALIAS,ip=ADDRESS`.
 
 use std::net::IpAddr;
-use weft_proto::DnsName;
-use weft_proto::wire;
+use weft_proto::{DnsName, wire};
 
 /// Parses a network attachment; a manager checks that the network exists.
 ///
@@ -21,9 +20,8 @@ pub(in crate::command) fn parse(text: &str) -> Result<wire::NetworkAttachment, S
         match pair.split_once('=') {
             Some(("name", name)) => attachment.network_id = name.to_owned(),
             Some(("alias", alias)) => {
-                let alias: DnsName = alias
-                    .parse()
-                    .map_err(|error| format!("invalid alias: {error}"))?;
+                let alias: DnsName =
+                    alias.parse().map_err(|error| format!("invalid alias: {error}"))?;
                 attachment.aliases.push(alias.to_string());
             }
             Some(("ip", text)) => {
@@ -33,9 +31,7 @@ pub(in crate::command) fn parse(text: &str) -> Result<wire::NetworkAttachment, S
                 attachment.address = addr.to_string();
             }
             Some((key, _)) => {
-                return Err(format!(
-                    "unknown option {key:?}: expected name, alias or ip"
-                ));
+                return Err(format!("unknown option {key:?}: expected name, alias or ip"));
             }
             None => return Err(format!("invalid option {pair:?}: expected KEY=VALUE")),
         }

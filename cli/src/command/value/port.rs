@@ -52,9 +52,7 @@ impl PublishedPort {
             PublishMode::Host => &mut task.host_ports,
         };
         let number = |port: &wire::Port| (port.protocol, port.published);
-        let mut same = ports
-            .iter_mut()
-            .filter(|port| number(port) == number(&self.port));
+        let mut same = ports.iter_mut().filter(|port| number(port) == number(&self.port));
         let there = match self.port.published {
             // Chosen by the cluster: one for each target port is enough.
             0 => same.find(|port| port.target == target),
@@ -99,10 +97,7 @@ pub(in crate::command) fn parse(text: &str) -> Result<PublishedPort, String> {
         long(text)
     } else {
         let port = short(text)?;
-        Ok(PublishedPort {
-            port,
-            ..PublishedPort::default()
-        })
+        Ok(PublishedPort { port, ..PublishedPort::default() })
     }
 }
 
@@ -116,12 +111,7 @@ pub(super) fn short(text: &str) -> Result<wire::Port, String> {
     let target = port(parts.next().unwrap_or_default())?;
     let published = parts.next().map_or(Ok(0), port)?;
     let address = parts.next().map_or(Ok(String::new()), address)?;
-    Ok(wire::Port {
-        protocol,
-        target,
-        published,
-        address,
-    })
+    Ok(wire::Port { protocol, target, published, address })
 }
 
 /// Options of the long form; what was not given is 0, empty or `None`.
@@ -132,17 +122,12 @@ pub(super) struct LongForm {
 }
 
 pub(super) fn options(text: &str) -> Result<LongForm, String> {
-    let mut asked = LongForm {
-        port: wire::Port::default(),
-        mode: None,
-        proxy_protocol: false,
-    };
+    let mut asked = LongForm { port: wire::Port::default(), mode: None, proxy_protocol: false };
     let wire = &mut asked.port;
     wire.protocol = wire::Protocol::Tcp.into();
     for pair in text.split(',') {
-        let (key, value) = pair
-            .split_once('=')
-            .ok_or_else(|| format!("invalid option {pair:?}: {SHAPE}"))?;
+        let (key, value) =
+            pair.split_once('=').ok_or_else(|| format!("invalid option {pair:?}: {SHAPE}"))?;
         match (key, value) {
             ("published", number) => wire.published = port(number)?,
             ("target", number) => wire.target = port(number)?,
@@ -177,15 +162,11 @@ fn long(text: &str) -> Result<PublishedPort, String> {
     };
     let wire = &asked.port;
     if wire.target == 0 {
-        return Err(format!(
-            "missing target, the port that the tasks listen on: {SHAPE}"
-        ));
+        return Err(format!("missing target, the port that the tasks listen on: {SHAPE}"));
     }
     if asked.mode == PublishMode::Host && wire.published == 0 {
-        return Err(
-            "mode host requires a published port, e.g. mode=host,published=8080,target=80"
-                .to_owned(),
-        );
+        return Err("mode host requires a published port, e.g. mode=host,published=8080,target=80"
+            .to_owned());
     }
     if asked.proxy_protocol && wire.protocol() != wire::Protocol::Tcp {
         return Err("proxy-protocol requires protocol tcp".to_owned());
@@ -215,18 +196,16 @@ fn protocol(name: &str) -> Result<i32, String> {
         "tcp" => Ok(wire::Protocol::Tcp.into()),
         "udp" => Ok(wire::Protocol::Udp.into()),
         "sctp" => Ok(wire::Protocol::Sctp.into()),
-        other => Err(format!(
-            "unknown protocol {other:?}: expected tcp, udp or sctp"
-        )),
+        other => Err(format!("unknown protocol {other:?}: expected tcp, udp or sctp")),
     }
 }
 
 fn port(text: &str) -> Result<u32, String> {
     match text.parse::<u16>() {
         Ok(number) if number != 0 => Ok(number.into()),
-        Err(_) if text.contains('-') && !text.starts_with('-') => Err(format!(
-            "port ranges are not supported ({text}): repeat the flag for each port"
-        )),
+        Err(_) if text.contains('-') && !text.starts_with('-') => {
+            Err(format!("port ranges are not supported ({text}): repeat the flag for each port"))
+        }
         _ => Err(format!("invalid port {text:?} (1 to 65535): {SHAPE}")),
     }
 }
@@ -245,10 +224,7 @@ mod tests {
     }
 
     fn mesh(port: wire::Port) -> Result<PublishedPort, String> {
-        Ok(PublishedPort {
-            port,
-            ..PublishedPort::default()
-        })
+        Ok(PublishedPort { port, ..PublishedPort::default() })
     }
 
     fn tcp(published: u32, target: u32) -> Result<PublishedPort, String> {
@@ -271,12 +247,7 @@ mod tests {
         let udp = mesh(udp);
         assert_eq!(parse("5353:53/udp"), udp);
         assert_eq!(parse("published=5353,target=53,protocol=udp"), udp);
-        let at = |address: &str| {
-            mesh(wire::Port {
-                address: address.to_owned(),
-                ..port(8080, 80)
-            })
-        };
+        let at = |address: &str| mesh(wire::Port { address: address.to_owned(), ..port(8080, 80) });
         assert_eq!(parse("127.0.0.1:8080:80"), at("127.0.0.1/32"));
         assert_eq!(parse("[::1]:8080:80"), at("::1/128"));
         let long = "address=192.168.56.10/24,published=8080,target=80";
@@ -313,10 +284,7 @@ mod tests {
             ("target=80,mode=host", "requires a published port"),
             ("target=80,mode=both", "expected ingress or host"),
             ("target=80,proxy-protocol=v1", "expected v2"),
-            (
-                "target=80,protocol=udp,proxy-protocol=v2",
-                "requires protocol tcp",
-            ),
+            ("target=80,protocol=udp,proxy-protocol=v2", "requires protocol tcp"),
             ("target=80,colour=red", "unknown option \"colour\""),
             ("target=80,x", "invalid option"),
         ] {

@@ -30,11 +30,7 @@ impl FromStr for PortSelector {
         if port.target == 0 && port.published == 0 {
             return Err(format!("missing port number: {}", port::SHAPE));
         }
-        Ok(PortSelector {
-            text: text.to_owned(),
-            port,
-            mode,
-        })
+        Ok(PortSelector { text: text.to_owned(), port, mode })
     }
 }
 
@@ -46,11 +42,7 @@ impl PortSelector {
             return true;
         }
         let number_alone = wanted.published == 0 && !self.text.contains('=');
-        let published = wire::Port {
-            published: wanted.target,
-            target: 0,
-            ..wanted.clone()
-        };
+        let published = wire::Port { published: wanted.target, target: 0, ..wanted.clone() };
         number_alone && remove(spec, &published, self.mode)
     }
 }
@@ -107,10 +99,7 @@ mod tests {
             ("8101", some(&["8102", "5353", "8000", "8103"])),
             ("8102:8000", some(&["8101", "5353", "8000", "8103"])),
             ("published=8102", some(&["8101", "5353", "8000", "8103"])),
-            (
-                "mode=host,target=8000",
-                some(&["8101", "8102", "5353", "8000"]),
-            ),
+            ("mode=host,target=8000", some(&["8101", "8102", "5353", "8000"])),
             ("mode=ingress,target=8000", some(&["5353", "8000", "8103"])),
             // The target port comes first.
             ("8000", some(&["5353", "8000"])),
@@ -129,10 +118,7 @@ mod tests {
     #[test]
     fn tasks_stay_introduced_to_callers_while_the_port_is_published() {
         let mut spec = wire::ServiceSpec::default();
-        for text in [
-            "published=80,target=8000,proxy-protocol=v2",
-            "published=81,target=8000",
-        ] {
+        for text in ["published=80,target=8000,proxy-protocol=v2", "published=81,target=8000"] {
             port::parse(text).unwrap().put(&mut spec);
         }
         assert!("80".parse::<PortSelector>().unwrap().remove(&mut spec));

@@ -2,8 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::str::FromStr;
-use weft_proto::Name;
-use weft_proto::wire;
+use weft_proto::{Name, wire};
 
 /// Reserved address, with the name of its holder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,9 +30,6 @@ impl FromStr for ReservedAddress {
 
 impl From<ReservedAddress> for wire::ReservedAddress {
     fn from(reserved: ReservedAddress) -> Self {
-        wire::ReservedAddress {
-            name: reserved.name.to_string(),
-            addr: reserved.addr.to_string(),
-        }
+        wire::ReservedAddress { name: reserved.name.to_string(), addr: reserved.addr.to_string() }
     }
 }

@@ -1,9 +1,7 @@
 //! Parses points in time: as `weft` prints them, as Unix time, or as a time that has passed since.
 
 use crate::command::value::duration;
-use chrono::DateTime;
-use chrono::NaiveDate;
-use chrono::NaiveDateTime;
+use chrono::{DateTime, NaiveDate, NaiveDateTime};
 use weft_proto::time::Timestamp;
 
 /// A point in time.
@@ -49,21 +47,12 @@ fn date(text: &str) -> Option<i64> {
     if let Ok(time) = DateTime::parse_from_rfc3339(text) {
         return Some(time.timestamp_millis());
     }
-    let formats = [
-        "%Y-%m-%dT%H:%M:%S%.f",
-        "%Y-%m-%d %H:%M:%S%.f",
-        "%Y-%m-%dT%H:%M",
-        "%Y-%m-%d %H:%M",
-    ];
+    let formats =
+        ["%Y-%m-%dT%H:%M:%S%.f", "%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%dT%H:%M", "%Y-%m-%d %H:%M"];
     let mut times = formats.iter();
     let time = times.find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
-    let day = || {
-        NaiveDate::parse_from_str(text, "%Y-%m-%d")
-            .ok()?
-            .and_hms_opt(0, 0, 0)
-    };
-    time.or_else(day)
-        .map(|time| time.and_utc().timestamp_millis())
+    let day = || NaiveDate::parse_from_str(text, "%Y-%m-%d").ok()?.and_hms_opt(0, 0, 0);
+    time.or_else(day).map(|time| time.and_utc().timestamp_millis())
 }
 
 /// Parses seconds such as `1700000000` or `1700000000.123456789`.
@@ -104,28 +93,13 @@ mod tests {
     fn a_duration_counts_back_from_now() {
         let now = Timestamp::from_millis(1_000_000);
         assert_eq!(parse("10m").unwrap().millis(now), 400_000);
-        assert_eq!(
-            parse("30d").unwrap().millis(now),
-            1,
-            "0 would mean any time"
-        );
+        assert_eq!(parse("30d").unwrap().millis(now), 1, "0 would mean any time");
     }
 
     #[test]
     fn everything_else_is_refused_with_what_is_expected() {
-        for text in [
-            "",
-            "yesterday",
-            "-5",
-            "2026-13-01",
-            "2026-11-20T25:00:00Z",
-            "1.x",
-            ".",
-        ] {
-            assert!(
-                parse(text).unwrap_err().contains("expected a time"),
-                "{text}"
-            );
+        for text in ["", "yesterday", "-5", "2026-13-01", "2026-11-20T25:00:00Z", "1.x", "."] {
+            assert!(parse(text).unwrap_err().contains("expected a time"), "{text}");
         }
     }
 }

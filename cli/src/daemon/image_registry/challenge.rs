@@ -1,11 +1,9 @@
 //! Reads what a registry wants before it answers, and builds the header that satisfies it. Pure.
 
-use anyhow::Context;
-use anyhow::bail;
+use anyhow::{Context, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use http::HeaderValue;
-use http::Uri;
+use http::{HeaderValue, Uri};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -37,11 +35,7 @@ impl Challenge {
         let mut query = String::new();
         for name in ["service", "scope"] {
             if let Some(value) = fields.get(name) {
-                let separator = if query.is_empty() && !realm.contains('?') {
-                    '?'
-                } else {
-                    '&'
-                };
+                let separator = if query.is_empty() && !realm.contains('?') { '?' } else { '&' };
                 query.push(separator);
                 query.push_str(&format!("{name}={}", escape(value)));
             }
@@ -77,10 +71,7 @@ fn escape(value: &str) -> String {
 
 /// Header with a login.
 pub(super) fn basic(user: &str, password: &str) -> anyhow::Result<HeaderValue> {
-    secret(format!(
-        "Basic {}",
-        STANDARD.encode(format!("{user}:{password}"))
-    ))
+    secret(format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))))
 }
 
 /// Header with the token in an answer.

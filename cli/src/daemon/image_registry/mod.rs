@@ -7,16 +7,10 @@ mod transport;
 use crate::daemon::http_client::Answer;
 use crate::daemon::image_registry::challenge::Challenge;
 use crate::daemon::image_registry::transport::get;
-use anyhow::Context;
-use anyhow::bail;
-use http::HeaderMap;
-use http::HeaderValue;
-use http::StatusCode;
-use http::Uri;
-use http::header::ACCEPT;
-use http::header::AUTHORIZATION;
-use http::header::WWW_AUTHENTICATE;
+use anyhow::{Context, bail};
+use http::header::{ACCEPT, AUTHORIZATION, WWW_AUTHENTICATE};
 use http::uri::Authority;
+use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use serde::Deserialize;
 use weft_manager::api::FoundImage;
 use weft_proto::object::Data;
@@ -75,10 +69,7 @@ pub(super) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Resu
     headers.insert(ACCEPT, HeaderValue::from_static(MANIFESTS));
     let mut answer = get(&url, &headers).await?;
     if answer.status == StatusCode::UNAUTHORIZED {
-        headers.insert(
-            AUTHORIZATION,
-            authorize(image.registry(), &answer, login).await?,
-        );
+        headers.insert(AUTHORIZATION, authorize(image.registry(), &answer, login).await?);
         answer = get(&url, &headers).await?;
     }
     if !answer.status.is_success() {
@@ -95,14 +86,9 @@ pub(super) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Resu
             let found = found.and_then(|found| serde_json::from_slice(&found.body).ok());
             found.into_iter().collect()
         }
-        None => { manifest.manifests.into_iter() }
-            .filter_map(|listed| listed.platform)
-            .collect(),
+        None => { manifest.manifests.into_iter() }.filter_map(|listed| listed.platform).collect(),
     };
-    Ok(FoundImage {
-        digest: digest.parse()?,
-        processors: processors(platforms),
-    })
+    Ok(FoundImage { digest: digest.parse()?, processors: processors(platforms) })
 }
 
 /// Beginning of the addresses of an image. As with Docker, only registries of this machine need no
@@ -151,9 +137,7 @@ async fn authorize(
 
 fn processors(platforms: Vec<Platform>) -> Vec<String> {
     // Signatures and the like are listed for unknown systems.
-    let linux = platforms
-        .into_iter()
-        .filter(|platform| platform.os == "linux");
+    let linux = platforms.into_iter().filter(|platform| platform.os == "linux");
     let mut names: Vec<_> = linux.map(|platform| platform.architecture).collect();
     names.sort();
     names.dedup();

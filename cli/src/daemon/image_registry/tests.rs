@@ -1,7 +1,6 @@
 use super::*;
 use std::sync::Arc;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -84,10 +83,7 @@ fn a_registry_elsewhere_leads_nobody_to_this_machine() {
 fn images_are_where_docker_looks_for_them() {
     let place = |image: &str| place(&image.parse().unwrap());
     for (image, expected) in [
-        (
-            "nginx:1.27",
-            "https://registry-1.docker.io/v2/library/nginx",
-        ),
+        ("nginx:1.27", "https://registry-1.docker.io/v2/library/nginx"),
         ("docker.io/me/app", "https://registry-1.docker.io/v2/me/app"),
         ("r.example:5000/a/b", "https://r.example:5000/v2/a/b"),
         ("localhost:5000/a", "http://localhost:5000/v2/a"),

@@ -1,31 +1,21 @@
 //! Fetches small documents by HTTP, with TLS unless the server is on this machine.
 
-use crate::daemon::http_client::Answer;
-use crate::daemon::http_client::exchange;
-use anyhow::Context;
-use anyhow::bail;
-use http::HeaderMap;
-use http::Request;
-use http::Uri;
-use http::header::AUTHORIZATION;
-use http::header::HOST;
-use http::header::LOCATION;
+use crate::daemon::http_client::{Answer, exchange};
+use anyhow::{Context, bail};
+use http::header::{AUTHORIZATION, HOST, LOCATION};
+use http::{HeaderMap, Request, Uri};
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::crypto::aws_lc_rs;
-use tokio_rustls::rustls::pki_types::CertificateDer;
-use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 /// Authorities that this machine trusts: of Debian and its relatives, and of Red Hat's.
-const TRUSTED: [&str; 2] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-];
+const TRUSTED: [&str; 2] =
+    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 /// Directory with the authorities of single registries, as Docker and Podman have it.
 const OF_REGISTRIES: [&str; 2] = ["/etc/docker/certs.d", "/etc/containers/certs.d"];
 /// Maximum size of a document in bytes: manifests have at most 4 MiB.
@@ -69,10 +59,7 @@ pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer
             return Ok(answer);
         }
         let to = answer.headers.get(LOCATION);
-        let to: Uri = to
-            .context("a redirect without a target")?
-            .to_str()?
-            .parse()?;
+        let to: Uri = to.context("a redirect without a target")?.to_str()?.parse()?;
         let authority = to.authority().unwrap_or(&first);
         check_lead(first.as_str(), authority.as_str())?;
         if *authority != first {

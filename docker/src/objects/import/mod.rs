@@ -14,8 +14,7 @@ mod tests;
 mod volumes;
 
 use crate::cluster::Cluster;
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::objects::import::ids::Ids;
 use crate::objects::import::swarm::Swarm;
 use axum::http::StatusCode;
@@ -116,13 +115,7 @@ impl Import<'_> {
     }
 
     fn record(&mut self, kind: &'static str, name: &str, outcome: Outcome, details: String) {
-        self.done.push(Imported {
-            kind,
-            name: name.to_owned(),
-            outcome,
-            details,
-            command: None,
-        });
+        self.done.push(Imported { kind, name: name.to_owned(), outcome, details, command: None });
     }
 
     /// Records that an object cannot be made, and goes on with the others.

@@ -1,18 +1,15 @@
 //! Creates the overlay networks of a Swarm cluster, with their subnets.
 
 use crate::error::Result;
-use crate::objects::import::Import;
-use crate::objects::import::Outcome;
 use crate::objects::import::swarm::Service;
-use crate::objects::network::NewNetwork;
-use crate::objects::network::SWARM;
+use crate::objects::import::{Import, Outcome};
+use crate::objects::network::{NewNetwork, SWARM};
 use crate::objects::network_calls::make;
 use crate::objects::unknown;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use weft_proto::NetworkId;
 use weft_proto::spec::HOST_NETWORK;
-use weft_proto::wire;
+use weft_proto::{NetworkId, wire};
 
 const KIND: &str = "network";
 /// Fields that mean the same in a request for a network.

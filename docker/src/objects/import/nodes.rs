@@ -1,11 +1,8 @@
 //! Gives nodes the labels that machines of the same names have in Swarm, since constraints ask for them.
 
 use crate::error::Result;
-use crate::objects::amount::labels;
-use crate::objects::amount::wire_labels;
-use crate::objects::import::Import;
-use crate::objects::import::Outcome;
-use crate::objects::import::swarm;
+use crate::objects::amount::{labels, wire_labels};
+use crate::objects::import::{Import, Outcome, swarm};
 use weft_proto::spec::Labels;
 use weft_proto::wire;
 

@@ -1,17 +1,13 @@
 //! Creates configs, and says how to create the secrets: Docker gives their data to nobody.
 
 use crate::error::Result;
-use crate::objects::import::Import;
-use crate::objects::import::Imported;
-use crate::objects::import::Outcome;
 use crate::objects::import::swarm::SecretOrConfig;
+use crate::objects::import::{Import, Imported, Outcome};
 use crate::objects::secret_or_config::Spec;
-use crate::objects::secret_or_config_calls::fetch;
-use crate::objects::secret_or_config_calls::make;
+use crate::objects::secret_or_config_calls::{fetch, make};
 use crate::objects::unknown;
-use weft_proto::SecretOrConfigId;
 use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::wire;
+use weft_proto::{SecretOrConfigId, wire};
 
 impl Import<'_> {
     pub(super) async fn secrets_and_configs(&mut self) -> Result<()> {
@@ -132,10 +128,8 @@ mod tests {
 
     #[test]
     fn the_command_keeps_labels_whatever_is_in_them() {
-        let label = |key: &str, value: &str| wire::Label {
-            key: key.to_owned(),
-            value: value.to_owned(),
-        };
+        let label =
+            |key: &str, value: &str| wire::Label { key: key.to_owned(), value: value.to_owned() };
         let spec = wire::MaterialSpec {
             name: "pw".to_owned(),
             labels: vec![label("a", "b"), label("who", "it's me")],

@@ -1,21 +1,16 @@
 //! Creates services, and brings those that are still stopped up to date.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use crate::objects::import::Import;
-use crate::objects::import::Outcome;
+use crate::error::{ApiError, Result};
 use crate::objects::import::ids::Ids;
 use crate::objects::import::swarm::Service;
-use crate::objects::spec::Mode;
-use crate::objects::spec::ServiceSpec;
+use crate::objects::import::{Import, Outcome};
+use crate::objects::spec::{Mode, ServiceSpec};
 use crate::objects::unknown;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use tonic::Code;
-use tonic::Status;
+use tonic::{Code, Status};
 use weft_proto::defaults::SECRETS_DIR;
-use weft_proto::spec;
-use weft_proto::wire;
+use weft_proto::{spec, wire};
 
 const KIND: &str = "service";
 
@@ -58,16 +53,11 @@ impl Import<'_> {
         // A job has run there, and would run again.
         let stopped = self.options.stopped || Mode::from(&spec).is_job();
         if !self.options.dry_run {
-            let request = wire::CreateServiceRequest {
-                spec: Some(spec),
-                request_id: String::new(),
-            };
+            let request =
+                wire::CreateServiceRequest { spec: Some(spec), request_id: String::new() };
             let mut control = self.cluster.control();
             let made = match stopped {
-                true => control
-                    .create_stopped_service(request)
-                    .await
-                    .map_err(older)?,
+                true => control.create_stopped_service(request).await.map_err(older)?,
                 false => control.create_service(request).await?,
             };
             warnings.extend(made.into_inner().warnings);
@@ -138,9 +128,8 @@ impl Import<'_> {
             return Some((Outcome::Refused, why));
         }
         let missing = |file: &&wire::FileReference| !self.ids.has(&file.material_id);
-        let missing: Vec<&str> = { task.files.iter().filter(missing) }
-            .map(|file| file.name.as_str())
-            .collect();
+        let missing: Vec<&str> =
+            { task.files.iter().filter(missing) }.map(|file| file.name.as_str()).collect();
         let why = format!("create first: {}", missing.join(", "));
         (!missing.is_empty()).then_some((Outcome::Waits, why))
     }

@@ -1,10 +1,8 @@
 //! Reads a Swarm cluster through Docker's Engine API.
 
 use crate::engine::ask;
-use crate::error::ApiError;
-use crate::error::Result;
-use crate::objects::spec::Port;
-use crate::objects::spec::ServiceSpec;
+use crate::error::{ApiError, Result};
+use crate::objects::spec::{Port, ServiceSpec};
 use crate::objects::unknown;
 use axum::body::to_bytes;
 use axum::http::header::SERVER;
@@ -12,10 +10,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::path::PathBuf;
-use weft_proto::spec::Labels;
-use weft_proto::spec::stack_of;
+use std::path::{Path, PathBuf};
+use weft_proto::spec::{Labels, stack_of};
 use weft_proto::wire;
 
 /// Limit of a list: a thousand services of some kilobytes, and as many configs of 500 KiB at most.

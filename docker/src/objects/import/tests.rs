@@ -9,9 +9,8 @@ use serde_json::Value;
 use std::path::PathBuf;
 use tokio::net::UnixListener;
 use tonic::Status;
-use weft_proto::NetworkId;
 use weft_proto::spec::ServiceSpec;
-use weft_proto::wire;
+use weft_proto::{NetworkId, wire};
 
 const RECORDED: &str = include_str!("recorded.json");
 
@@ -42,10 +41,7 @@ fn network(n: u128, name: &str, subnet: &str) -> wire::Network {
     wire::Network {
         id: id(n),
         subnet: subnet.to_owned(),
-        spec: Some(wire::NetworkSpec {
-            name: name.to_owned(),
-            ..wire::NetworkSpec::default()
-        }),
+        spec: Some(wire::NetworkSpec { name: name.to_owned(), ..wire::NetworkSpec::default() }),
         ..wire::Network::default()
     }
 }
@@ -53,24 +49,15 @@ fn network(n: u128, name: &str, subnet: &str) -> wire::Network {
 fn material(n: u128, name: &str, data: &[u8]) -> wire::Material {
     wire::Material {
         id: id(n),
-        spec: Some(wire::MaterialSpec {
-            name: name.to_owned(),
-            ..wire::MaterialSpec::default()
-        }),
-        versions: vec![wire::MaterialVersion {
-            number: 1,
-            at_ms: 0,
-            data: data.to_vec(),
-        }],
+        spec: Some(wire::MaterialSpec { name: name.to_owned(), ..wire::MaterialSpec::default() }),
+        versions: vec![wire::MaterialVersion { number: 1, at_ms: 0, data: data.to_vec() }],
         ..wire::Material::default()
     }
 }
 
 fn listed(material: Option<wire::Material>) -> wire::ListMaterialsResponse {
-    let listing = |material| wire::MaterialListing {
-        material: Some(material),
-        used_by: Vec::new(),
-    };
+    let listing =
+        |material| wire::MaterialListing { material: Some(material), used_by: Vec::new() };
     wire::ListMaterialsResponse {
         materials: material.into_iter().map(listing).collect(),
         ..wire::ListMaterialsResponse::default()
@@ -87,16 +74,9 @@ fn empty() -> FakeCluster {
         }),
         ..wire::Node::default()
     };
-    let nodes = wire::ListNodesResponse {
-        nodes: vec![node],
-        ..wire::ListNodesResponse::default()
-    };
-    let made = |network| wire::CreateNetworkResponse {
-        network: Some(network),
-    };
-    let config = wire::CreateMaterialResponse {
-        material: Some(material(3, "shop_page", b"")),
-    };
+    let nodes = wire::ListNodesResponse { nodes: vec![node], ..wire::ListNodesResponse::default() };
+    let made = |network| wire::CreateNetworkResponse { network: Some(network) };
+    let config = wire::CreateMaterialResponse { material: Some(material(3, "shop_page", b"")) };
     FakeCluster::default()
         .answers("ListNodes", &nodes)
         .answers("UpdateNode", &wire::UpdateNodeResponse::default())
@@ -106,10 +86,7 @@ fn empty() -> FakeCluster {
         .refuses("ListVolumes", Status::not_found("there is no volume"))
         .answers("CreateVolume", &wire::CreateVolumeResponse::default())
         .answers("CreateService", &wire::CreateServiceResponse::default())
-        .answers(
-            "CreateStoppedService",
-            &wire::CreateServiceResponse::default(),
-        )
+        .answers("CreateStoppedService", &wire::CreateServiceResponse::default())
         .answers("UpdateService", &wire::UpdateServiceResponse::default())
 }
 
@@ -123,14 +100,9 @@ fn new() -> FakeCluster {
 
 /// A cluster that has all that the services use, and these services.
 fn prepared(services: Vec<wire::Service>) -> FakeCluster {
-    let networks = vec![
-        network(1, "shop_inner", "10.0.1.0/24"),
-        network(2, "backend", "10.99.0.0/24"),
-    ];
-    let networks = wire::ListNetworksResponse {
-        networks,
-        ..wire::ListNetworksResponse::default()
-    };
+    let networks =
+        vec![network(1, "shop_inner", "10.0.1.0/24"), network(2, "backend", "10.99.0.0/24")];
+    let networks = wire::ListNetworksResponse { networks, ..wire::ListNetworksResponse::default() };
     let services = services.into_iter().map(|service| wire::ServiceListing {
         service: Some(service),
         ..wire::ServiceListing::default()
@@ -141,10 +113,7 @@ fn prepared(services: Vec<wire::Service>) -> FakeCluster {
     };
     empty()
         .answers("ListNetworks", &networks)
-        .answers(
-            "ListConfigs",
-            &listed(Some(material(3, "shop_page", b"port 80\n"))),
-        )
+        .answers("ListConfigs", &listed(Some(material(3, "shop_page", b"port 80\n"))))
         .answers("ListSecrets", &listed(Some(material(4, "shop_pw", b""))))
         .answers("ListServices", &services)
 }
@@ -152,15 +121,11 @@ fn prepared(services: Vec<wire::Service>) -> FakeCluster {
 async fn run(fake: &FakeCluster, options: &ImportOptions) -> Vec<Imported> {
     let dir = tempfile::tempdir().unwrap();
     let socket = docker(dir.path(), "Docker/20.10.24 (linux)");
-    import_swarm(&socket, &fake.connect(), options)
-        .await
-        .unwrap()
+    import_swarm(&socket, &fake.connect(), options).await.unwrap()
 }
 
 fn outcomes(done: &[Imported]) -> Vec<(&str, &str, Outcome)> {
-    { done.iter() }
-        .map(|done| (done.kind, done.name.as_str(), done.outcome))
-        .collect()
+    { done.iter() }.map(|done| (done.kind, done.name.as_str(), done.outcome)).collect()
 }
 
 fn created(fake: &FakeCluster) -> Vec<wire::ServiceSpec> {
@@ -192,10 +157,7 @@ async fn a_first_import_makes_what_it_can_and_says_what_to_do_for_the_rest() {
 
     let networks: Vec<wire::CreateNetworkRequest> = fake.asked("CreateNetwork");
     let network = networks[1].spec.clone().unwrap();
-    assert_eq!(
-        (&*network.subnet, network.attachable),
-        ("10.99.0.0/24", true)
-    );
+    assert_eq!((&*network.subnet, network.attachable), ("10.99.0.0/24", true));
     let configs: Vec<wire::CreateMaterialRequest> = fake.asked("CreateConfig");
     assert_eq!(configs[0].data, b"port 80\n");
     let volumes: Vec<wire::CreateVolumeRequest> = fake.asked("CreateVolume");
@@ -206,20 +168,13 @@ async fn a_first_import_makes_what_it_can_and_says_what_to_do_for_the_rest() {
     assert_eq!(db.name, "shop_db");
     assert_eq!(db.task.unwrap().networks[0].network_id, id(1));
     let jobs: Vec<wire::CreateServiceRequest> = fake.asked("CreateStoppedService");
-    assert_eq!(
-        jobs[0].spec.as_ref().unwrap().name,
-        "job",
-        "it would run again"
-    );
+    assert_eq!(jobs[0].spec.as_ref().unwrap().name, "job", "it would run again");
 }
 
 #[tokio::test]
 async fn a_dry_run_says_the_same_and_changes_nothing() {
     let (real, dry) = (new(), new());
-    let options = ImportOptions {
-        dry_run: true,
-        ..ImportOptions::default()
-    };
+    let options = ImportOptions { dry_run: true, ..ImportOptions::default() };
     let done = run(&dry, &options).await;
     assert_eq!(done, run(&real, &ImportOptions::default()).await);
     for call in [
@@ -244,19 +199,11 @@ fn stored(mut spec: wire::ServiceSpec, stopped: bool) -> wire::Service {
         }
     }
     let spec = ServiceSpec::try_from(spec).unwrap();
-    wire::Service {
-        id: id(50),
-        spec: Some((&spec).into()),
-        stopped,
-        ..wire::Service::default()
-    }
+    wire::Service { id: id(50), spec: Some((&spec).into()), stopped, ..wire::Service::default() }
 }
 
 fn only(name: &str) -> ImportOptions {
-    ImportOptions {
-        only: vec![name.to_owned()],
-        ..ImportOptions::default()
-    }
+    ImportOptions { only: vec![name.to_owned()], ..ImportOptions::default() }
 }
 
 #[tokio::test]
@@ -307,11 +254,7 @@ async fn a_stack_is_chosen_by_its_name_and_a_wrong_name_is_told_the_right_ones()
     let done = run(&fake, &only("shop")).await;
     let names = outcomes(&done);
     assert!(names.contains(&("service", "shop_db", Outcome::Created)));
-    assert!(
-        !names
-            .iter()
-            .any(|(_, name, _)| ["backend", "job"].contains(name))
-    );
+    assert!(!names.iter().any(|(_, name, _)| ["backend", "job"].contains(name)));
 
     let dir = tempfile::tempdir().unwrap();
     let socket = docker(dir.path(), "Docker/20.10.24 (linux)");

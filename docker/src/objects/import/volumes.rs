@@ -2,8 +2,7 @@
 
 use crate::error::Result;
 use crate::objects::amount::wire_labels;
-use crate::objects::import::Import;
-use crate::objects::import::Outcome;
+use crate::objects::import::{Import, Outcome};
 use tonic::Code;
 use weft_proto::spec::is_volume_name;
 use weft_proto::wire;
@@ -41,10 +40,7 @@ impl Import<'_> {
     }
 
     async fn has_volume(&self, name: &str) -> Result<bool> {
-        let request = wire::ListVolumesRequest {
-            target: name.to_owned(),
-            read: None,
-        };
+        let request = wire::ListVolumesRequest { target: name.to_owned(), read: None };
         match self.cluster.control().list_volumes(request).await {
             Ok(found) => Ok(!found.into_inner().volumes.is_empty()),
             Err(status) if status.code() == Code::NotFound => Ok(false),
@@ -60,11 +56,7 @@ impl Import<'_> {
             options: mount.driver_options.clone(),
             labels: mount.labels.clone(),
         };
-        let made = self
-            .swarm
-            .volumes
-            .iter()
-            .find(|known| known.name == spec.name);
+        let made = self.swarm.volumes.iter().find(|known| known.name == spec.name);
         if let Some(made) = made.filter(|_| spec.driver.is_empty() && spec.options.is_empty()) {
             spec.driver.clone_from(&made.driver);
             spec.options = wire_labels(&made.options);

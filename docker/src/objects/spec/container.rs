@@ -1,24 +1,15 @@
 //! Converts what Docker calls the container of a task: its program, and how that is isolated.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use crate::objects::amount::labels;
-use crate::objects::amount::millis;
-use crate::objects::amount::nanos;
-use crate::objects::amount::wire_labels;
-use crate::objects::overlay::keep;
-use crate::objects::overlay::keep_items;
-use crate::objects::spec::files;
-use crate::objects::spec::files::ConfigReference;
-use crate::objects::spec::files::SecretReference;
+use crate::error::{ApiError, Result};
+use crate::objects::amount::{labels, millis, nanos, wire_labels};
+use crate::objects::overlay::{keep, keep_items};
+use crate::objects::spec::files::{ConfigReference, SecretReference};
 use crate::objects::spec::health::Healthcheck;
-use crate::objects::spec::image;
 use crate::objects::spec::mount::Mount;
 use crate::objects::spec::privileges::Privileges;
-use crate::objects::unknown::Unknown;
-use crate::objects::unknown::unsupported;
-use serde::Deserialize;
-use serde::Serialize;
+use crate::objects::spec::{files, image};
+use crate::objects::unknown::{Unknown, unsupported};
+use serde::{Deserialize, Serialize};
 use weft_proto::spec::Labels;
 use weft_proto::wire;
 use weft_proto::wire::MaterialKind;
@@ -158,12 +149,10 @@ impl ContainerSpec {
         spec.working_dir.clone_from(&self.dir);
         spec.user.clone_from(&self.user);
         spec.stop_signal.clone_from(&self.stop_signal);
-        spec.stop_grace_ms = keep(
-            &self.stop_grace_period,
-            &shown.stop_grace_period,
-            &spec.stop_grace_ms,
-            |sent| sent.map(|sent| millis("StopGracePeriod", sent)).transpose(),
-        )?;
+        spec.stop_grace_ms =
+            keep(&self.stop_grace_period, &shown.stop_grace_period, &spec.stop_grace_ms, |sent| {
+                sent.map(|sent| millis("StopGracePeriod", sent)).transpose()
+            })?;
         spec.health = match &self.healthcheck {
             Some(check) => check.lay(spec.health.as_ref())?,
             None => None,
@@ -233,10 +222,7 @@ fn read_host(line: &str) -> Result<Vec<wire::ExtraHost>> {
     let mut words = line.split_whitespace();
     let addr = words.next().unwrap_or_default();
     let hosts: Vec<_> = words
-        .map(|name| wire::ExtraHost {
-            name: name.to_owned(),
-            addr: addr.to_owned(),
-        })
+        .map(|name| wire::ExtraHost { name: name.to_owned(), addr: addr.to_owned() })
         .collect();
     match hosts.is_empty() {
         false => Ok(hosts),
@@ -254,10 +240,7 @@ mod tests {
     fn hosts_are_lines_of_the_file() {
         let hosts = read_host("192.0.2.1 db db.example").unwrap();
         let names: Vec<_> = hosts.iter().map(|host| host.name.as_str()).collect();
-        assert_eq!(
-            (names, &*hosts[0].addr),
-            (vec!["db", "db.example"], "192.0.2.1")
-        );
+        assert_eq!((names, &*hosts[0].addr), (vec!["db", "db.example"], "192.0.2.1"));
         assert!(read_host("192.0.2.1").is_err());
     }
 }

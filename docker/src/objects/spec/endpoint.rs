@@ -1,12 +1,10 @@
 //! Converts published ports, which Weft keeps in two lists: those of the routing mesh, and those that
 //! only the task's own node answers.
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::objects::overlay::keep_items;
 use crate::objects::unknown::Unknown;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
 const INGRESS: &str = "ingress";
@@ -134,10 +132,7 @@ impl EndpointSpec {
                 ..port.clone()
             };
             match port.publish_mode.as_str() {
-                "" | INGRESS => ingress.push(Port {
-                    publish_mode: INGRESS.to_owned(),
-                    ..port
-                }),
+                "" | INGRESS => ingress.push(Port { publish_mode: INGRESS.to_owned(), ..port }),
                 HOST => host.push(port),
                 other => {
                     return Err(ApiError::invalid(format!(
@@ -151,21 +146,10 @@ impl EndpointSpec {
         let is_similar = |sent: &Port, old: &wire::Port| {
             sent.target_port == old.target && sent.protocol().is_ok_and(|p| p == old.protocol())
         };
-        spec.ports = keep_items(
-            &ingress,
-            &spec.ports,
-            Port::of_ingress,
-            is_similar,
-            Port::read,
-        )?;
+        spec.ports = keep_items(&ingress, &spec.ports, Port::of_ingress, is_similar, Port::read)?;
         let task = spec.task.get_or_insert_default();
-        task.host_ports = keep_items(
-            &host,
-            &task.host_ports,
-            Port::of_host,
-            is_similar,
-            Port::read,
-        )?;
+        task.host_ports =
+            keep_items(&host, &task.host_ports, Port::of_host, is_similar, Port::read)?;
         Ok(())
     }
 }
@@ -187,9 +171,7 @@ mod tests {
             ..wire::ServiceSpec::default()
         };
         let lay = |json: &str, spec: &mut wire::ServiceSpec| {
-            serde_json::from_str::<EndpointSpec>(json)
-                .unwrap()
-                .lay(spec)
+            serde_json::from_str::<EndpointSpec>(json).unwrap().lay(spec)
         };
         let both = r#"{"Ports":[{"TargetPort":80,"PublishedPort":9090},
             {"TargetPort":80,"PublishedPort":8080,"PublishMode":"ingress","Name":"web"}]}"#;

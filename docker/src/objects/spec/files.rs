@@ -1,16 +1,12 @@
 //! Converts references to secrets and configs.
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::objects::overlay::keep_items;
-use crate::objects::unknown::Unknown;
-use crate::objects::unknown::unsupported;
-use serde::Deserialize;
-use serde::Serialize;
+use crate::objects::unknown::{Unknown, unsupported};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use weft_proto::defaults;
-use weft_proto::wire;
 use weft_proto::wire::MaterialKind;
+use weft_proto::{defaults, wire};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -59,9 +55,9 @@ impl File {
     fn of(file: &wire::FileReference) -> File {
         let target = &file.target;
         let short = match file.kind() {
-            MaterialKind::Secret | MaterialKind::Unspecified => target
-                .strip_prefix(defaults::SECRETS_DIR)
-                .and_then(|rest| rest.strip_prefix('/')),
+            MaterialKind::Secret | MaterialKind::Unspecified => {
+                target.strip_prefix(defaults::SECRETS_DIR).and_then(|rest| rest.strip_prefix('/'))
+            }
             MaterialKind::Config => target.strip_prefix('/').filter(|rest| !rest.contains('/')),
         };
         File {
@@ -205,27 +201,16 @@ mod tests {
         let both = lay(&sent, &[config], &old).unwrap();
         assert_eq!(both[0].version, 3);
         let (new, owner) = (&both[1], (both[1].uid, both[1].mode));
-        assert_eq!(
-            (&*new.material_id, new.version, owner),
-            ("site", 0, (33, Some(0o444)))
-        );
+        assert_eq!((&*new.material_id, new.version, owner), ("site", 0, (33, Some(0o444))));
         sent[0].file.uid = "www-data".to_owned();
         let error = lay(&sent, &[], &old).unwrap_err();
-        assert_eq!(
-            error.message,
-            "invalid UID \"www-data\" of pw: expected a number"
-        );
+        assert_eq!(error.message, "invalid UID \"www-data\" of pw: expected a number");
     }
 
     #[test]
     fn a_config_that_is_no_file_is_refused() {
         let sent = r#"{"ConfigID":"x","ConfigName":"x","Runtime":{}}"#;
         let sent: ConfigReference = serde_json::from_str(sent).unwrap();
-        assert!(
-            lay(&[], &[sent], &[])
-                .unwrap_err()
-                .message
-                .contains("Runtime")
-        );
+        assert!(lay(&[], &[sent], &[]).unwrap_err().message.contains("Runtime"));
     }
 }

@@ -1,15 +1,10 @@
 //! Converts health checks.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use crate::objects::amount::count;
-use crate::objects::amount::millis;
-use crate::objects::amount::nanos;
-use crate::objects::amount::positive;
+use crate::error::{ApiError, Result};
+use crate::objects::amount::{count, millis, nanos, positive};
 use crate::objects::overlay::keep;
 use crate::objects::unknown::Unknown;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
 const OFF: &str = "NONE";
@@ -75,10 +70,7 @@ impl Healthcheck {
             return Ok(Some(stored.clone()));
         }
         let shown = shown.unwrap_or_default();
-        let nothing = Healthcheck {
-            start_interval: self.start_interval,
-            ..Healthcheck::default()
-        };
+        let nothing = Healthcheck { start_interval: self.start_interval, ..Healthcheck::default() };
         if *self == nothing {
             return Ok(None);
         }
@@ -105,12 +97,7 @@ impl Healthcheck {
         };
         Ok(Some(wire::HealthCheck {
             command: keep(&self.test, &shown.test, &stored.command, |_| Ok(command))?,
-            interval_ms: time(
-                "Interval",
-                self.interval,
-                shown.interval,
-                stored.interval_ms,
-            )?,
+            interval_ms: time("Interval", self.interval, shown.interval, stored.interval_ms)?,
             timeout_ms: time("Timeout", self.timeout, shown.timeout, stored.timeout_ms)?,
             retries: count("Retries", positive("Retries", self.retries)?)?,
             start_period_ms: time(
@@ -134,10 +121,7 @@ mod tests {
     #[test]
     fn tests_are_read_and_shown_as_in_an_image() {
         for (test, command) in [
-            (
-                r#"["CMD-SHELL","curl -f x || exit 1"]"#,
-                "/bin/sh|-c|curl -f x || exit 1",
-            ),
+            (r#"["CMD-SHELL","curl -f x || exit 1"]"#, "/bin/sh|-c|curl -f x || exit 1"),
             (r#"["CMD","curl","x"]"#, "curl|x"),
             (r#"["NONE"]"#, "NONE"),
         ] {

@@ -47,9 +47,7 @@ pub(super) fn lay(sent: &ContainerSpec, spec: &mut wire::TaskSpec) {
         image.entrypoint = match sent.command.as_slice() {
             [] => None,
             [none] if none.is_empty() => Some(wire::Words::default()),
-            words => Some(wire::Words {
-                words: words.to_vec(),
-            }),
+            words => Some(wire::Words { words: words.to_vec() }),
         };
     }
     spec.set_runtime(wire::Runtime::Container);
@@ -102,10 +100,7 @@ mod tests {
         let none = wire::TaskSpec::default();
         let spec = laid("nginx:1.27@sha256:aa", &["/run.sh", "-x"], &["-g"], &none);
         let image = spec.image.clone().unwrap();
-        assert_eq!(
-            (&*image.reference, &*image.digest),
-            ("nginx:1.27", "sha256:aa")
-        );
+        assert_eq!((&*image.reference, &*image.digest), ("nginx:1.27", "sha256:aa"));
         assert_eq!(image.entrypoint.unwrap().words, ["/run.sh", "-x"]);
         assert_eq!(spec.command, ["-g"]);
         assert_eq!(show(&spec), "nginx:1.27@sha256:aa");
@@ -120,10 +115,7 @@ mod tests {
     fn one_reserved_image_stands_for_a_program_of_the_node() {
         let none = wire::TaskSpec::default();
         let spec = laid("weft.local/process:latest", &["sleep"], &["9"], &none);
-        assert_eq!(
-            (spec.image.as_ref(), spec.runtime()),
-            (None, wire::Runtime::Process)
-        );
+        assert_eq!((spec.image.as_ref(), spec.runtime()), (None, wire::Runtime::Process));
         assert_eq!(spec.command, ["sleep", "9"]);
         assert_eq!(show(&spec), PROCESS);
         assert!(!is_process("weft.local/processes"));

@@ -15,8 +15,7 @@ mod service;
 mod task;
 mod update;
 
-pub(crate) use endpoint::EndpointSpec;
-pub(crate) use endpoint::Port;
+pub(crate) use endpoint::{EndpointSpec, Port};
 pub(crate) use mode::Mode;
 pub(crate) use service::ServiceSpec;
 pub(crate) use task::TaskSpec;

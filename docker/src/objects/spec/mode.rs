@@ -1,11 +1,9 @@
 //! Converts the mode of a service.
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::objects::amount::count;
 use crate::objects::overlay::keep;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
 /// One of these. Clients in Python write the first two in lower case.
@@ -43,9 +41,9 @@ pub(crate) struct ReplicatedJob {
 impl From<&wire::ServiceSpec> for Mode {
     fn from(spec: &wire::ServiceSpec) -> Self {
         Mode {
-            replicated: spec.replicated.map(|mode| Replicated {
-                replicas: Some(mode.replicas.into()),
-            }),
+            replicated: spec
+                .replicated
+                .map(|mode| Replicated { replicas: Some(mode.replicas.into()) }),
             global: spec.global.map(|_| NoOptions {}),
             replicated_job: spec.replicated_job.map(|mode| ReplicatedJob {
                 max_concurrent: Some(match mode.max_concurrent {
@@ -63,17 +61,9 @@ impl Mode {
     /// Name, for filters.
     pub(crate) fn name(&self) -> &'static str {
         match self {
-            Mode {
-                global: Some(_), ..
-            } => "global",
-            Mode {
-                replicated_job: Some(_),
-                ..
-            } => "replicated-job",
-            Mode {
-                global_job: Some(_),
-                ..
-            } => "global-job",
+            Mode { global: Some(_), .. } => "global",
+            Mode { replicated_job: Some(_), .. } => "replicated-job",
+            Mode { global_job: Some(_), .. } => "global-job",
             Mode { .. } => "replicated",
         }
     }
@@ -158,10 +148,7 @@ mod tests {
 
     #[test]
     fn modes_in_lower_case_count() {
-        let spec = laid(
-            r#"{"replicated":{"Replicas":2}}"#,
-            wire::ServiceSpec::default(),
-        );
+        let spec = laid(r#"{"replicated":{"Replicas":2}}"#, wire::ServiceSpec::default());
         assert_eq!(spec.unwrap().replicated.unwrap().replicas, 2);
         let spec = laid(r#"{"global":{}}"#, wire::ServiceSpec::default());
         assert!(spec.unwrap().global.is_some());
@@ -171,17 +158,11 @@ mod tests {
     #[test]
     fn a_job_that_runs_all_at_once_says_how_many_that_are_and_stays_so() {
         let stored = wire::ServiceSpec {
-            replicated_job: Some(wire::ReplicatedJobMode {
-                completions: 7,
-                max_concurrent: 0,
-            }),
+            replicated_job: Some(wire::ReplicatedJobMode { completions: 7, max_concurrent: 0 }),
             ..wire::ServiceSpec::default()
         };
         let json = serde_json::to_string(&Mode::from(&stored)).unwrap();
-        assert_eq!(
-            json,
-            r#"{"ReplicatedJob":{"MaxConcurrent":7,"TotalCompletions":7}}"#
-        );
+        assert_eq!(json, r#"{"ReplicatedJob":{"MaxConcurrent":7,"TotalCompletions":7}}"#);
         assert_eq!(laid(&json, stored.clone()).unwrap(), stored);
         let other = laid(r#"{"ReplicatedJob":{"MaxConcurrent":2}}"#, stored).unwrap();
         let job = other.replicated_job.unwrap();

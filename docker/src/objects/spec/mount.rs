@@ -1,17 +1,10 @@
 //! Converts mounts.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use crate::objects::amount::labels;
-use crate::objects::amount::positive;
-use crate::objects::amount::signed;
-use crate::objects::amount::wire_labels;
-use crate::objects::unknown::Unknown;
-use crate::objects::unknown::unsupported;
-use serde::Deserialize;
-use serde::Serialize;
-use weft_proto::spec::Labels;
-use weft_proto::spec::Propagation;
+use crate::error::{ApiError, Result};
+use crate::objects::amount::{labels, positive, signed, wire_labels};
+use crate::objects::unknown::{Unknown, unsupported};
+use serde::{Deserialize, Serialize};
+use weft_proto::spec::{Labels, Propagation};
 use weft_proto::wire;
 use weft_proto::wire::mount::Kind;
 

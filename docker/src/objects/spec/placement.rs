@@ -3,8 +3,7 @@
 use crate::error::Result;
 use crate::objects::amount::count;
 use crate::objects::unknown::Unknown;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::spec::image_processor;
 use weft_proto::wire;
 
@@ -54,9 +53,7 @@ const LINUX: &str = "linux";
 impl From<&wire::TaskSpec> for Placement {
     fn from(spec: &wire::TaskSpec) -> Self {
         let preferences = spec.preferences.iter().map(|preference| Preference {
-            spread: Spread {
-                spread_descriptor: preference.key.clone(),
-            },
+            spread: Spread { spread_descriptor: preference.key.clone() },
             unknown: Unknown::default(),
         });
         Placement {
@@ -64,10 +61,7 @@ impl From<&wire::TaskSpec> for Placement {
             preferences: preferences.collect(),
             max_replicas: spec.max_per_node.into(),
             platforms: { spec.image.iter().flat_map(|image| &image.processors) }
-                .map(|processor| Platform {
-                    architecture: processor.clone(),
-                    os: LINUX.to_owned(),
-                })
+                .map(|processor| Platform { architecture: processor.clone(), os: LINUX.to_owned() })
                 .collect(),
             unknown: Unknown::default(),
         }
@@ -87,9 +81,8 @@ impl Placement {
         spec.preferences = preferences.collect::<Result<_>>()?;
         spec.max_per_node = count("Placement.MaxReplicas", self.max_replicas)?;
         let platforms = self.platforms.iter().filter(|p| p.os == LINUX);
-        let processors: Vec<_> = platforms
-            .map(|platform| image_processor(&platform.architecture).to_owned())
-            .collect();
+        let processors: Vec<_> =
+            platforms.map(|platform| image_processor(&platform.architecture).to_owned()).collect();
         if let (Some(image), false) = (&mut spec.image, processors.is_empty()) {
             image.processors = processors;
         }
@@ -106,10 +99,8 @@ mod tests {
         let sent = r#"{"Platforms":[{"Architecture":"x86_64","OS":"linux"},
             {"Architecture":"amd64","OS":"windows"}]}"#;
         let sent: Placement = serde_json::from_str(sent).unwrap();
-        let mut spec = wire::TaskSpec {
-            image: Some(wire::Image::default()),
-            ..wire::TaskSpec::default()
-        };
+        let mut spec =
+            wire::TaskSpec { image: Some(wire::Image::default()), ..wire::TaskSpec::default() };
         sent.lay(&mut spec).unwrap();
         assert_eq!(spec.image.as_ref().unwrap().processors, ["amd64"]);
         let shown = serde_json::to_value(Placement::from(&spec)).unwrap();

@@ -1,12 +1,10 @@
 //! Converts security options, which Docker's services have in another form than its containers.
 
-use crate::error::ApiError;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::objects::unknown::Unknown;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
@@ -66,10 +64,8 @@ impl Privileges {
             ("apparmor", "unconfined") => "disabled".clone_into(&mut self.app_armor.mode),
             ("seccomp", "unconfined") => "unconfined".clone_into(&mut self.seccomp.mode),
             ("seccomp", profile) if profile.starts_with('{') => {
-                self.seccomp = Seccomp {
-                    mode: "custom".to_owned(),
-                    profile: STANDARD.encode(profile),
-                }
+                self.seccomp =
+                    Seccomp { mode: "custom".to_owned(), profile: STANDARD.encode(profile) }
             }
             ("label", "disable") => selinux.disable = true,
             ("label", label) => match label.split_once(':') {
@@ -99,9 +95,8 @@ impl Privileges {
             ("level", &selinux.level),
         ];
         let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
-        let mut options: Vec<String> = labels
-            .map(|(key, value)| format!("label={key}:{value}"))
-            .collect();
+        let mut options: Vec<String> =
+            labels.map(|(key, value)| format!("label={key}:{value}")).collect();
         if selinux.disable {
             options.push("label=disable".to_owned());
         }

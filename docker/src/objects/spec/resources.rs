@@ -1,14 +1,10 @@
 //! Converts limits and reservations.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use crate::objects::amount::count;
-use crate::objects::amount::positive;
-use crate::objects::amount::signed;
+use crate::error::{ApiError, Result};
+use crate::objects::amount::{count, positive, signed};
 use crate::objects::overlay::keep;
 use crate::objects::unknown::Unknown;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -128,10 +124,7 @@ impl ResourceRequirements {
         spec.reservations = Some(both(
             "Reservations",
             (reserved.nano_cpus, reserved.memory_bytes),
-            (
-                shown.reservations.nano_cpus,
-                shown.reservations.memory_bytes,
-            ),
+            (shown.reservations.nano_cpus, shown.reservations.memory_bytes),
             spec.reservations.unwrap_or_default(),
         )?);
         spec.reserved_generic = keep(

@@ -1,16 +1,11 @@
 //! Converts restart policies.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use crate::objects::amount::count;
-use crate::objects::amount::millis;
-use crate::objects::amount::nanos;
+use crate::error::{ApiError, Result};
+use crate::objects::amount::{count, millis, nanos};
 use crate::objects::overlay::keep;
 use crate::objects::unknown::Unknown;
-use serde::Deserialize;
-use serde::Serialize;
-use weft_proto::defaults;
-use weft_proto::wire;
+use serde::{Deserialize, Serialize};
+use weft_proto::{defaults, wire};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]

@@ -1,16 +1,13 @@
 //! Converts specs of services.
 
 use crate::error::Result;
-use crate::objects::amount::labels;
-use crate::objects::amount::wire_labels;
+use crate::objects::amount::{labels, wire_labels};
 use crate::objects::spec::endpoint::EndpointSpec;
 use crate::objects::spec::mode::Mode;
-use crate::objects::spec::task::NetworkAttachment;
-use crate::objects::spec::task::TaskSpec;
+use crate::objects::spec::task::{NetworkAttachment, TaskSpec};
 use crate::objects::spec::update::UpdateConfig;
 use crate::objects::unknown::Unknown;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::spec::Labels;
 use weft_proto::wire;
 
@@ -65,9 +62,8 @@ impl ServiceSpec {
         spec.labels = wire_labels(&self.labels);
         self.mode.lay(&mut spec)?;
         let update = self.update_config.as_ref();
-        spec.update = update
-            .map(|update| update.lay("UpdateConfig", stored.update.as_ref()))
-            .transpose()?;
+        spec.update =
+            update.map(|update| update.lay("UpdateConfig", stored.update.as_ref())).transpose()?;
         let rollback = self.rollback_config.as_ref();
         spec.rollback = rollback
             .map(|rollback| rollback.lay("RollbackConfig", stored.rollback.as_ref()))

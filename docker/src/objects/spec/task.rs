@@ -1,19 +1,15 @@
 //! Converts specs of tasks.
 
 use crate::error::Result;
-use crate::objects::amount::labels;
-use crate::objects::amount::wire_labels;
+use crate::objects::amount::{labels, wire_labels};
 use crate::objects::overlay::keep_items;
 use crate::objects::spec::container::ContainerSpec;
 use crate::objects::spec::placement::Placement;
 use crate::objects::spec::resources::ResourceRequirements;
 use crate::objects::spec::restart::RestartPolicy;
-use crate::objects::unknown::Unknown;
-use crate::objects::unknown::unsupported;
-use serde::Deserialize;
-use serde::Serialize;
-use weft_proto::spec::HOST_NETWORK;
-use weft_proto::spec::Labels;
+use crate::objects::unknown::{Unknown, unsupported};
+use serde::{Deserialize, Serialize};
+use weft_proto::spec::{HOST_NETWORK, Labels};
 use weft_proto::wire;
 
 const CONTAINER: &str = "container";
@@ -68,10 +64,7 @@ impl From<&wire::NetworkAttachment> for NetworkAttachment {
 impl NetworkAttachment {
     /// The network of the node, as Docker shows it beside the others.
     fn of_node() -> Self {
-        NetworkAttachment {
-            target: HOST_NETWORK.to_owned(),
-            ..NetworkAttachment::default()
-        }
+        NetworkAttachment { target: HOST_NETWORK.to_owned(), ..NetworkAttachment::default() }
     }
 }
 
@@ -85,12 +78,7 @@ impl From<&wire::TaskSpec> for TaskSpec {
             resources: spec.into(),
             restart_policy: spec.restart.as_ref().map(Into::into),
             placement: spec.into(),
-            networks: spec
-                .networks
-                .iter()
-                .map(Into::into)
-                .chain(of_node)
-                .collect(),
+            networks: spec.networks.iter().map(Into::into).chain(of_node).collect(),
             log_driver: log_driver.map(|driver| Driver {
                 name: driver.name.clone(),
                 options: labels(&driver.options),

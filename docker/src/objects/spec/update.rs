@@ -1,14 +1,10 @@
 //! Converts the settings of rolling updates and rollbacks.
 
-use crate::error::ApiError;
-use crate::error::Result;
-use crate::objects::amount::count;
-use crate::objects::amount::millis;
-use crate::objects::amount::nanos;
+use crate::error::{ApiError, Result};
+use crate::objects::amount::{count, millis, nanos};
 use crate::objects::overlay::keep;
 use crate::objects::unknown::Unknown;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use weft_proto::spec::Ratio;
 use weft_proto::wire;
 
@@ -87,16 +83,11 @@ impl UpdateConfig {
                 millis("Delay", *delay)
             })?,
             order: order.into(),
-            monitor_ms: keep(
-                &self.monitor,
-                &shown.monitor,
-                &stored.monitor_ms,
-                |monitor| {
-                    // None is the default.
-                    let monitor = millis("Monitor", *monitor)?;
-                    Ok((monitor > 0).then_some(monitor))
-                },
-            )?,
+            monitor_ms: keep(&self.monitor, &shown.monitor, &stored.monitor_ms, |monitor| {
+                // None is the default.
+                let monitor = millis("Monitor", *monitor)?;
+                Ok((monitor > 0).then_some(monitor))
+            })?,
             failure_action: failure_action.into(),
             max_failure_thousandths: ratio.thousandths().into(),
         })

@@ -42,10 +42,8 @@ impl LogGrowth {
 /// Runs until the member is gone.
 pub(crate) async fn run(inner: Weak<Inner>) {
     // Entries in the log at the start are replayed by every start, so they count as growth.
-    let mut counted = LogGrowth {
-        snapshot: inner.upgrade().and_then(|inner| inner.status().snapshot),
-        from: 0,
-    };
+    let mut counted =
+        LogGrowth { snapshot: inner.upgrade().and_then(|inner| inner.status().snapshot), from: 0 };
     loop {
         sleep(PERIOD).await;
         let Some(inner) = inner.upgrade() else {
@@ -78,10 +76,7 @@ mod tests {
         assert!(counted.due(GROWTH + 1, None, 0));
         assert!(!counted.due(GROWTH + 2, None, 0), "it was asked for");
         let (made, size) = (2 * GROWTH, 3 * GROWTH);
-        assert!(
-            !counted.due(made, Some(7), size),
-            "counted from the new one"
-        );
+        assert!(!counted.due(made, Some(7), size), "counted from the new one");
         assert!(!counted.due(made + size, Some(7), size));
         assert!(counted.due(made + size + 1, Some(7), size));
     }

@@ -8,9 +8,7 @@
 use crate::node::Inner;
 use std::sync::Weak;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::MissedTickBehavior;
-use tokio::time::interval;
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// Runs until the member is gone. A member that does not lead sends nothing, nor does a leader that
 /// pauses: openraft would log each heartbeat that is held back.

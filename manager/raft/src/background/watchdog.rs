@@ -2,8 +2,7 @@
 //! heartbeats and stays leader, while its log stands still. One whose disk is always slow keeps the
 //! office, as does one whose followers' disks are no faster: an election would cost several writes.
 
-use crate::node::Inner;
-use crate::node::RaftNode;
+use crate::node::{Inner, RaftNode};
 use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -30,9 +29,7 @@ pub(crate) async fn run(inner: Weak<Inner>, slow: Duration, dead: Duration) {
         };
         let busy = since.elapsed();
         if busy >= dead {
-            inner
-                .fault
-                .report(format!("the disk has not finished a write in {busy:?}"));
+            inner.fault.report(format!("the disk has not finished a write in {busy:?}"));
             return;
         }
         let slow = slow.max(inner.writer.pace().slowest_write() * UNUSUAL);

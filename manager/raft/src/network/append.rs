@@ -1,33 +1,18 @@
 //! Pipelines append messages over one bidirectional stream: requests are sent without waiting for
 //! replies.
 
-use super::Client;
-use super::append_request;
-use super::broken;
-use super::heartbeat;
-use super::rpc_error;
-use super::unreachable;
-use crate::convert::log_id_from_wire;
-use crate::convert::vote_from_wire;
-use crate::peers::Peers;
-use crate::peers::Purpose;
-use crate::types::RpcError;
-use crate::types::TypeConfig;
-use crate::types::Vote;
-use futures::Stream;
-use futures::StreamExt;
-use futures::stream;
+use super::{Client, append_request, broken, heartbeat, rpc_error, unreachable};
+use crate::convert::{log_id_from_wire, vote_from_wire};
+use crate::peers::{Peers, Purpose};
+use crate::types::{RpcError, TypeConfig, Vote};
+use futures::{Stream, StreamExt, stream};
 use openraft::network::RPCOption;
-use openraft::raft::AppendEntriesRequest;
-use openraft::raft::StreamAppendError;
-use openraft::raft::StreamAppendResult;
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 use openraft_rt::BoxStream;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tonic::Streaming;
 use weft_proto::wire;
 use wire::raft_append_reply::Outcome;
@@ -88,12 +73,7 @@ async fn begin(
     if opened.is_err() {
         client.report(purpose, &opened);
     }
-    let replies = Replies {
-        client,
-        replies: opened?,
-        in_flight,
-        patience,
-    };
+    let replies = Replies { client, replies: opened?, in_flight, patience };
     Ok(Box::pin(stream::unfold(Some(replies), Replies::step)))
 }
 
@@ -202,9 +182,7 @@ impl Client {
                 known.record(target, leader_vote, matched.index);
             }
             Ok(Err(StreamAppendError::Conflict(at)))
-                if known
-                    .get(target, leader_vote)
-                    .is_some_and(|last| at.index <= last) =>
+                if known.get(target, leader_vote).is_some_and(|last| at.index <= last) =>
             {
                 tracing::error!(
                     %target, missing = at.index,

@@ -5,27 +5,17 @@
 //! reused only after its last request was answered, so a reply always belongs to the request before
 //! it: a late one would confirm a leader that may have been replaced since.
 
-use super::Client;
-use super::append::Input;
-use super::append::Reply;
-use super::append::decode;
-use super::append_request;
-use super::broken;
-use super::rpc_error;
-use super::unreachable;
+use super::append::{Input, Reply, decode};
+use super::{Client, append_request, broken, rpc_error, unreachable};
 use crate::peers::Purpose;
-use crate::types::RpcError;
-use crate::types::Vote;
-use futures::StreamExt;
-use futures::channel::mpsc::UnboundedSender;
-use futures::channel::mpsc::unbounded;
-use futures::stream;
+use crate::types::{RpcError, Vote};
+use futures::channel::mpsc::{UnboundedSender, unbounded};
+use futures::{StreamExt, stream};
 use openraft::raft::StreamAppendError;
 use openraft_rt::BoxStream;
 use std::fmt;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 use tonic::Streaming;
 use weft_proto::wire;
 
@@ -67,10 +57,7 @@ pub(super) async fn run(
     // A follower that lacks an entry still recognises the leader.
     if let Ok(Ok(_) | Err(StreamAppendError::Conflict(_))) = &reply {
         let term = rpc.vote.leader_id.term;
-        client
-            .peers
-            .heartbeat_acks
-            .record(client.target, term, sent);
+        client.peers.heartbeat_acks.record(client.target, term, sent);
     }
     // The other side ends the stream after a rejection.
     if matches!(reply, Ok(Ok(_))) {
@@ -100,10 +87,7 @@ async fn exchange(
         heartbeats: true,
         ..client.peers.header(client.target)
     };
-    let first = wire::RaftAppendRequest {
-        header: Some(header),
-        ..request
-    };
+    let first = wire::RaftAppendRequest { header: Some(header), ..request };
     // The request is sent with the call that opens the stream; its receiver still exists here, so
     // this cannot fail.
     drop(requests.unbounded_send(first));

@@ -1,29 +1,21 @@
 use super::*;
 use crate::check_quorum::CheckQuorum;
 use crate::convert::vote_from_wire;
-use crate::member::Member;
-use crate::member::RaftId;
-use crate::peers::Dialer;
-use crate::peers::Peers;
+use crate::member::{Member, RaftId};
+use crate::peers::{Dialer, Peers};
 use crate::status::RaftStatus;
 use crate::types::TypeConfig;
 use crate::writer::disk_pace::DiskPace;
 use openraft::raft::AppendEntriesRequest;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
-use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
+use tonic::transport::{Channel, Endpoint, Server};
+use tonic::{Request, Response, Status};
+use weft_proto::{ClusterId, NodeId};
 use wire::raft_append_reply::Outcome;
 use wire::raft_server;
 use wire::raft_server::RaftServer;
@@ -42,20 +34,12 @@ struct Follower {
 }
 
 fn answer(term: u64) -> wire::RaftAppendReply {
-    let log_id = wire::RaftLogId {
-        term,
-        node: 1,
-        index: term,
-    };
+    let log_id = wire::RaftLogId { term, node: 1, index: term };
     let outcome = match term {
         LOST => Outcome::Conflict(log_id),
-        _ => Outcome::Matched(wire::RaftMatched {
-            log_id: Some(log_id),
-        }),
+        _ => Outcome::Matched(wire::RaftMatched { log_id: Some(log_id) }),
     };
-    wire::RaftAppendReply {
-        outcome: Some(outcome),
-    }
+    wire::RaftAppendReply { outcome: Some(outcome) }
 }
 
 #[tonic::async_trait]
@@ -70,11 +54,7 @@ impl raft_server::Raft for Follower {
         let mute = self.mute;
         let answers = request.into_inner().enumerate().map(move |(at, request)| {
             let request = request?;
-            assert_eq!(
-                request.header.is_some(),
-                at == 0,
-                "the first one says whose"
-            );
+            assert_eq!(request.header.is_some(), at == 0, "the first one says whose");
             Ok(answer(request.vote.unwrap_or_default().term))
         });
         let answers = answers.filter(move |_| std::future::ready(!mute));
@@ -120,11 +100,7 @@ impl Dialer for Dial {
 }
 
 fn member(number: u64, addr: SocketAddr) -> Member {
-    Member {
-        raft_id: RaftId(number),
-        node_id: NodeId::from_entropy(number.into()),
-        addr,
-    }
+    Member { raft_id: RaftId(number), node_id: NodeId::from_entropy(number.into()), addr }
 }
 
 /// A leader's client of a follower, and how many streams that one has seen.
@@ -132,11 +108,7 @@ async fn client(each: usize, mute: bool) -> (Client, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let streams = Arc::new(AtomicUsize::new(0));
-    let follower = Follower {
-        streams: Arc::clone(&streams),
-        each,
-        mute,
-    };
+    let follower = Follower { streams: Arc::clone(&streams), each, mute };
     let serving = Server::builder()
         .add_service(RaftServer::new(follower))
         .serve_with_incoming(TcpIncoming::from(listener));
@@ -164,11 +136,7 @@ async fn client(each: usize, mute: bool) -> (Client, Arc<AtomicUsize>) {
 }
 
 fn leader_vote(term: u64) -> Vote {
-    vote_from_wire(wire::RaftVote {
-        term,
-        node: 1,
-        committed: true,
-    })
+    vote_from_wire(wire::RaftVote { term, node: 1, committed: true })
 }
 
 /// Sends a heartbeat of a term, and returns the reply.
@@ -200,10 +168,7 @@ async fn send_heartbeat(
 async fn heartbeats_share_a_stream_and_each_has_its_own_reply() {
     let (mut client, streams) = client(usize::MAX, false).await;
     for term in 1..=20 {
-        assert_eq!(
-            send_heartbeat(&mut client, term, PATIENCE).await.unwrap(),
-            term
-        );
+        assert_eq!(send_heartbeat(&mut client, term, PATIENCE).await.unwrap(), term);
     }
     assert_eq!(streams.load(Ordering::SeqCst), 1);
 }
@@ -212,10 +177,7 @@ async fn heartbeats_share_a_stream_and_each_has_its_own_reply() {
 async fn a_stream_that_ended_is_followed_by_another_within_the_same_heartbeat() {
     let (mut client, streams) = client(3, false).await;
     for term in 1..=9 {
-        assert_eq!(
-            send_heartbeat(&mut client, term, PATIENCE).await.unwrap(),
-            term
-        );
+        assert_eq!(send_heartbeat(&mut client, term, PATIENCE).await.unwrap(), term);
     }
     assert_eq!(streams.load(Ordering::SeqCst), 3);
 }
@@ -238,8 +200,6 @@ async fn a_conflict_below_the_match_index_is_reported_as_an_error() {
     let behind = reply(&mut client, LOST, PATIENCE).await;
     assert!(matches!(behind, Ok(Err(_))), "it was never further");
     let known = Arc::clone(&client.peers);
-    known
-        .match_indexes
-        .record(RaftId(2), leader_vote(LOST), LOST);
+    known.match_indexes.record(RaftId(2), leader_vote(LOST), LOST);
     assert!(reply(&mut client, LOST, PATIENCE).await.is_err());
 }

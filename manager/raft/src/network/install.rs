@@ -1,25 +1,15 @@
 //! Sends a snapshot to a follower: a head, then chunks, over a connection of its own.
 
-use super::Client;
-use super::broken;
-use super::rpc_error;
-use super::unreachable;
+use super::{Client, broken, rpc_error, unreachable};
 use crate::blocking::blocking;
-use crate::convert::meta_to_wire;
-use crate::convert::vote_from_wire;
-use crate::convert::vote_to_wire;
+use crate::convert::{meta_to_wire, vote_from_wire, vote_to_wire};
 use crate::peers::Purpose;
 use crate::snapshot::SnapshotFile;
-use crate::types::Snapshot;
-use crate::types::TypeConfig;
-use crate::types::Vote;
-use futures::Stream;
-use futures::stream;
+use crate::types::{Snapshot, TypeConfig, Vote};
+use futures::{Stream, stream};
 use openraft::OptionalSend;
-use openraft::errors::ReplicationClosed;
-use openraft::errors::StreamingError;
-use openraft::network::NetSnapshot;
-use openraft::network::RPCOption;
+use openraft::errors::{ReplicationClosed, StreamingError};
+use openraft::network::{NetSnapshot, RPCOption};
 use openraft::raft::SnapshotResponse;
 use std::future::Future;
 use std::time::Duration;
@@ -60,10 +50,7 @@ impl NetSnapshot<TypeConfig> for Client {
             reply = call => reply.map_err(|status| rpc_error(&status)),
         };
         self.report(Purpose::Bulk, &result);
-        let vote = result?
-            .into_inner()
-            .vote
-            .ok_or_else(|| broken("a reply without vote"))?;
+        let vote = result?.into_inner().vote.ok_or_else(|| broken("a reply without vote"))?;
         Ok(SnapshotResponse::new(vote_from_wire(vote)))
     }
 }

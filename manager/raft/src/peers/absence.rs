@@ -45,11 +45,7 @@ impl Absences {
         if answers {
             return self.0.remove(&id)?.told.map(|_| Notice::Back);
         }
-        let absence = self.0.entry(id).or_insert(Absence {
-            since: now,
-            last: now,
-            told: None,
-        });
+        let absence = self.0.entry(id).or_insert(Absence { since: now, last: now, told: None });
         if now.saturating_duration_since(absence.last) > GAP {
             absence.since = now;
         }

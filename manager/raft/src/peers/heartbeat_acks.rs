@@ -8,10 +8,8 @@
 //! also waits for this confirmation, which knows when each heartbeat was sent.
 
 use crate::member::RaftId;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 
 /// Logical timestamp that orders the reads and heartbeats of this member. Clocks can stand still

@@ -8,11 +8,9 @@
 //! for the answer therefore miss nothing.
 
 use crate::log_store::LogReader;
-use crate::types::Raft;
-use crate::types::TypeConfig;
+use crate::types::{Raft, TypeConfig};
 use openraft::errors::RaftError;
-use openraft::raft::AppendEntriesRequest;
-use openraft::raft::StreamAppendResult;
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::timeout;

@@ -2,28 +2,20 @@
 //!
 //! Names are durable at once; the tests of the log cut the power between them.
 
-use crate::disk::Disk;
-use crate::disk::DiskFile;
+use crate::disk::{Disk, DiskFile};
 use crate::error::StartError;
-use crate::log_engine::Contents;
-use crate::log_engine::LogEngine;
-use crate::log_engine::Op;
+use crate::log_engine::{Contents, LogEngine, Op};
 use crate::seal::Sealing;
-use crate::wal::Sizes;
-use crate::wal::Wal;
+use crate::wal::{Sizes, Wal};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 use weft_proto::wire;
 
 /// Small, so that a run has many segments.
-const SIZES: Sizes = Sizes {
-    segment: 64 << 10,
-    ahead: 8 << 10,
-};
+const SIZES: Sizes = Sizes { segment: 64 << 10, ahead: 8 << 10 };
 
 /// Returns the duration of the next sync.
 pub type SyncTime = Box<dyn FnMut() -> Duration + Send>;
@@ -119,18 +111,12 @@ impl SimDisk {
     ) -> Result<(Box<dyn LogEngine>, Contents), StartError> {
         let disk = Arc::new(self.mount());
         let (wal, contents) = Wal::open(disk, owner, sealing, SIZES, Some([1; 16]))?;
-        let engine = SimEngine {
-            wal,
-            disk: self.clone(),
-        };
+        let engine = SimEngine { wal, disk: self.clone() };
         Ok((Box::new(engine), contents))
     }
 
     fn mount(&self) -> Mounted {
-        Mounted {
-            life: self.0.lock().life,
-            disk: self.clone(),
-        }
+        Mounted { life: self.0.lock().life, disk: self.clone() }
     }
 }
 
@@ -151,10 +137,7 @@ impl Mounted {
     }
 
     fn file(&self, number: usize) -> Box<dyn DiskFile> {
-        Box::new(MountedFile {
-            disk: self.clone(),
-            number,
-        })
+        Box::new(MountedFile { disk: self.clone(), number })
     }
 }
 
@@ -213,18 +196,14 @@ struct MountedFile {
 
 impl DiskFile for MountedFile {
     fn size(&self) -> io::Result<u64> {
-        let size = self
-            .disk
-            .call(|disk| Ok(disk.files[self.number].cached.len()))?;
+        let size = self.disk.call(|disk| Ok(disk.files[self.number].cached.len()))?;
         u64::try_from(size).map_err(io::Error::other)
     }
 
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         let from = usize::try_from(offset).map_err(io::Error::other)?;
         self.disk.call(|disk| {
-            let bytes = disk.files[self.number]
-                .cached
-                .get(from..from + buffer.len());
+            let bytes = disk.files[self.number].cached.get(from..from + buffer.len());
             buffer.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
             Ok(())
         })
@@ -283,9 +262,7 @@ impl LogEngine for SimEngine {
 
     fn sync_time(&mut self) -> Duration {
         let mut disk = self.disk.0.lock();
-        disk.sync_time
-            .as_mut()
-            .map_or(Duration::ZERO, |time| time())
+        disk.sync_time.as_mut().map_or(Duration::ZERO, |time| time())
     }
 }
 

@@ -1,14 +1,8 @@
 //! Reads and verifies a snapshot file, a piece at a time.
 
 use crate::records::RecordError;
-use crate::snapshot::MAGIC;
-use crate::snapshot::PIECE_HEAD;
-use crate::snapshot::SnapshotFile;
-use crate::snapshot::Unreadable;
-use crate::snapshot::part;
-use crate::snapshot::piece_checksum;
-use bytes::Buf;
-use bytes::Bytes;
+use crate::snapshot::{MAGIC, PIECE_HEAD, SnapshotFile, Unreadable, part, piece_checksum};
+use bytes::{Buf, Bytes};
 use std::io;
 use std::io::Read;
 
@@ -44,11 +38,7 @@ impl SnapshotReader {
     pub(crate) fn next_piece(&mut self) -> Result<Option<Bytes>, Unreadable> {
         if self.piece == self.snapshot.pieces {
             let whole = self.size == self.snapshot.size && self.checksum == self.snapshot.checksum;
-            return if whole {
-                Ok(None)
-            } else {
-                Err(Unreadable::Record(RecordError::Checksum))
-            };
+            return if whole { Ok(None) } else { Err(Unreadable::Record(RecordError::Checksum)) };
         }
         let mut head = [0; PIECE_HEAD];
         self.read(&mut head)?;

@@ -3,12 +3,7 @@
 use crate::disk::DiskFile;
 use crate::log_reversion::Watermarks;
 use crate::seal::Sealing;
-use crate::snapshot::MAGIC;
-use crate::snapshot::SnapshotFile;
-use crate::snapshot::Unfinished;
-use crate::snapshot::encode_end;
-use crate::snapshot::part;
-use crate::snapshot::piece_checksum;
+use crate::snapshot::{MAGIC, SnapshotFile, Unfinished, encode_end, part, piece_checksum};
 use crate::types::SnapshotMeta;
 use std::io;
 use std::io::Write;
@@ -98,9 +93,7 @@ impl SnapshotWriter {
         if self.piece.is_empty() {
             return Ok(());
         }
-        let sealed = self
-            .sealing
-            .seal(part(&self.meta, self.pieces), &self.piece)?;
+        let sealed = self.sealing.seal(part(&self.meta, self.pieces), &self.piece)?;
         let len = u32::try_from(sealed.len()).map_err(io::Error::other)?;
         let mut bytes = Vec::with_capacity(8 + sealed.len());
         bytes.extend(len.to_le_bytes());

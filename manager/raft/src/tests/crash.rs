@@ -1,18 +1,12 @@
 //! Tests members against power failures: unsynced writes are gone, or partly there.
 
-use super::disk::NoPeers;
-use super::disk::config;
-use crate::RaftNode;
-use crate::Timing;
+use super::disk::{NoPeers, config};
 use crate::data_dir::open_with;
 use crate::loaded_log::LoadedLog;
-use crate::log_engine::Contents;
-use crate::log_engine::LogEngine;
-use crate::log_engine::Op;
+use crate::log_engine::{Contents, LogEngine, Op};
 use crate::seal::Sealing;
-use crate::state_machine::Capture;
-use crate::state_machine::RestoreError;
-use crate::state_machine::StateMachine;
+use crate::state_machine::{Capture, RestoreError, StateMachine};
+use crate::{RaftNode, Timing};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::io;
@@ -39,9 +33,7 @@ impl Disk {
         let commits = self.0.lock();
         let synced = commits[..upto].iter().rposition(|(_, durable)| *durable);
         let synced = synced.map_or(0, |last| last + 1);
-        Disk(Arc::new(Mutex::new(
-            commits[..upto.min(synced + kept)].to_vec(),
-        )))
+        Disk(Arc::new(Mutex::new(commits[..upto.min(synced + kept)].to_vec())))
     }
 }
 
@@ -78,9 +70,7 @@ impl StateMachine for Seen {
     }
     fn restore(&self, _index: u64, bytes: &mut dyn Read) -> Result<(), RestoreError> {
         let mut seen = Vec::new();
-        bytes
-            .read_to_end(&mut seen)
-            .map_err(|e| RestoreError(Box::new(e)))?;
+        bytes.read_to_end(&mut seen).map_err(|e| RestoreError(Box::new(e)))?;
         *self.0.lock() = seen.into_iter().collect();
         Ok(())
     }
@@ -121,10 +111,7 @@ async fn after_a_power_cut_at_any_write_every_acknowledged_command_is_there() {
             // Half of the cuts strike after entries were purged in favour of a snapshot.
             let mut status = node.status();
             let purged = status.wait_for(|status| status.purged.is_some());
-            timeout(Duration::from_secs(20), purged)
-                .await
-                .unwrap()
-                .unwrap();
+            timeout(Duration::from_secs(20), purged).await.unwrap().unwrap();
         }
     }
     node.shutdown().await;

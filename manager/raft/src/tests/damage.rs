@@ -1,34 +1,17 @@
 //! Tests that corruption of acknowledged data is detected, wherever it is.
 
-use super::mem_disk::DiskImage;
-use super::mem_disk::MemDisk;
-use super::power::open;
-use super::power::owner;
-use super::power::sealed;
-use crate::RaftId;
-use crate::RecordError;
-use crate::error::Damage;
-use crate::error::StartError;
-use crate::loaded_log;
-use crate::log_engine::Contents;
-use crate::log_engine::LogEngine;
-use crate::log_engine::Op;
-use crate::record_codec;
+use super::mem_disk::{DiskImage, MemDisk};
+use super::power::{open, owner, sealed};
+use crate::error::{Damage, StartError};
+use crate::log_engine::{Contents, LogEngine, Op};
 use crate::seal::Sealing;
-use crate::types::Entry;
-use crate::types::LeaderId;
-use crate::types::LogId;
-use crate::types::Payload;
-use crate::types::Vote;
-use crate::wal::Sizes;
-use crate::wal::Wal;
+use crate::types::{Entry, LeaderId, LogId, Payload, Vote};
+use crate::wal::{Sizes, Wal};
+use crate::{RaftId, RecordError, loaded_log, record_codec};
 use std::sync::Arc;
 
 fn entry(index: u64) -> Op {
-    let leader_id = LeaderId {
-        term: 1,
-        node_id: RaftId(1),
-    };
+    let leader_id = LeaderId { term: 1, node_id: RaftId(1) };
     record_codec::entry_op(&Entry {
         log_id: LogId { leader_id, index },
         payload: Payload::Normal(vec![7; 40].into()),
@@ -37,10 +20,7 @@ fn entry(index: u64) -> Op {
 
 fn vote(term: u64) -> Op {
     record_codec::vote_op(&Vote {
-        leader_id: LeaderId {
-            term,
-            node_id: RaftId(1),
-        },
+        leader_id: LeaderId { term, node_id: RaftId(1) },
         committed: true,
     })
 }
@@ -157,9 +137,8 @@ fn files_and_groups_in_each_others_places_are_refused() {
         assert!(load(swapped, &sealing).unwrap_err().is_damage());
         // A group over the one before it: same length, both whole.
         let file = &image[&names[1]];
-        let starts: Vec<usize> = (0..file.len() - 4)
-            .filter(|at| file[*at..].starts_with(b"WFRM"))
-            .collect();
+        let starts: Vec<usize> =
+            (0..file.len() - 4).filter(|at| file[*at..].starts_with(b"WFRM")).collect();
         let mut spliced = image.clone();
         if let Some(target) = spliced.get_mut(&names[1]) {
             let group = file[starts[2]..starts[3]].to_vec();
@@ -174,10 +153,7 @@ fn a_segment_of_another_log_or_member_is_refused() {
     let (image, _) = written(&sealed());
     let other = |owner: &weft_proto::wire::RaftIdentity, log| {
         let disk = MemDisk::default();
-        let sizes = Sizes {
-            segment: 700,
-            ahead: 256,
-        };
+        let sizes = Sizes { segment: 700, ahead: 256 };
         let opened = Wal::open(Arc::new(disk.clone()), owner, &sealed(), sizes, Some(log));
         let (mut engine, _) = opened.unwrap();
         for index in 0..16 {
@@ -189,42 +165,21 @@ fn a_segment_of_another_log_or_member_is_refused() {
     let name = names(&image)[1].clone();
     foreign.insert(name.clone(), other(&owner(), [1; 16])[&name].clone());
     let error = load(foreign, &sealed()).unwrap_err();
-    assert!(
-        matches!(
-            error,
-            StartError::Damaged {
-                source: Damage::OtherLog,
-                ..
-            }
-        ),
-        "{error:?}"
-    );
-    let stranger = weft_proto::wire::RaftIdentity {
-        raft_id: 2,
-        ..owner()
-    };
+    assert!(matches!(error, StartError::Damaged { source: Damage::OtherLog, .. }), "{error:?}");
+    let stranger = weft_proto::wire::RaftIdentity { raft_id: 2, ..owner() };
     let error = load(other(&stranger, [9; 16]), &sealed()).unwrap_err();
     assert!(matches!(error, StartError::OtherOwner { .. }), "{error:?}");
     // Even with the checksums made right, what another member sealed does not open.
     let mut renamed = other(&stranger, [9; 16]);
     for (name, file) in &mut renamed {
         let (head, begin) = crate::segment::decode(name[..8].parse().unwrap(), file).unwrap();
-        let head = crate::segment::encode(&crate::segment::Head {
-            owner: owner(),
-            ..head
-        });
+        let head = crate::segment::encode(&crate::segment::Head { owner: owner(), ..head });
         assert_eq!(head.len(), begin);
         file[..begin].copy_from_slice(&head);
     }
     let error = load(renamed, &sealed()).unwrap_err();
     assert!(
-        matches!(
-            error,
-            StartError::Damaged {
-                source: Damage::Record(RecordError::Unseal(_)),
-                ..
-            }
-        ),
+        matches!(error, StartError::Damaged { source: Damage::Record(RecordError::Unseal(_)), .. }),
         "{error:?}"
     );
 }
@@ -238,9 +193,8 @@ fn an_older_vote_does_not_pass_for_the_newest_one() {
     engine.commit(vec![vote(2)], true).unwrap();
     let name = names(&before)[0].clone();
     let (old, mut now) = (before[&name].clone(), disk.live());
-    let starts: Vec<usize> = (0..old.len() - 4)
-        .filter(|at| old[*at..].starts_with(b"WFRM"))
-        .collect();
+    let starts: Vec<usize> =
+        (0..old.len() - 4).filter(|at| old[*at..].starts_with(b"WFRM")).collect();
     // The group of the first vote in the place of the second: equally long, and rightly sealed.
     let (first, second) = (starts[1], starts[2]);
     if let Some(file) = now.get_mut(&name) {
@@ -248,8 +202,5 @@ fn an_older_vote_does_not_pass_for_the_newest_one() {
         file[second..second + group.len()].copy_from_slice(&group);
     }
     assert!(load(now, &sealed()).unwrap_err().is_damage());
-    assert_eq!(
-        load(disk.live(), &sealed()).unwrap().metas.keys().count(),
-        1
-    );
+    assert_eq!(load(disk.live(), &sealed()).unwrap().metas.keys().count(), 1);
 }

@@ -1,38 +1,22 @@
 use super::suite::Nothing;
-use crate::Damage;
-use crate::Dialer;
-use crate::Member;
-use crate::ProposeError;
-use crate::RaftConfig;
-use crate::RaftId;
-use crate::RaftNode;
-use crate::RecordError;
-use crate::StartError;
 use crate::data_dir::open_dir;
-use crate::log_engine::LogEngine;
-use crate::log_engine::Op;
-use crate::record_codec;
-use crate::seal::EncryptionContext;
-use crate::seal::SealError;
-use crate::seal::Sealer;
-use crate::seal::Sealing;
-use crate::types::Entry;
-use crate::types::LeaderId;
-use crate::types::LogId;
-use crate::types::Payload;
+use crate::log_engine::{LogEngine, Op};
+use crate::seal::{EncryptionContext, SealError, Sealer, Sealing};
+use crate::types::{Entry, LeaderId, LogId, Payload};
+use crate::{
+    Damage, Dialer, Member, ProposeError, RaftConfig, RaftId, RaftNode, RecordError, StartError,
+    record_codec,
+};
 use std::io;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::time::Instant;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
+use tonic::transport::{Channel, Endpoint};
+use weft_proto::{ClusterId, NodeId};
 
 pub(super) struct NoPeers;
 
@@ -80,10 +64,7 @@ async fn a_restarted_member_has_everything_it_acknowledged() {
     let node = start(config(dir.path())).await.unwrap();
     let soon = Instant::now() + Duration::from_secs(20);
     node.wait_applied(last, soon).await.unwrap();
-    assert_eq!(
-        node.bootstrap().await,
-        Err(crate::BootstrapError::AlreadyInitialised)
-    );
+    assert_eq!(node.bootstrap().await, Err(crate::BootstrapError::AlreadyInitialised));
     node.shutdown().await;
     assert_eq!(node.propose(vec![1]).await, Err(ProposeError::Stopped));
 }
@@ -106,13 +87,7 @@ async fn a_damaged_record_makes_the_start_fail_by_name() {
     let dir = tempfile::tempdir().unwrap();
     let last = written(&dir).await;
     let record = b"E\x01 not a record".to_vec();
-    tamper(
-        &dir,
-        Op::Entry {
-            index: last,
-            record,
-        },
-    );
+    tamper(&dir, Op::Entry { index: last, record });
     let error = start(config(dir.path())).await.unwrap_err();
     let StartError::Record { record, source } = &error else {
         panic!("{error:?}");
@@ -126,21 +101,12 @@ async fn a_missing_entry_makes_the_start_fail() {
     let dir = tempfile::tempdir().unwrap();
     let last = written(&dir).await;
     let far = record_codec::entry_op(&Entry {
-        log_id: LogId {
-            leader_id: LeaderId {
-                term: 1,
-                node_id: RaftId(1),
-            },
-            index: last + 5,
-        },
+        log_id: LogId { leader_id: LeaderId { term: 1, node_id: RaftId(1) }, index: last + 5 },
         payload: Payload::Blank,
     });
     tamper(&dir, far);
     let error = start(config(dir.path())).await.unwrap_err();
-    assert!(
-        matches!(error, StartError::MissingEntry { index } if index == last + 1),
-        "{error:?}"
-    );
+    assert!(matches!(error, StartError::MissingEntry { index } if index == last + 1), "{error:?}");
 }
 
 #[tokio::test]
@@ -151,10 +117,7 @@ async fn a_damaged_snapshot_makes_the_start_fail() {
     node.propose(vec![1]).await.unwrap();
     node.build_snapshot().await;
     let mut status = node.status();
-    status
-        .wait_for(|status| status.snapshot.is_some())
-        .await
-        .unwrap();
+    status.wait_for(|status| status.snapshot.is_some()).await.unwrap();
     node.shutdown().await;
     let path = dir.path().join("snapshot/current");
     let mut bytes = std::fs::read(&path).unwrap();
@@ -180,10 +143,7 @@ fn a_log_whose_snapshot_was_removed_is_refused() {
     crate::new_cluster_with_state(&config(dir.path()), 20, b"state").unwrap();
     std::fs::remove_file(dir.path().join("snapshot/current")).unwrap();
     let error = open_dir(&config(dir.path())).err().unwrap();
-    assert!(
-        matches!(error, StartError::MissingSnapshot { purged: 20 }),
-        "{error:?}"
-    );
+    assert!(matches!(error, StartError::MissingSnapshot { purged: 20 }), "{error:?}");
 }
 
 #[test]
@@ -242,9 +202,8 @@ async fn on_failing_disk(
         fail: Arc::clone(&fail),
         hang: Arc::clone(&hang),
     });
-    let node = RaftNode::start_opened(config, opened, Arc::new(Nothing), Arc::new(NoPeers))
-        .await
-        .unwrap();
+    let node =
+        RaftNode::start_opened(config, opened, Arc::new(Nothing), Arc::new(NoPeers)).await.unwrap();
     node.bootstrap().await.unwrap();
     node.propose(vec![1]).await.unwrap();
     (node, fail, hang)
@@ -261,10 +220,7 @@ async fn a_failed_write_is_a_fault_and_never_an_acknowledgement() {
     fail.store(false, Ordering::SeqCst);
     let error = node.propose(vec![3]).await.unwrap_err();
     assert!(matches!(error, ProposeError::Failed { .. }), "{error:?}");
-    node.status()
-        .wait_for(|status| status.fatal.is_some())
-        .await
-        .unwrap();
+    node.status().wait_for(|status| status.fatal.is_some()).await.unwrap();
     node.shutdown().await;
 }
 
@@ -345,10 +301,7 @@ async fn a_sealed_directory_shows_nothing_and_opens_only_with_its_key() {
     node.propose(CANARY.to_vec()).await.unwrap();
     node.build_snapshot().await;
     let mut status = node.status();
-    status
-        .wait_for(|status| status.snapshot.is_some())
-        .await
-        .unwrap();
+    status.wait_for(|status| status.snapshot.is_some()).await.unwrap();
     let last = node.propose(CANARY.to_vec()).await.unwrap().index;
     node.shutdown().await;
     for path in files_under(dir.path()) {
@@ -358,24 +311,12 @@ async fn a_sealed_directory_shows_nothing_and_opens_only_with_its_key() {
     }
     let without = start(config(dir.path())).await.unwrap_err();
     let no_key = |e: &StartError| {
-        matches!(
-            e,
-            StartError::Damaged {
-                source: Damage::Record(RecordError::NoKey),
-                ..
-            }
-        )
+        matches!(e, StartError::Damaged { source: Damage::Record(RecordError::NoKey), .. })
     };
     assert!(no_key(&without) && !without.is_damage(), "{without:?}");
     let other = start(sealed(1)).await.unwrap_err();
     let unseal = |e: &StartError| {
-        matches!(
-            e,
-            StartError::Damaged {
-                source: Damage::Record(RecordError::Unseal(_)),
-                ..
-            }
-        )
+        matches!(e, StartError::Damaged { source: Damage::Record(RecordError::Unseal(_)), .. })
     };
     assert!(unseal(&other), "{other:?}");
     let node = RaftNode::start(sealed(0x5a), Arc::new(Canary), Arc::new(NoPeers));
@@ -396,10 +337,7 @@ async fn a_log_that_begins_with_a_state_goes_on_from_there() {
     let node = start(new.clone()).await.unwrap();
     let leads = |status: &crate::RaftStatus| status.is_leader;
     let mut status = node.status();
-    tokio::time::timeout(Duration::from_secs(20), status.wait_for(leads))
-        .await
-        .unwrap()
-        .unwrap();
+    tokio::time::timeout(Duration::from_secs(20), status.wait_for(leads)).await.unwrap().unwrap();
     let index = node.propose(vec![1]).await.unwrap().index;
     assert!(index > begin, "{index}");
     assert_eq!(node.status().borrow().voters.len(), 1);

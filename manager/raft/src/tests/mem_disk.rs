@@ -5,11 +5,9 @@
 //! succeeds says nothing about it (Rebello et al., "Can Applications Recover from fsync Failures?",
 //! USENIX ATC 2020).
 
-use crate::disk::Disk;
-use crate::disk::DiskFile;
+use crate::disk::{Disk, DiskFile};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
@@ -21,29 +19,12 @@ const SECTOR: usize = 16;
 
 #[derive(Clone, Debug)]
 enum Event {
-    Create {
-        name: String,
-        file: usize,
-    },
-    Write {
-        file: usize,
-        at: usize,
-        bytes: Vec<u8>,
-    },
-    Sync {
-        file: usize,
-    },
-    FailedSync {
-        file: usize,
-    },
-    Rename {
-        from: String,
-        to: String,
-        file: usize,
-    },
-    Remove {
-        name: String,
-    },
+    Create { name: String, file: usize },
+    Write { file: usize, at: usize, bytes: Vec<u8> },
+    Sync { file: usize },
+    FailedSync { file: usize },
+    Rename { from: String, to: String, file: usize },
+    Remove { name: String },
     SyncNames,
 }
 
@@ -81,9 +62,7 @@ struct MemFile {
 
 /// A small seeded random number generator, so that the cases are the same in every run.
 pub(super) fn chance(seed: &mut u64) -> u64 {
-    *seed = seed
-        .wrapping_mul(6_364_136_223_846_793_005)
-        .wrapping_add(1_442_695_040_888_963_407);
+    *seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
     let mixed = *seed ^ (*seed >> 29);
     mixed.wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 16
 }
@@ -108,9 +87,7 @@ impl MemDisk {
     pub(super) fn live(&self) -> DiskImage {
         let state = self.0.lock();
         let names = state.names.iter();
-        names
-            .map(|(name, file)| (name.clone(), state.files[*file].clone()))
-            .collect()
+        names.map(|(name, file)| (name.clone(), state.files[*file].clone())).collect()
     }
 
     pub(super) fn fail_at(&self, operation: Option<usize>) {
@@ -171,10 +148,7 @@ impl MemDisk {
                 }
             }
         }
-        names
-            .into_iter()
-            .map(|(name, file)| (name, files[file].clone()))
-            .collect()
+        names.into_iter().map(|(name, file)| (name, files[file].clone())).collect()
     }
 
     fn record(&self, event: Event) -> io::Result<()> {
@@ -285,37 +259,22 @@ impl Disk for MemDisk {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
         let file = self.0.lock().files.len();
-        self.record(Event::Create {
-            name: name.to_owned(),
-            file,
-        })?;
-        Ok(Box::new(MemFile {
-            disk: self.clone(),
-            file,
-        }))
+        self.record(Event::Create { name: name.to_owned(), file })?;
+        Ok(Box::new(MemFile { disk: self.clone(), file }))
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(MemFile {
-            disk: self.clone(),
-            file: self.lookup(name)?,
-        }))
+        Ok(Box::new(MemFile { disk: self.clone(), file: self.lookup(name)? }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let file = self.lookup(from)?;
-        self.record(Event::Rename {
-            from: from.to_owned(),
-            to: to.to_owned(),
-            file,
-        })
+        self.record(Event::Rename { from: from.to_owned(), to: to.to_owned(), file })
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
         self.lookup(name)?;
-        self.record(Event::Remove {
-            name: name.to_owned(),
-        })
+        self.record(Event::Remove { name: name.to_owned() })
     }
 
     fn sync_names(&self) -> io::Result<()> {

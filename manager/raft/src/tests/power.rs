@@ -1,55 +1,29 @@
 //! Tests the log's files against a power failure at every operation: everything acknowledged is
 //! there afterwards, and of the rest, a prefix.
 
-use super::mem_disk::Luck;
-use super::mem_disk::MemDisk;
-use super::mem_disk::chance;
-use crate::DataKey;
-use crate::DataKeys;
+use super::mem_disk::{Luck, MemDisk, chance};
 use crate::error::StartError;
-use crate::log_engine::Contents;
-use crate::log_engine::LogEngine;
-use crate::log_engine::Meta;
-use crate::log_engine::Op;
-use crate::seal::EncryptionContext;
-use crate::seal::SealError;
-use crate::seal::Sealer;
-use crate::seal::Sealing;
-use crate::wal::Sizes;
-use crate::wal::Wal;
+use crate::log_engine::{Contents, LogEngine, Meta, Op};
+use crate::seal::{EncryptionContext, SealError, Sealer, Sealing};
+use crate::wal::{Sizes, Wal};
+use crate::{DataKey, DataKeys};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use weft_proto::wire;
 
 /// Small, so that a short history has many segments.
-const SIZES: Sizes = Sizes {
-    segment: 700,
-    ahead: 256,
-};
+const SIZES: Sizes = Sizes { segment: 700, ahead: 256 };
 
 pub(super) fn owner() -> wire::RaftIdentity {
-    wire::RaftIdentity {
-        cluster: "c".to_owned(),
-        raft_id: 1,
-    }
+    wire::RaftIdentity { cluster: "c".to_owned(), raft_id: 1 }
 }
 
 pub(super) fn open(disk: &MemDisk, sealing: &Sealing) -> Result<(Wal, Contents), StartError> {
-    Wal::open(
-        Arc::new(disk.clone()),
-        &owner(),
-        sealing,
-        SIZES,
-        Some([9; 16]),
-    )
+    Wal::open(Arc::new(disk.clone()), &owner(), sealing, SIZES, Some([9; 16]))
 }
 
 pub(super) fn sealed() -> Sealing {
-    Sealing::with(Arc::new(DataKeys::new(
-        DataKey::new(1, [5; 32]),
-        Vec::new(),
-    )))
+    Sealing::with(Arc::new(DataKeys::new(DataKey::new(1, [5; 32]), Vec::new())))
 }
 
 /// Generates random requests of a member to its log: appends, conflicts, purges, votes.
@@ -61,11 +35,7 @@ struct Member {
 
 impl Member {
     fn new(seed: u64) -> Self {
-        Member {
-            seed,
-            first: 0,
-            next: 0,
-        }
+        Member { seed, first: 0, next: 0 }
     }
 
     fn below(&mut self, limit: u64) -> u64 {
@@ -74,9 +44,7 @@ impl Member {
 
     fn bytes(&mut self) -> Vec<u8> {
         let len = 1 + self.below(60);
-        (0..len)
-            .map(|_| u8::try_from(self.below(251) + 1).unwrap())
-            .collect()
+        (0..len).map(|_| u8::try_from(self.below(251) + 1).unwrap()).collect()
     }
 
     /// One request of the log, and whether somebody waits for it.
@@ -156,10 +124,8 @@ impl History {
     /// the last one sent.
     fn bounds(&self, events: usize) -> (usize, usize) {
         let acknowledged = self.acknowledged.iter().rev();
-        let acknowledged = acknowledged
-            .into_iter()
-            .find(|(at, _)| *at <= events)
-            .map_or(0, |(_, n)| *n);
+        let acknowledged =
+            acknowledged.into_iter().find(|(at, _)| *at <= events).map_or(0, |(_, n)| *n);
         let sent = self.sent.iter().rposition(|at| *at <= events).unwrap_or(0);
         (acknowledged, sent)
     }
@@ -195,10 +161,7 @@ fn check(
     let n = history.request(&contents, bounds);
     let n = n.unwrap_or_else(|| panic!("{bounds:?} does not allow {contents:?}"));
     let opened = disk.events();
-    let vote = Op::Meta {
-        name: Meta::Vote,
-        record: b"after".to_vec(),
-    };
+    let vote = Op::Meta { name: Meta::Vote, record: b"after".to_vec() };
     let mut after = contents.clone();
     after.apply(vote.clone());
     engine.commit(vec![vote], true).unwrap();
@@ -303,10 +266,8 @@ fn a_log_whose_data_keys_change_all_the_time_survives_the_same_power_cuts() {
         let older = (1..=7).filter(|other| *other != n).map(key).collect();
         DataKeys::new(key(n), older)
     });
-    let sealing = Sealing::with(Arc::new(Changing {
-        keys: keys.collect(),
-        sealed: AtomicUsize::new(0),
-    }));
+    let sealing =
+        Sealing::with(Arc::new(Changing { keys: keys.collect(), sealed: AtomicUsize::new(0) }));
     let [events, firsts, seconds] = cut_everywhere(11, 30, 37, 4, &sealing);
     println!(
         "changing keys: {events} operations, {firsts} power cuts, {seconds} recoveries with second cuts"
@@ -336,10 +297,7 @@ fn after_any_failed_operation_nothing_is_acknowledged_and_nothing_lost() {
                 }
             }
             disk.fail_at(None);
-            let vote = Op::Meta {
-                name: Meta::Vote,
-                record: vec![1],
-            };
+            let vote = Op::Meta { name: Meta::Vote, record: vec![1] };
             assert!(sent == 40 || engine.commit(vec![vote], true).is_err());
             let cut = MemDisk::of(disk.after_cut(disk.events(), Luck::Nothing));
             // The machine lost power, or only the process ended and the page cache is still there.

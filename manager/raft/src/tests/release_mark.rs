@@ -2,13 +2,10 @@
 
 use super::mem_disk::MemDisk;
 use super::power::open;
-use crate::RecordError;
 use crate::disk::Disk;
-use crate::release_mark::GENERATION;
-use crate::release_mark::NUMBER;
-use crate::release_mark::mark;
+use crate::release_mark::{GENERATION, NUMBER, mark};
 use crate::seal::Sealing;
-use crate::segment;
+use crate::{RecordError, segment};
 
 #[test]
 fn the_release_that_marked_a_log_opens_it_and_a_newer_mark_is_refused() {

@@ -3,25 +3,17 @@
 
 use super::disk::Failing;
 use super::suite::Nothing;
-use crate::Dialer;
-use crate::Member;
-use crate::RaftConfig;
-use crate::RaftId;
-use crate::RaftNode;
 use crate::data_dir::open_dir;
+use crate::{Dialer, Member, RaftConfig, RaftId, RaftNode};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
-use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
-use weft_proto::ClusterId;
-use weft_proto::NodeId;
+use tonic::transport::{Channel, Endpoint, Server};
+use weft_proto::{ClusterId, NodeId};
 
 struct Direct;
 
@@ -42,11 +34,8 @@ async fn member(number: u64, dir: &TempDir, hang: &Arc<AtomicBool>) -> RaftNode 
     let mut config = RaftConfig::new(me, ClusterId::from_entropy(1), dir.path());
     config.slow_disk = Duration::from_millis(300);
     let mut opened = open_dir(&config).unwrap();
-    opened.engine = Box::new(Failing {
-        inner: opened.engine,
-        fail: Arc::default(),
-        hang: Arc::clone(hang),
-    });
+    opened.engine =
+        Box::new(Failing { inner: opened.engine, fail: Arc::default(), hang: Arc::clone(hang) });
     let node = RaftNode::start_opened(config, opened, Arc::new(Nothing), Arc::new(Direct));
     let node = node.await.unwrap();
     let server = Server::builder().add_service(node.service());

@@ -1,31 +1,18 @@
 //! Tests snapshot files: power failures while one replaces another, corruption, and memory use.
 
-use super::mem_disk::DiskImage;
-use super::mem_disk::Luck;
-use super::mem_disk::MemDisk;
-use super::power::owner;
-use super::power::sealed;
-use crate::RaftId;
-use crate::StartError;
+use super::mem_disk::{DiskImage, Luck, MemDisk};
+use super::power::{owner, sealed};
 use crate::seal::Sealing;
 use crate::snapshot::SnapshotStore;
-use crate::types::LeaderId;
-use crate::types::LogId;
-use crate::types::SnapshotMeta;
-use std::io::Read;
-use std::io::Write;
+use crate::types::{LeaderId, LogId, SnapshotMeta};
+use crate::{RaftId, StartError};
+use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
 fn meta(index: u64) -> SnapshotMeta {
-    let leader_id = LeaderId {
-        term: 1,
-        node_id: RaftId(1),
-    };
-    SnapshotMeta {
-        last_log_id: Some(LogId { leader_id, index }),
-        ..SnapshotMeta::default()
-    }
+    let leader_id = LeaderId { term: 1, node_id: RaftId(1) };
+    SnapshotMeta { last_log_id: Some(LogId { leader_id, index }), ..SnapshotMeta::default() }
 }
 
 fn store(disk: &MemDisk, sealing: &Sealing) -> Result<SnapshotStore, StartError> {

@@ -1,17 +1,12 @@
 use super::disk::config;
-use crate::data_dir::OpenedDir;
-use crate::data_dir::open_dir;
+use crate::data_dir::{OpenedDir, open_dir};
 use crate::fatal_error::Fault;
 use crate::log_store::LogStore;
-use crate::state_machine::Adapter;
-use crate::state_machine::Capture;
-use crate::state_machine::RestoreError;
-use crate::state_machine::StateMachine;
+use crate::state_machine::{Adapter, Capture, RestoreError, StateMachine};
 use crate::types::TypeConfig;
 use crate::writer::Writer;
 use openraft::StorageError;
-use openraft::testing::log::StoreBuilder;
-use openraft::testing::log::Suite;
+use openraft::testing::log::{StoreBuilder, Suite};
 use std::io::Read;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -55,11 +50,7 @@ impl Drop for Guard {
 impl StoreBuilder<TypeConfig, LogStore, Adapter, Guard> for OnFiles {
     async fn build(&self) -> Result<(Guard, LogStore, Adapter), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
-        let OpenedDir {
-            engine,
-            loaded,
-            snapshots,
-        } = open_dir(&config(dir.path())).unwrap();
+        let OpenedDir { engine, loaded, snapshots } = open_dir(&config(dir.path())).unwrap();
         let (writer, thread) = Writer::start(engine, Fault::new()).unwrap();
         let adapter = Adapter::new(
             Arc::new(Nothing),
@@ -68,11 +59,7 @@ impl StoreBuilder<TypeConfig, LogStore, Adapter, Guard> for OnFiles {
             Arc::new(watch::Sender::new(0)),
         );
         let log = LogStore::new(loaded, None, writer.clone(), Arc::default());
-        let guard = Guard {
-            writer,
-            thread,
-            _dir: dir,
-        };
+        let guard = Guard { writer, thread, _dir: dir };
         Ok((guard, log, adapter))
     }
 }

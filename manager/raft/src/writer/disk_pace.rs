@@ -2,8 +2,7 @@
 //! so timers that wait for them go by the same figure.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Part of the figure that each faster write takes away: a disk counts as slow for some ten writes

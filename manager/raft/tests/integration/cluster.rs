@@ -1,17 +1,11 @@
 //! Tests three members over real connections: writes, failures, restarts, membership changes.
 
-use crate::fixture::CEILING;
-use crate::fixture::Cluster;
-use crate::fixture::eventually;
-use crate::fixture::id;
+use crate::fixture::{CEILING, Cluster, eventually, id};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Code;
-use weft_proto::ClusterId;
-use weft_proto::wire;
-use weft_raft::MembershipError;
-use weft_raft::ProposeError;
-use weft_raft::ReadError;
+use weft_proto::{ClusterId, wire};
+use weft_raft::{MembershipError, ProposeError, ReadError};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn followers_name_the_leader_and_see_what_it_writes() {
@@ -21,10 +15,7 @@ async fn followers_name_the_leader_and_see_what_it_writes() {
     assert_eq!(applied.response, applied.index.to_be_bytes());
     let follower = cluster.alive().into_iter().find(|n| *n != leader).unwrap();
     let refused = cluster.node(follower).propose(b"b=1".to_vec()).await;
-    let Err(ProposeError::NotLeader {
-        leader: Some(named),
-    }) = refused
-    else {
+    let Err(ProposeError::NotLeader { leader: Some(named) }) = refused else {
         panic!("{refused:?}");
     };
     assert_eq!(named, cluster.hosts[&leader].member);
@@ -57,10 +48,7 @@ async fn killed_leaders_lose_no_acknowledged_write() {
     cluster.settle().await;
     for number in cluster.alive() {
         for key in &acknowledged {
-            assert!(
-                cluster.get(number, key).is_some(),
-                "member {number} lost {key}"
-            );
+            assert!(cluster.get(number, key).is_some(), "member {number} lost {key}");
         }
     }
     cluster.assert_same_everywhere();
@@ -74,10 +62,7 @@ async fn a_whole_cluster_restart_keeps_everything_after_the_log_was_purged() {
     }
     for number in cluster.alive() {
         let status = cluster.node(number).status();
-        eventually("a purged log", || {
-            status.borrow().purged.filter(|p| *p > 40)
-        })
-        .await;
+        eventually("a purged log", || status.borrow().purged.filter(|p| *p > 40)).await;
     }
     for kill in [true, false] {
         for number in cluster.alive() {
@@ -131,27 +116,13 @@ async fn a_leader_transfers_its_leadership_on_request() {
     let leader = cluster.leader().await;
     let term = cluster.node(leader).status().borrow().term;
     let next = cluster.alive().into_iter().find(|n| *n != leader).unwrap();
-    cluster
-        .node(leader)
-        .transfer_leader(id(next))
-        .await
-        .unwrap();
+    cluster.node(leader).transfer_leader(id(next)).await.unwrap();
     assert_eq!(cluster.leader().await, next);
     cluster.write("a", "1").await;
-    let stale = cluster
-        .node(next)
-        .propose_in_term(term, b"b=1".to_vec())
-        .await;
-    assert!(
-        matches!(stale, Err(ProposeError::NotLeader { .. })),
-        "{stale:?}"
-    );
+    let stale = cluster.node(next).propose_in_term(term, b"b=1".to_vec()).await;
+    assert!(matches!(stale, Err(ProposeError::NotLeader { .. })), "{stale:?}");
     let now = cluster.node(next).status().borrow().term;
-    cluster
-        .node(next)
-        .propose_in_term(now, b"c=1".to_vec())
-        .await
-        .unwrap();
+    cluster.node(next).propose_in_term(now, b"c=1".to_vec()).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -164,10 +135,8 @@ async fn a_leader_without_majority_stops_answering_and_says_why() {
         }
     }
     let status = cluster.node(leader).status();
-    eventually("the office ends", || {
-        (!status.borrow().holds_lease(Instant::now())).then_some(())
-    })
-    .await;
+    eventually("the office ends", || (!status.borrow().holds_lease(Instant::now())).then_some(()))
+        .await;
     assert!(cluster.node(leader).read_index().await.is_err());
     let refused = cluster.node(leader).propose(b"a=1".to_vec()).await;
     assert_eq!(refused, Err(ProposeError::NotLeader { leader: None }));
@@ -234,9 +203,8 @@ async fn a_log_of_few_large_entries_is_compacted() {
 async fn calls_from_another_cluster_or_for_another_member_are_refused() {
     let cluster = Cluster::of_one(10_000).await;
     let addr = cluster.hosts[&1].member.addr;
-    let mut client = wire::raft_client::RaftClient::connect(format!("http://{addr}"))
-        .await
-        .unwrap();
+    let mut client =
+        wire::raft_client::RaftClient::connect(format!("http://{addr}")).await.unwrap();
     let request = |cluster: ClusterId, to| wire::RaftVoteRequest {
         header: Some(wire::RaftHeader {
             acknowledged: None,
@@ -246,11 +214,7 @@ async fn calls_from_another_cluster_or_for_another_member_are_refused() {
             from: 2,
             to,
         }),
-        vote: Some(wire::RaftVote {
-            term: 99,
-            node: 2,
-            committed: false,
-        }),
+        vote: Some(wire::RaftVote { term: 99, node: 2, committed: false }),
         last_log_id: None,
         leadership_transfer: true,
     };

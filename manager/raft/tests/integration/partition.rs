@@ -1,12 +1,8 @@
 //! Tests network partitions: members that receive nothing, send nothing, or come and go.
 
-use crate::fixture::CEILING;
-use crate::fixture::Cluster;
-use crate::fixture::eventually;
+use crate::fixture::{CEILING, Cluster, eventually};
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 /// Somebody other than `old` leads, and has committed something new.
 async fn successor(cluster: &Cluster, old: u64) -> u64 {
@@ -19,9 +15,7 @@ async fn successor(cluster: &Cluster, old: u64) -> u64 {
             .find(|n| cluster.node(*n).status().borrow().holds_lease(now))
     })
     .await;
-    let write = cluster
-        .node(next)
-        .propose(format!("by-{next}=x").into_bytes());
+    let write = cluster.node(next).propose(format!("by-{next}=x").into_bytes());
     write.await.unwrap();
     next
 }
@@ -84,14 +78,8 @@ async fn an_isolated_leader_refuses_every_read_before_it_has_a_successor_and_aft
             tokio::spawn(async move { timeout(CEILING, node.read_index()).await })
         });
         for read in all.collect::<Vec<_>>() {
-            let read = read
-                .await
-                .unwrap()
-                .expect("it is refused, not left waiting");
-            assert!(
-                read.is_err(),
-                "an isolated leader answered a read: {read:?}"
-            );
+            let read = read.await.unwrap().expect("it is refused, not left waiting");
+            assert!(read.is_err(), "an isolated leader answered a read: {read:?}");
         }
     };
     reads().await;
@@ -119,10 +107,7 @@ async fn answers_from_before_a_read_confirm_no_leader() {
     });
     for other in &others {
         let status = cluster.node(*other).status();
-        eventually("the entry", || {
-            (status.borrow().last_log >= entry).then_some(())
-        })
-        .await;
+        eventually("the entry", || (status.borrow().last_log >= entry).then_some(())).await;
     }
     // Nobody hears of the read. Their answers to the entry arrive one after the other, so that the
     // leader has told the second of the commit when it gets to its answer.
@@ -183,11 +168,7 @@ async fn a_snapshot_transfer_survives_cut_wires() {
         tokio::time::sleep(Duration::from_millis(400)).await;
         cluster.wires.heal();
     }
-    cluster
-        .node(1)
-        .promote(member.raft_id, CEILING)
-        .await
-        .unwrap();
+    cluster.node(1).promote(member.raft_id, CEILING).await.unwrap();
     cluster.settle().await;
     cluster.assert_same_everywhere();
     assert_eq!(cluster.get(2, "k99"), Some(value));

@@ -5,12 +5,8 @@ mod record;
 mod rights;
 mod target;
 
-use crate::access::AgentLink;
-use crate::access::Frames;
-use crate::access::NoAccess;
-use crate::access::relay;
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
+use crate::access::{AgentLink, Frames, NoAccess, relay};
+use crate::api::control_service::{Answer, ControlService};
 use crate::api::error::ApiError;
 use crate::request_context::Scope;
 use crate::store::State;
@@ -19,25 +15,17 @@ use record::AccessRecord;
 use rights::CallerRights;
 use std::sync::Arc;
 use std::time::Duration;
-use target::check_node;
-use target::running_task;
+use target::{check_node, running_task};
 use tokio::sync::mpsc;
-use tokio::time::Instant;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
-use tonic::Request;
-use tonic::Response;
-use tonic::Status;
-use tonic::Streaming;
-use weft_pki::UserProof;
-use weft_pki::peer_of;
-use weft_proto::NodeId;
-use weft_proto::access::AccessOrder;
-use weft_proto::access::FRAMES;
+use tonic::{Request, Response, Status, Streaming};
+use weft_pki::{UserProof, peer_of};
+use weft_proto::access::{AccessOrder, FRAMES};
 use weft_proto::object::Task;
-use weft_proto::wire;
 use weft_proto::wire::access_frame::Kind;
+use weft_proto::{NodeId, wire};
 
 /// Timeout for the first frame of a stream.
 const FIRST_FRAME: Duration = Duration::from_secs(10);
@@ -67,9 +55,7 @@ impl ControlService {
         let first = timeout(FIRST_FRAME, person.frames.next()).await;
         let first = first.map_err(|_| Status::deadline_exceeded("the stream says nothing"))?;
         let Some(Kind::Start(start)) = first.transpose()?.and_then(|frame| frame.kind) else {
-            return Err(Status::invalid_argument(
-                "a stream begins with what it is for",
-            ));
+            return Err(Status::invalid_argument("a stream begins with what it is for"));
         };
         let target = start.target.clone();
         let order = AccessOrder::try_from(start).map_err(ApiError::Field)?;
@@ -86,8 +72,7 @@ impl ControlService {
                 let link = self.link(&view, &task, node).await?;
                 let record = AccessRecord::begin(self, &task, &order).await?;
                 let unlimited = CancellationToken::new();
-                self.begin(person, link, &task, &order, unlimited, Some(record))
-                    .await
+                self.begin(person, link, &task, &order, unlimited, Some(record)).await
             }
         }
     }
@@ -127,9 +112,7 @@ impl ControlService {
             }
             // The record may have to wait for a leader.
             drop((ticket, to_person));
-            record
-                .end(began.elapsed(), Some(&wire::AccessEnded::default()))
-                .await;
+            record.end(began.elapsed(), Some(&wire::AccessEnded::default())).await;
         });
         Ok(ReceiverStream::new(answer).boxed())
     }

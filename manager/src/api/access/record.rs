@@ -10,15 +10,11 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
-use weft_proto::CommandId;
-use weft_proto::TaskId;
-use weft_proto::access::AccessOrder;
-use weft_proto::access::ExecOrder;
-use weft_proto::command::Change;
-use weft_proto::command::Precondition;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Task;
+use weft_proto::access::{AccessOrder, ExecOrder};
+use weft_proto::command::{Change, Precondition};
+use weft_proto::object::{ObjectKey, Task};
 use weft_proto::wire::AccessEnded;
+use weft_proto::{CommandId, TaskId};
 
 /// Attempts to record an end, which must survive an election and more: about ten minutes.
 const ATTEMPTS: u32 = 40;
@@ -56,13 +52,7 @@ impl AccessRecord {
 
     /// Records the end, even if the caller has no rights any more.
     pub(super) async fn end(self, lasted: Duration, ended: Option<&AccessEnded>) {
-        let AccessRecord {
-            proposer,
-            id,
-            task,
-            caller,
-            words,
-        } = self;
+        let AccessRecord { proposer, id, task, caller, words } = self;
         let summary = words.ended(lasted, ended);
         let record = async move {
             request_context::set_summary(summary.clone());
@@ -81,10 +71,7 @@ impl AccessRecord {
 
 /// A transaction that changes nothing, and is recorded with its actor.
 fn no_change(task: TaskId) -> Vec<Change> {
-    vec![Change::Guard {
-        key: ObjectKey::Task(task),
-        expect: Precondition::Any,
-    }]
+    vec![Change::Guard { key: ObjectKey::Task(task), expect: Precondition::Any }]
 }
 
 /// What a use is called.
@@ -100,22 +87,14 @@ struct UseWords {
 
 impl UseWords {
     fn of(order: &AccessOrder, task: &str) -> Self {
-        let words = |what: String, details: String| UseWords {
-            what,
-            details,
-            has_code: false,
-        };
+        let words = |what: String, details: String| UseWords { what, details, has_code: false };
         match order {
-            AccessOrder::Exec(order) => UseWords {
-                has_code: true,
-                ..words(format!("exec in {task}"), command(order))
-            },
+            AccessOrder::Exec(order) => {
+                UseWords { has_code: true, ..words(format!("exec in {task}"), command(order)) }
+            }
             AccessOrder::Forward(ports) => {
                 let ports: Vec<String> = ports.iter().map(ToString::to_string).collect();
-                words(
-                    format!("forward to {task}"),
-                    format!("port {}", ports.join(", ")),
-                )
+                words(format!("forward to {task}"), format!("port {}", ports.join(", ")))
             }
             AccessOrder::Connect { port, .. } => {
                 words(format!("forward to {task}"), format!("port {port}"))
@@ -179,10 +158,7 @@ mod tests {
     use super::*;
 
     fn ended(code: i32) -> AccessEnded {
-        AccessEnded {
-            code,
-            message: String::new(),
-        }
+        AccessEnded { code, message: String::new() }
     }
 
     #[test]
@@ -210,17 +186,12 @@ mod tests {
     fn ports_and_files_are_recorded() {
         let forward = UseWords::of(&AccessOrder::Forward(vec![80, 443]), "web.1");
         assert_eq!(forward.begun(), "forward to web.1 began: port 80, 443");
-        let read = AccessOrder::ReadFiles {
-            path: "/etc/my file".to_owned(),
-            prefix: String::new(),
-        };
+        let read =
+            AccessOrder::ReadFiles { path: "/etc/my file".to_owned(), prefix: String::new() };
         let read = UseWords::of(&read, "web.1");
         let minute = Duration::from_secs(61);
         let text = |code| read.ended(minute, Some(&ended(code)));
         assert_eq!(text(0), r#"cp from web.1 ended after 1m1s: "/etc/my file""#);
-        assert_eq!(
-            text(1),
-            r#"cp from web.1 failed after 1m1s: "/etc/my file""#
-        );
+        assert_eq!(text(1), r#"cp from web.1 failed after 1m1s: "/etc/my file""#);
     }
 }

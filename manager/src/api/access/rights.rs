@@ -2,10 +2,8 @@
 
 use crate::api::task;
 use crate::request_context;
-use crate::request_context::Grant;
-use crate::request_context::Scope;
-use crate::store::State;
-use crate::store::Store;
+use crate::request_context::{Grant, Scope};
+use crate::store::{State, Store};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use weft_pki::UserProof;
@@ -25,10 +23,7 @@ impl CallerRights {
     /// Reads the rights of the current request's caller.
     pub(super) fn current(proof: Option<&UserProof>, task: TaskId) -> Self {
         let key = proof.map(|proof| proof.key);
-        CallerRights {
-            user: key.zip(request_context::grant()),
-            task,
-        }
+        CallerRights { user: key.zip(request_context::grant()), task }
     }
 
     /// Checks whether they still hold.
@@ -40,10 +35,7 @@ impl CallerRights {
             .user(grant.user)
             .is_some_and(|known| known.key == *key && Grant::of(known).same_rights(grant));
         // A service may be given to another stack.
-        let scope = grant
-            .stack
-            .clone()
-            .map_or_else(Scope::default, Scope::stack);
+        let scope = grant.stack.clone().map_or_else(Scope::default, Scope::stack);
         let task = state.task(self.task);
         let gone = task.is_none_or(|task| state.service(task.service).is_none());
         same && (gone || task.is_some_and(|task| task::in_scope(state, &scope, task)))

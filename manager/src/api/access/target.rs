@@ -1,17 +1,13 @@
 //! Selects the running task that a person means. Pure.
 
 use crate::api::error::ApiError;
-use crate::api::logs::better_error;
-use crate::api::logs::find_task;
-use crate::api::lookup;
-use crate::api::task;
+use crate::api::logs::{better_error, find_task};
+use crate::api::{lookup, task};
 use crate::request_context::Scope;
 use crate::store::State;
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::object::Feature;
-use weft_proto::object::NodeState;
-use weft_proto::object::Task;
+use weft_proto::object::{Feature, NodeState, Task};
 use weft_proto::task_state::TaskState;
 
 fn runs(task: &Task) -> bool {
@@ -104,10 +100,7 @@ mod tests {
         let tasks = [
             task(1, &web).on(&dead).state(TaskState::Running),
             task(2, &web).slot(2).on(&node(1)).state(TaskState::Running),
-            task(3, &web)
-                .slot(2)
-                .on(&node(1))
-                .state(TaskState::Preparing),
+            task(3, &web).slot(2).on(&node(1)).state(TaskState::Preparing),
             task(4, &db).on(&node(1)).state(TaskState::Preparing),
         ];
         let mut objects: Vec<Object> = tasks.into_iter().map(Object::from).collect();
@@ -129,17 +122,9 @@ mod tests {
 
     #[test]
     fn what_does_not_run_or_does_not_exist_is_told() {
-        assert!(
-            found("svc2")
-                .unwrap_err()
-                .contains("no task of service svc2 runs")
-        );
+        assert!(found("svc2").unwrap_err().contains("no task of service svc2 runs"));
         assert!(found("svc2.1").unwrap_err().contains("svc2.1 does not run"));
-        assert!(
-            found("nothing")
-                .unwrap_err()
-                .contains("there is no service")
-        );
+        assert!(found("nothing").unwrap_err().contains("there is no service"));
     }
 
     #[test]
@@ -159,9 +144,6 @@ mod tests {
         let state = state(vec![web.into(), old.into(), task.clone().into()]);
         let refused = check_node(&state, &task).unwrap_err().to_string();
         let host = node(1).description.hostname;
-        assert!(
-            refused.contains(&host) && refused.ends_with("upgrade it"),
-            "{refused}"
-        );
+        assert!(refused.contains(&host) && refused.ends_with("upgrade it"), "{refused}");
     }
 }

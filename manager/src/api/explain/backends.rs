@@ -1,17 +1,14 @@
 //! Lists the tasks behind a name (its backends), and why each takes new connections or does not.
 
-use crate::api::explain::resolve::ResolvedTarget;
-use crate::api::explain::resolve::both_families;
+use crate::api::explain::resolve::{ResolvedTarget, both_families};
 use crate::api::task;
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use weft_proto::NetworkId;
-use weft_proto::object::NodeState;
-use weft_proto::object::Task;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{NodeState, Task};
+use weft_proto::task_state::{DesiredState, TaskState};
 
 /// Holds a task behind a name.
 #[derive(Clone, Debug)]

@@ -1,27 +1,18 @@
 //! Diagnoses a connection from a task to a name, hop by hop.
 
-use crate::api::explain::backends::Backend;
-use crate::api::explain::backends::addresses_on;
-use crate::api::explain::backends::backends;
+use crate::api::explain::backends::{Backend, addresses_on, backends};
 use crate::api::explain::kernel;
-use crate::api::explain::resolve::ResolvedTarget;
-use crate::api::explain::resolve::networks_of;
-use crate::store::Claim;
-use crate::store::State;
+use crate::api::explain::resolve::{ResolvedTarget, networks_of};
+use crate::store::{Claim, State};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_proto::NetworkId;
-use weft_proto::finding::Finding;
-use weft_proto::finding::Grade;
-use weft_proto::object::NodeState;
-use weft_proto::object::Task;
+use weft_proto::finding::{Finding, Grade};
+use weft_proto::object::{NodeState, Task};
 use weft_proto::spec::Protocol;
 use weft_proto::task_state::TaskState;
-use weft_proto::trace::ConnectionQuery;
-use weft_proto::trace::NameAnswer;
-use weft_proto::trace::NetworkPath;
-use weft_proto::trace::Trace;
+use weft_proto::trace::{ConnectionQuery, NameAnswer, NetworkPath, Trace};
 use weft_proto::wire::explain_response::Backend as Row;
 
 /// Collects everything that the diagnosis is based on.
@@ -68,9 +59,8 @@ impl Facts<'_> {
 pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
     let mut found: Vec<Finding> = stale_warning(facts.leaderless).into_iter().collect();
     let common = facts.common();
-    let backends = backends(facts.state, &facts.target, |task| {
-        addresses_on(facts.state, task, &common)
-    });
+    let backends =
+        backends(facts.state, &facts.target, |task| addresses_on(facts.state, task, &common));
     let hops = [check_caller, check_networks, check_node, check_dns];
     for hop in hops {
         let finding = hop(facts);
@@ -348,10 +338,7 @@ fn node_at(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<String> {
         all.any(|own| addrs.contains(&own))
     });
     let first = nodes.next()?;
-    nodes
-        .next()
-        .is_none()
-        .then(|| first.description.hostname.clone())
+    nodes.next().is_none().then(|| first.description.hostname.clone())
 }
 
 /// Checks that at least one backend takes new connections.
@@ -366,20 +353,18 @@ pub(super) fn check_backends(target: &ResolvedTarget, backends: &[Backend]) -> F
     let see = format!("see \"weft service ps {service}\" and \"weft service logs {service}\"");
     let problem = |says, remedy| Finding::problem("backends", says, remedy);
     match (target, backends, taking) {
-        (ResolvedTarget::Service(stopped), _, 0) if stopped.stopped => problem(
-            format!("{name} is stopped"),
-            format!("weft service start {service}"),
-        ),
+        (ResolvedTarget::Service(stopped), _, 0) if stopped.stopped => {
+            problem(format!("{name} is stopped"), format!("weft service start {service}"))
+        }
         (ResolvedTarget::Task(_), [_], 1) => {
             Finding::ok("backends", format!("{name} takes new connections"))
         }
         (ResolvedTarget::Task(_), [Backend { out: Some(why), .. }], _) => {
             problem(format!("{name} takes no new connections: {why}"), see)
         }
-        (_, [], _) => problem(
-            format!("{name} has no tasks"),
-            format!("weft service scale {service}=1"),
-        ),
+        (_, [], _) => {
+            problem(format!("{name} has no tasks"), format!("weft service scale {service}=1"))
+        }
         (_, all, 0) => {
             let why = all.iter().find_map(|one| {
                 let why = one.out.as_ref()?;
@@ -390,10 +375,7 @@ pub(super) fn check_backends(target: &ResolvedTarget, backends: &[Backend]) -> F
             problem(says, see)
         }
         (_, all, taking) => {
-            let says = format!(
-                "{name}: {taking} of {} tasks take new connections",
-                all.len()
-            );
+            let says = format!("{name}: {taking} of {} tasks take new connections", all.len());
             Finding::ok("backends", says)
         }
     }

@@ -6,9 +6,7 @@ use std::collections::BTreeSet;
 use weft_proto::finding::Finding;
 use weft_proto::object::DataPorts;
 use weft_proto::trace;
-use weft_proto::trace::NetworkPath;
-use weft_proto::trace::ProbeResult;
-use weft_proto::trace::Trace;
+use weft_proto::trace::{NetworkPath, ProbeResult, Trace};
 
 /// Checks that each virtual IP balances to the backends that take connections, and to no others.
 pub(super) fn check_balancers(
@@ -17,9 +15,7 @@ pub(super) fn check_balancers(
     backends: &[Backend],
 ) -> Vec<Finding> {
     let balancers = trace.balancers.iter();
-    balancers
-        .map(|balancer| check_balancer(facts, trace, balancer, backends))
-        .collect()
+    balancers.map(|balancer| check_balancer(facts, trace, balancer, backends)).collect()
 }
 
 fn check_balancer(
@@ -46,9 +42,7 @@ fn check_balancer(
         applied: trace.applied,
         ways: &trace.ways,
     };
-    expected.compare(&backends, |one| {
-        one.addrs.iter().any(|own| balancer.to.contains(own))
-    })
+    expected.compare(&backends, |one| one.addrs.iter().any(|own| balancer.to.contains(own)))
 }
 
 /// Describes one load balancer.
@@ -69,13 +63,7 @@ pub(super) struct LoadBalancer<'a> {
 impl LoadBalancer<'_> {
     /// Compares the backends that `get` connections with those that should.
     pub(super) fn compare(&self, backends: &[&Backend], get: impl Fn(&Backend) -> bool) -> Finding {
-        let LoadBalancer {
-            host,
-            by,
-            from,
-            applied,
-            ways,
-        } = self;
+        let LoadBalancer { host, by, from, applied, ways } = self;
         // The node itself ejects backends that do not answer. The check of their path reports that.
         let silent =
             |one: &Backend| paths_to(ways, one).any(|way| way.reached == ProbeResult::Silent);
@@ -270,9 +258,7 @@ pub(super) fn describe_path(ways: &[NetworkPath], backend: &Backend) -> String {
         None => format!("on the same node, packets of {mtu} bytes"),
         Some(tunnel) => {
             let clear = "in clear text".to_owned();
-            let how = tunnel
-                .epoch
-                .map_or(clear, |epoch| format!("encrypted, key {epoch}"));
+            let how = tunnel.epoch.map_or(clear, |epoch| format!("encrypted, key {epoch}"));
             format!("{how}, by {}, packets of {mtu} bytes", tunnel.node_addr)
         }
     }

@@ -13,25 +13,19 @@ mod resolve;
 #[cfg(test)]
 mod tests;
 
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
+use crate::api::control_service::{Answer, ControlService};
 use crate::api::error::ApiError;
 use crate::api::logs::find_task;
 use crate::request_context::Scope;
-use crate::store::State;
-use crate::store::View;
-use diagnose::Facts;
-use diagnose::diagnose;
-use resolve::ResolvedTarget;
-use resolve::resolve;
+use crate::store::{State, View};
+use diagnose::{Facts, diagnose};
+use resolve::{ResolvedTarget, resolve};
 use std::time::Duration;
 use tokio::time::timeout;
-use tonic::Request;
-use tonic::Response;
+use tonic::{Request, Response};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::Task;
-use weft_proto::trace::ConnectionQuery;
-use weft_proto::trace::Trace;
+use weft_proto::trace::{ConnectionQuery, Trace};
 use weft_proto::wire;
 
 /// Timeout of a linearizable read. A missing leader may be the very reason for the call; then the

@@ -2,16 +2,12 @@
 
 use crate::api::task;
 use crate::request_context::Scope;
-use crate::store::Claim;
-use crate::store::State;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::store::{Claim, State};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use weft_proto::NetworkId;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
+use weft_proto::object::{ObjectKey, Service, Task};
 use weft_proto::spec::NetworkRef;
 
 /// Holds the object that a name resolves to.
@@ -50,11 +46,7 @@ impl ResolvedTarget {
 
 /// Returns the networks that a task is attached to.
 pub(super) fn networks_of(task: &Task) -> BTreeSet<NetworkId> {
-    task.spec
-        .networks
-        .iter()
-        .map(|network| network.id)
-        .collect()
+    task.spec.networks.iter().map(|network| network.id).collect()
 }
 
 /// Returns an address on a network and the IPv6 address derived from it.
@@ -63,17 +55,13 @@ pub(super) fn both_families(
     network: NetworkId,
     addr: IpAddr,
 ) -> impl Iterator<Item = IpAddr> + use<> {
-    let ipv6 = state
-        .network(network)
-        .and_then(|network| network.derived_ipv6(addr));
+    let ipv6 = state.network(network).and_then(|network| network.derived_ipv6(addr));
     [addr].into_iter().chain(ipv6.map(IpAddr::V6))
 }
 
 /// Checks whether `addr` is one of these addresses, or the IPv6 address derived from one.
 fn has_address(state: &State, addresses: &BTreeMap<NetworkId, IpAddr>, addr: IpAddr) -> bool {
-    let mut all = addresses
-        .iter()
-        .flat_map(|(network, own)| both_families(state, *network, *own));
+    let mut all = addresses.iter().flat_map(|(network, own)| both_families(state, *network, *own));
     all.any(|own| own == addr)
 }
 
@@ -103,11 +91,7 @@ fn by_address(state: &State, addr: IpAddr) -> ResolvedTarget {
     if let Some(service) = services.find(has) {
         return ResolvedTarget::Service(service.clone());
     }
-    newest(
-        state
-            .tasks()
-            .filter(|task| has_address(state, &task.addresses, addr)),
-    )
+    newest(state.tasks().filter(|task| has_address(state, &task.addresses, addr)))
 }
 
 fn by_name(state: &State, asking: &Task, name: &str) -> ResolvedTarget {
@@ -184,9 +168,7 @@ fn is_called(task: &Task, name: &str) -> bool {
 /// Returns the newest of these tasks, preferably one that has not ended.
 fn newest<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> ResolvedTarget {
     let newest = tasks.max_by_key(|task| (!task.status.state.is_terminal(), task.meta.created_at));
-    newest.map_or(ResolvedTarget::Nothing, |task| {
-        ResolvedTarget::Task(task.clone())
-    })
+    newest.map_or(ResolvedTarget::Nothing, |task| ResolvedTarget::Task(task.clone()))
 }
 
 #[cfg(test)]
@@ -241,16 +223,9 @@ mod tests {
         assert_eq!(reached(&[1, 2], "db"), "service svc1");
         assert_eq!(reached(&[2, 1], "DB."), "service svc2");
         assert_eq!(reached(&[1, 2], "db.net2"), "service svc2");
-        assert_eq!(
-            reached(&[1], "tasks.svc2"),
-            "service svc2",
-            "it says why not"
-        );
+        assert_eq!(reached(&[1], "tasks.svc2"), "service svc2", "it says why not");
         assert_eq!(reached(&[1], "db-1"), "task svc1.1");
         assert_eq!(reached(&[1], "svc1.1"), "task svc1.1");
-        assert_eq!(
-            reached(&[1], "example.com"),
-            "a name outside of the cluster"
-        );
+        assert_eq!(reached(&[1], "example.com"), "a name outside of the cluster");
     }
 }

@@ -1,34 +1,18 @@
 //! Injects one fault per test and checks which hop is reported.
 
-use crate::api::explain::diagnose::Facts;
-use crate::api::explain::diagnose::diagnose;
-use crate::api::explain::resolve::ResolvedTarget;
-use crate::api::explain::resolve::resolve;
+use crate::api::explain::diagnose::{Facts, diagnose};
+use crate::api::explain::resolve::{ResolvedTarget, resolve};
 use crate::fixture;
 use crate::fixture::TaskFixture;
 use crate::request_context::Scope;
 use std::net::IpAddr;
-use weft_proto::finding::Finding;
-use weft_proto::finding::Findings;
-use weft_proto::object::Network;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::Object;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::object::VipBackend;
-use weft_proto::spec::NetworkRef;
-use weft_proto::spec::STACK_LABEL;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
-use weft_proto::trace::ConnectionQuery;
-use weft_proto::trace::LoadBalancer;
-use weft_proto::trace::NameAnswer;
-use weft_proto::trace::NetworkPath;
-use weft_proto::trace::PathElement;
-use weft_proto::trace::ProbeResult;
-use weft_proto::trace::Trace;
-use weft_proto::trace::Tunnel;
+use weft_proto::finding::{Finding, Findings};
+use weft_proto::object::{Network, Node, NodeState, Object, Service, Task, VipBackend};
+use weft_proto::spec::{NetworkRef, STACK_LABEL};
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::trace::{
+    ConnectionQuery, LoadBalancer, NameAnswer, NetworkPath, PathElement, ProbeResult, Trace, Tunnel,
+};
 
 const VIP: [u8; 4] = [10, 0, 1, 100];
 
@@ -78,10 +62,7 @@ impl World {
             reached: ProbeResult::Answers,
             tunnel,
         };
-        let tunnel = Tunnel {
-            node_addr: IpAddr::from([169, 254, 0, 2]),
-            epoch: Some(3),
-        };
+        let tunnel = Tunnel { node_addr: IpAddr::from([169, 254, 0, 2]), epoch: Some(3) };
         World {
             tasks: vec![
                 running(1, &ask, &nodes[0]),
@@ -165,9 +146,7 @@ fn what_works_has_no_broken_hop_and_shows_every_way() {
     let (verdict, rows) = World::new().judged();
     assert_eq!(verdict.broken(), None);
     let about: Vec<&str> = verdict.0.iter().map(|found| found.about.as_str()).collect();
-    let hops = [
-        "task", "network", "node", "name", "backends", "balancer", "way",
-    ];
+    let hops = ["task", "network", "node", "name", "backends", "balancer", "way"];
     assert_eq!(about, hops);
     assert!(rows.iter().all(|row| row.takes), "{rows:?}");
     assert!(rows[1].way.contains("key 3, by 169.254.0.2"), "{rows:?}");
@@ -188,15 +167,9 @@ fn a_service_whose_tasks_all_wait_for_their_health_check_takes_nothing() {
         task.status.state = TaskState::Starting;
         task.status.message = "runs once its health check succeeds".to_owned();
     }
-    world.names(
-        "backends",
-        &["none of 2", "health check", "service ps svc2"],
-    );
+    world.names("backends", &["none of 2", "health check", "service ps svc2"]);
     let (_, rows) = world.judged();
-    assert!(
-        rows.iter()
-            .all(|row| !row.takes && row.why.contains("starting"))
-    );
+    assert!(rows.iter().all(|row| !row.takes && row.why.contains("starting")));
 }
 
 #[test]
@@ -216,10 +189,7 @@ fn each_task_that_takes_nothing_says_why() {
     let (_, rows) = world.judged();
     let why: Vec<&str> = rows.iter().map(|row| row.why.as_str()).collect();
     assert_eq!(why[0], "");
-    assert!(
-        why[1].contains("n2 is down") && why[2].contains("shutting down"),
-        "{why:?}"
-    );
+    assert!(why[1].contains("n2 is down") && why[2].contains("shutting down"), "{why:?}");
 }
 
 #[test]
@@ -290,10 +260,7 @@ fn the_ipv6_addresses_of_tasks_are_ways_to_them_and_a_program_without_ipv6_is_to
     assert_eq!(world.judged().0.broken(), None);
     world.trace().ways[3].reached = ProbeResult::Refuses;
     let deaf = world.warns("port");
-    assert!(
-        deaf.says.starts_with("svc2.3 listens on port 80 over IPv4"),
-        "{deaf:?}"
-    );
+    assert!(deaf.says.starts_with("svc2.3 listens on port 80 over IPv4"), "{deaf:?}");
     world.trace().ways[3].reached = ProbeResult::Silent;
     world.names("way", &["svc2.3 on n2 (fd00:1::3)"]);
     world.order.name = "fd00:1::64".to_owned();
@@ -351,20 +318,14 @@ fn an_address_that_a_node_has_is_told_as_closed_to_tasks() {
     world.nodes[1].description.ipv4_nets = vec!["192.0.2.7/24".parse().unwrap()];
     world.names("name", &["address of node n2", "published ports only"]);
     world.nodes[0].description.ipv4_nets = vec!["192.0.2.7/24".parse().unwrap()];
-    assert_eq!(
-        world.judged().0.broken(),
-        None,
-        "behind routers of their own"
-    );
+    assert_eq!(world.judged().0.broken(), None, "behind routers of their own");
 }
 
 #[test]
 fn a_name_stands_for_the_same_service_however_it_is_called_and_for_nothing_in_another_stack() {
     let world = World::new();
     let mut web = world.web.clone();
-    web.spec
-        .labels
-        .insert(STACK_LABEL.to_owned(), "shop".to_owned());
+    web.spec.labels.insert(STACK_LABEL.to_owned(), "shop".to_owned());
     let (task, ask) = (world.tasks[1].clone(), world.tasks[0].clone());
     let (network, node) = (world.networks[0].clone(), world.nodes[0].clone());
     let state = fixture::state(vec![web.into(), network.into(), node.into(), task.into()]);
@@ -374,16 +335,10 @@ fn a_name_stands_for_the_same_service_however_it_is_called_and_for_nothing_in_an
         assert!(matches!(found, ResolvedTarget::Service(_)), "{name}");
     }
     for name in ["svc2.2", "10.0.1.2"] {
-        assert!(matches!(
-            resolve(&state, &shop, &ask, name),
-            ResolvedTarget::Task(_)
-        ));
+        assert!(matches!(resolve(&state, &shop, &ask, name), ResolvedTarget::Task(_)));
     }
     let bank = Scope::stack(fixture::name("bank"));
     for name in ["svc2", "svc2.2", "10.0.1.100"] {
-        assert!(matches!(
-            resolve(&state, &bank, &ask, name),
-            ResolvedTarget::Nothing
-        ));
+        assert!(matches!(resolve(&state, &bank, &ask, name), ResolvedTarget::Nothing));
     }
 }

@@ -4,31 +4,18 @@
 mod settings;
 mod warnings;
 
-pub(super) use settings::SettingsError;
-pub(super) use settings::read as read_settings;
-pub(super) use warnings::may_have_changed;
-pub(super) use warnings::warnings;
+pub(super) use settings::{SettingsError, read as read_settings};
+pub(super) use warnings::{may_have_changed, warnings};
 
-use crate::http_routing::find_certificate;
-use crate::http_routing::find_secret;
-use crate::http_routing::named_secrets;
-use crate::http_routing::ordered_by;
+use crate::http_routing::{find_certificate, find_secret, named_secrets, ordered_by};
 use crate::request_context::Scope;
-use crate::store::ServiceRoutes;
-use crate::store::State;
+use crate::store::{ServiceRoutes, State};
 use std::collections::BTreeSet;
 use tonic::Status;
-use weft_proto::ServiceId;
-use weft_proto::object::Feature;
-use weft_proto::object::RoutesChange;
-use weft_proto::object::Service;
+use weft_proto::object::{Feature, RoutesChange, Service};
 use weft_proto::spec::ServiceSpec;
-use weft_proto::wire;
-use weft_routes::Certificate;
-use weft_routes::Conflict;
-use weft_routes::Problem;
-use weft_routes::Reading;
-use weft_routes::Route;
+use weft_proto::{ServiceId, wire};
+use weft_routes::{Certificate, Conflict, Problem, Reading, Route};
 
 /// Most problems that an error lists.
 const SHOWN: usize = 5;
@@ -92,10 +79,7 @@ pub(super) fn check(
     check_labels(new.read(), &stored.collect::<Vec<_>>())?;
     let served = current.as_ref().map(|current| &current.read().routes);
     let is_new = |route: &&Route| served.is_none_or(|served| !served.contains(route));
-    let routes: Vec<Route> = { new.read().routes.iter() }
-        .filter(is_new)
-        .cloned()
-        .collect();
+    let routes: Vec<Route> = { new.read().routes.iter() }.filter(is_new).cloned().collect();
     check_secrets(state, scope, spec, &routes)?;
     check_hosts(state, scope, &routes)?;
     if let Some((conflict, text)) = conflict(state, scope, id, &routes)
@@ -108,16 +92,10 @@ pub(super) fn check(
 }
 
 fn check_labels(reading: &Reading, stored: &[&Reading]) -> Result<(), RouteError> {
-    let known = |problem: &Problem| {
-        stored
-            .iter()
-            .any(|stored| stored.problems.contains(problem))
-    };
+    let known = |problem: &Problem| stored.iter().any(|stored| stored.problems.contains(problem));
     let fatal = reading.problems.iter().filter(|problem| problem.fatal);
-    let mut texts: Vec<String> = fatal
-        .filter(|problem| !known(problem))
-        .map(ToString::to_string)
-        .collect();
+    let mut texts: Vec<String> =
+        fatal.filter(|problem| !known(problem)).map(ToString::to_string).collect();
     if texts.is_empty() {
         return Ok(());
     }
@@ -182,9 +160,7 @@ pub(super) fn ordered(state: &State, scope: &Scope) -> Vec<wire::AcmeCertificate
     let routed = state.routed_services();
     let own = routed.filter(|(service, _)| scope.has(&service.spec.labels));
     let hosts: BTreeSet<_> = own.flat_map(|(_, routes)| ordered_by(routes)).collect();
-    let known = hosts
-        .iter()
-        .filter_map(|hosts| find_certificate(state, hosts));
+    let known = hosts.iter().filter_map(|hosts| find_certificate(state, hosts));
     known.map(|(_, certificate)| certificate.into()).collect()
 }
 

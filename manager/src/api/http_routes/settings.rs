@@ -6,10 +6,8 @@ use crate::api::port;
 use crate::store::State;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use weft_proto::Name;
-use weft_proto::object::Feature;
-use weft_proto::object::HttpSettings;
-use weft_proto::wire;
+use weft_proto::object::{Feature, HttpSettings};
+use weft_proto::{Name, wire};
 
 /// Says why a setting is refused.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,21 +1,13 @@
 //! Warns of HTTP routes that are not served, or not as their author thinks.
 
-use crate::api::http_routes::conflict;
-use crate::api::http_routes::waits_for_certificate;
+use crate::api::http_routes::{conflict, waits_for_certificate};
 use crate::http_routing;
-use crate::http_routing::NODE_LABEL;
-use crate::http_routing::find_secret;
-use crate::http_routing::named_secrets;
+use crate::http_routing::{NODE_LABEL, find_secret, named_secrets};
 use crate::request_context::Scope;
-use crate::store::Claim;
-use crate::store::ServiceRoutes;
-use crate::store::State;
+use crate::store::{Claim, ServiceRoutes, State};
 use std::sync::Arc;
-use weft_proto::object::Feature;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Service;
-use weft_proto::spec::Protocol;
-use weft_proto::spec::ServiceSpec;
+use weft_proto::object::{Feature, ObjectKey, Service};
+use weft_proto::spec::{Protocol, ServiceSpec};
 
 /// Most warnings about one service.
 const SHOWN: usize = 5;
@@ -79,18 +71,16 @@ fn of_routes(
 ) -> Vec<String> {
     let reading = labels.read();
     let problems = reading.problems.iter();
-    let mut warnings: Vec<String> = problems
-        .map(|problem| format!("{problem}; what needs it is not served"))
-        .collect();
+    let mut warnings: Vec<String> =
+        problems.map(|problem| format!("{problem}; what needs it is not served")).collect();
     let taken = conflict(state, scope, service.id, &reading.routes);
     warnings.extend(taken.map(|(_, text)| text));
     for route in &reading.routes {
         let address = route.address();
         let missing = |name: &&str| find_secret(state, &service.spec.labels, name).is_none();
         if let Some(secret) = named_secrets(route).find(missing) {
-            warnings.push(format!(
-                "the route {address} needs secret {secret}, which does not exist"
-            ));
+            warnings
+                .push(format!("the route {address} needs secret {secret}, which does not exist"));
         }
         if waits_for_certificate(state, route) {
             warnings.push(format!(
@@ -124,9 +114,7 @@ fn of_routes(
 /// Returns a service that publishes a TCP port, in either mode.
 pub(super) fn publisher(state: &State, port: u16) -> Option<&Arc<Service>> {
     let mesh = state.holder(&Claim::PublishedPort(Protocol::Tcp, port));
-    let mut holders = mesh
-        .into_iter()
-        .chain(state.host_port_users(Protocol::Tcp, port));
+    let mut holders = mesh.into_iter().chain(state.host_port_users(Protocol::Tcp, port));
     holders.find_map(|holder| {
         let ObjectKey::Service(id) = holder else {
             return None;

@@ -1,39 +1,25 @@
 //! Ways into tasks, from a person through the API to a scripted agent.
 
-use crate::access::AccessBroker;
-use crate::access::AccessPeers;
-use crate::access::ClusterAccess;
-use crate::access::Frames;
+use crate::access::{AccessBroker, AccessPeers, ClusterAccess, Frames};
 use crate::api::access::Person;
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::fixture::TaskFixture;
-use crate::fixture::node;
-use crate::fixture::node_id;
-use crate::fixture::service;
-use crate::fixture::task;
-use crate::fixture::task_id;
+use crate::api::tests::{House, house, refused};
+use crate::fixture::{TaskFixture, node, node_id, service, task, task_id};
 use crate::request_context;
-use crate::request_context::Origin;
-use crate::request_context::RequestContext;
-use crate::sessions::SessionHandle;
-use crate::sessions::SessionRegistry;
+use crate::request_context::{Origin, RequestContext};
+use crate::sessions::{SessionHandle, SessionRegistry};
 use futures::StreamExt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Code;
-use tonic::Status;
 use tonic::transport::Channel;
-use weft_proto::NodeId;
+use tonic::{Code, Status};
 use weft_proto::task_state::TaskState;
-use weft_proto::wire;
 use weft_proto::wire::AccessFrame;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::access_start::Kind as Start;
 use weft_proto::wire::manager_message::Kind as ToAgent;
+use weft_proto::{NodeId, wire};
 
 const CEILING: Duration = Duration::from_secs(10);
 
@@ -65,11 +51,7 @@ fn bed() -> Bed {
     let access = ClusterAccess::new(broker.clone(), Arc::new(NoPeers));
     house.control = house.control.with_access(access);
     let session = sessions.register(node_id(1), 0);
-    Bed {
-        house,
-        broker,
-        session,
-    }
+    Bed { house, broker, session }
 }
 
 type Sender = mpsc::Sender<Result<AccessFrame, Status>>;
@@ -77,15 +59,9 @@ type Sender = mpsc::Sender<Result<AccessFrame, Status>>;
 /// A person who asks for something, as root on a manager.
 async fn ask(house: &House, target: &str, start: Start) -> (Result<Frames, Status>, Sender) {
     let (say, frames) = mpsc::channel(8);
-    let start = Kind::Start(wire::AccessStart {
-        target: target.to_owned(),
-        kind: Some(start),
-    });
+    let start = Kind::Start(wire::AccessStart { target: target.to_owned(), kind: Some(start) });
     say.send(Ok(start.into())).await.unwrap();
-    let person = Person {
-        frames: ReceiverStream::new(frames).boxed(),
-        proof: None,
-    };
+    let person = Person { frames: ReceiverStream::new(frames).boxed(), proof: None };
     let path = "/weft.v1.Control/Access";
     let context = RequestContext::new("local/uid/0".to_owned(), Origin::Socket, path);
     let answer = request_context::serve(Some(context), house.control.open_access(person)).await;
@@ -106,9 +82,7 @@ async fn agent(session: &mut SessionHandle, broker: &AccessBroker) -> (Sender, F
         panic!("the agent was not asked");
     };
     let (say, frames) = mpsc::channel(8);
-    say.send(Ok(Kind::Request(request.id).into()))
-        .await
-        .unwrap();
+    say.send(Ok(Kind::Request(request.id).into())).await.unwrap();
     let frames = ReceiverStream::new(frames).boxed();
     let heard = broker.answer(node_id(1), frames).await.unwrap();
     (say, heard)
@@ -116,20 +90,13 @@ async fn agent(session: &mut SessionHandle, broker: &AccessBroker) -> (Sender, F
 
 async fn next(frames: &mut Frames) -> Kind {
     let frame = tokio::time::timeout(CEILING, frames.next()).await;
-    frame
-        .expect("nothing comes")
-        .unwrap()
-        .unwrap()
-        .kind
-        .unwrap()
+    frame.expect("nothing comes").unwrap().unwrap().kind.unwrap()
 }
 
 async fn audited(house: &House, wanted: &str) {
     let mut views = house.fake.store().subscribe();
-    let is_there = views.wait_for(|view| {
-        view.audit()
-            .any(|record| record.actor.summary.contains(wanted))
-    });
+    let is_there =
+        views.wait_for(|view| view.audit().any(|record| record.actor.summary.contains(wanted)));
     let found = tokio::time::timeout(CEILING, is_there).await;
     assert!(found.is_ok(), "the audit log has no {wanted:?}");
 }
@@ -150,10 +117,7 @@ async fn a_command_reaches_the_agent_and_both_ends_are_in_the_audit_log() {
     };
     assert_eq!(order.environment, ["PASSWORD=hunter2"]);
     audited(&bed.house, "exec in svc1.1 began: -e PASSWORD pg_dump shop").await;
-    let ended = Kind::Ended(wire::AccessEnded {
-        code: 3,
-        message: String::new(),
-    });
+    let ended = Kind::Ended(wire::AccessEnded { code: 3, message: String::new() });
     agent.send(Ok(ended.clone().into())).await.unwrap();
     assert_eq!(next(&mut answer).await, ended);
     audited(&bed.house, "exec in svc1.1 ended with exit code 3 after").await;
@@ -178,18 +142,10 @@ async fn the_agent_hears_when_the_person_leaves_and_the_audit_log_says_so() {
 #[tokio::test]
 async fn a_connection_needs_a_forwarding_that_is_open() {
     let mut bed = bed();
-    let connect = |ticket: &str, port| {
-        Start::Connect(wire::ConnectStart {
-            port,
-            ticket: ticket.to_owned(),
-        })
-    };
+    let connect =
+        |ticket: &str, port| Start::Connect(wire::ConnectStart { port, ticket: ticket.to_owned() });
     let (none, _) = ask(&bed.house, "", connect("", 80)).await;
-    refused(
-        none,
-        Code::FailedPrecondition,
-        &["port 80 is not forwarded"],
-    );
+    refused(none, Code::FailedPrecondition, &["port 80 is not forwarded"]);
     let ports = wire::ForwardStart { ports: vec![80] };
     let (forwarding, _say) = ask(&bed.house, "svc1", Start::Forward(ports)).await;
     let mut forwarding = forwarding.unwrap();
@@ -214,9 +170,7 @@ async fn a_connection_needs_a_forwarding_that_is_open() {
 #[tokio::test]
 async fn what_cannot_be_recorded_does_not_happen() {
     let mut bed = bed();
-    bed.house
-        .fake
-        .fail(crate::propose::ProposeError::NoLeader("test".to_owned()));
+    bed.house.fake.fail(crate::propose::ProposeError::NoLeader("test".to_owned()));
     let asked = ask(&bed.house, "svc1", exec(&["true"]));
     let ((answer, _), (_agent, mut heard)) =
         tokio::join!(asked, agent(&mut bed.session, &bed.broker));

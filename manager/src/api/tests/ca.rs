@@ -1,11 +1,8 @@
-use crate::api::tests::House;
 use crate::api::tests::cluster::real_house;
-use crate::api::tests::refused;
+use crate::api::tests::{House, refused};
 use prost::Message;
 use std::time::Duration;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
+use tonic::{Code, Request, Status};
 use weft_proto::object::RotationStage;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
@@ -37,10 +34,7 @@ fn own_root(request_id: &str) -> wire::RotateCaRequest {
 }
 
 async fn show(house: &House) -> wire::GetCaResponse {
-    let answer = house
-        .control
-        .get_ca(Request::new(wire::GetCaRequest {}))
-        .await;
+    let answer = house.control.get_ca(Request::new(wire::GetCaRequest {})).await;
     answer.unwrap().into_inner()
 }
 
@@ -57,13 +51,7 @@ async fn certificates_live_an_hour_to_ninety_days_and_seconds_only_for_developer
     let house = real_house();
     for (ttl, development) in [(HOUR, false), (90 * 24 * HOUR, false), (2_000, true)] {
         set_ttl(&house, ttl, development).await.unwrap();
-        let kept = house
-            .fake
-            .view()
-            .cluster()
-            .unwrap()
-            .settings
-            .certificate_ttl;
+        let kept = house.fake.view().cluster().unwrap().settings.certificate_ttl;
         assert_eq!(kept, Duration::from_millis(ttl));
         assert_eq!(show(&house).await.certificate_ttl_ms, ttl);
     }
@@ -89,17 +77,11 @@ async fn a_rotation_begins_once_shows_whom_it_waits_for_and_is_called_off() {
         rotate(&house, own_root("one")).await.unwrap();
     }
     let shown = show(&house).await;
-    assert_eq!(
-        shown.digest, before.digest,
-        "the old root is the root until it is done"
-    );
+    assert_eq!(shown.digest, before.digest, "the old root is the root until it is done");
     let text = format!("{shown:?}");
     assert!(!text.contains("PRIVATE"), "{text}");
     let watched = shown_object(&house);
-    assert!(
-        !watched.contains("PRIVATE") && watched.contains("spiffe://"),
-        "{watched}"
-    );
+    assert!(!watched.contains("PRIVATE") && watched.contains("spiffe://"), "{watched}");
     let progress = shown.rotation.unwrap();
     assert_eq!(progress.stage(), wire::root_rotation::Stage::Spreading);
     assert_ne!(progress.digest, shown.digest);
@@ -108,10 +90,7 @@ async fn a_rotation_begins_once_shows_whom_it_waits_for_and_is_called_off() {
 
     let again = rotate(&house, own_root("two")).await;
     refused(again, Code::FailedPrecondition, &["already", "--abort"]);
-    let abort = |id: &str| wire::RotateCaRequest {
-        abort: true,
-        ..own_root(id)
-    };
+    let abort = |id: &str| wire::RotateCaRequest { abort: true, ..own_root(id) };
     rotate(&house, abort("three")).await.unwrap();
     assert_eq!(show(&house).await, before);
     let nothing = rotate(&house, abort("four")).await;
@@ -123,11 +102,7 @@ async fn a_given_root_must_be_whole_and_this_clusters() {
     let house = real_house();
     let mut half = own_root("one");
     half.cert_pem = show(&house).await.root_pem;
-    refused(
-        rotate(&house, half).await,
-        Code::InvalidArgument,
-        &["--key"],
-    );
+    refused(rotate(&house, half).await, Code::InvalidArgument, &["--key"]);
     let at = std::time::UNIX_EPOCH + Duration::from_millis(u64::try_from(NOW).unwrap());
     let given = |cluster| {
         let root = weft_pki::Root::create(cluster, at).unwrap();

@@ -1,25 +1,15 @@
 use crate::api::ManagerLocks;
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::ca::BootstrapParams;
-use crate::ca::bootstrap;
+use crate::api::tests::{House, house, refused};
+use crate::ca::{BootstrapParams, bootstrap};
 use crate::fixture::node;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::UNIX_EPOCH;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
+use std::time::{Duration, UNIX_EPOCH};
+use tonic::{Code, Request, Status};
 use weft_pki::JoinToken;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_proto::command::Change;
-use weft_proto::command::Precondition;
-use weft_proto::defaults;
+use weft_proto::command::{Change, Precondition};
 use weft_proto::object::ObjectKey;
-use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
+use weft_proto::{NodeId, Role, defaults, wire};
 
 /// A house whose cluster has a real root and real tokens.
 pub(super) fn real_house() -> House {
@@ -36,10 +26,9 @@ pub(super) fn real_house() -> House {
     let house = house(Vec::new());
     let founded = bootstrap(founding).unwrap();
     let changes = founded.changes.into_iter().map(|change| match change {
-        Change::Put { object, .. } if object.key() == ObjectKey::Cluster => Change::Put {
-            object,
-            expect: Precondition::Any,
-        },
+        Change::Put { object, .. } if object.key() == ObjectKey::Cluster => {
+            Change::Put { object, expect: Precondition::Any }
+        }
         other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => other,
     });
     house.fake.write(changes.collect());
@@ -51,11 +40,8 @@ async fn token(
     role: wire::NodeRole,
     rotate: bool,
 ) -> Result<wire::GetJoinTokenResponse, Status> {
-    let request = wire::GetJoinTokenRequest {
-        request_id: String::new(),
-        role: role.into(),
-        rotate,
-    };
+    let request =
+        wire::GetJoinTokenRequest { request_id: String::new(), role: role.into(), rotate };
     let answer = house.control.get_join_token(Request::new(request)).await?;
     Ok(answer.into_inner())
 }
@@ -63,20 +49,15 @@ async fn token(
 #[tokio::test]
 async fn a_token_is_for_its_role_and_comes_with_the_managers_addresses() {
     let house = real_house();
-    for (asked, role) in [
-        (wire::NodeRole::Worker, Role::Worker),
-        (wire::NodeRole::Manager, Role::Manager),
-    ] {
+    for (asked, role) in
+        [(wire::NodeRole::Worker, Role::Worker), (wire::NodeRole::Manager, Role::Manager)]
+    {
         let answer = token(&house, asked, false).await.unwrap();
         assert_eq!(JoinToken::parse(&answer.token).unwrap().role(), role);
         assert_eq!(answer.manager_addrs, ["192.0.2.1:2377"]);
     }
     let unsaid = token(&house, wire::NodeRole::Unspecified, false).await;
-    refused(
-        unsaid,
-        Code::InvalidArgument,
-        &["role", "worker or manager"],
-    );
+    refused(unsaid, Code::InvalidArgument, &["role", "worker or manager"]);
 }
 
 #[tokio::test]
@@ -85,10 +66,7 @@ async fn a_rotated_token_differs_in_its_secret_only_and_leaves_the_other_role_al
     let old = token(&house, wire::NodeRole::Worker, false).await.unwrap();
     let other = token(&house, wire::NodeRole::Manager, false).await.unwrap();
     let new = token(&house, wire::NodeRole::Worker, true).await.unwrap();
-    let (old, new) = (
-        JoinToken::parse(&old.token).unwrap(),
-        JoinToken::parse(&new.token).unwrap(),
-    );
+    let (old, new) = (JoinToken::parse(&old.token).unwrap(), JoinToken::parse(&new.token).unwrap());
     assert_eq!(old.root(), new.root());
     assert_eq!(old.cluster(), new.cluster());
     assert!(!new.verifier().verify(old.secret()));
@@ -103,22 +81,14 @@ async fn a_rotated_token_differs_in_its_secret_only_and_leaves_the_other_role_al
 async fn the_cluster_shows_its_digest_and_members_and_no_secret() {
     let house = real_house();
     let request = Request::new(wire::GetClusterRequest::default());
-    let shown = house
-        .control
-        .get_cluster(request)
-        .await
-        .unwrap()
-        .into_inner();
+    let shown = house.control.get_cluster(request).await.unwrap().into_inner();
     let worker = token(&house, wire::NodeRole::Worker, false).await.unwrap();
     let digest = JoinToken::parse(&worker.token).unwrap().root().to_string();
     assert_eq!(shown.root_digest, digest);
     assert_eq!(shown.revision, house.fake.view().revision());
     assert_eq!(shown.members.len(), 1);
     let text = format!("{shown:?}");
-    assert!(
-        !text.contains("WFTKN") && !text.contains("PRIVATE"),
-        "{text}"
-    );
+    assert!(!text.contains("WFTKN") && !text.contains("PRIVATE"), "{text}");
 }
 
 /// Managers of which one does not follow.

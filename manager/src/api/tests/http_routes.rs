@@ -1,30 +1,14 @@
 //! Tests what is refused and warned about when services ask for HTTP routes.
 
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::api::tests::spec;
-use crate::fixture::node;
-use crate::fixture::secret;
-use crate::fixture::service;
+use crate::api::tests::{House, house, refused, spec};
+use crate::fixture::{node, secret, service};
 use crate::request_context;
-use crate::request_context::Grant;
-use crate::request_context::Origin;
-use crate::request_context::RequestContext;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
-use weft_proto::UserId;
+use crate::request_context::{Grant, Origin, RequestContext};
+use tonic::{Code, Request, Status};
 use weft_proto::command::Change;
-use weft_proto::object::Feature;
-use weft_proto::object::ManagerStatus;
-use weft_proto::object::Node;
-use weft_proto::object::RoutesChange;
-use weft_proto::object::Service;
-use weft_proto::object::UserRole;
-use weft_proto::spec::Labels;
-use weft_proto::spec::STACK_LABEL;
-use weft_proto::wire;
+use weft_proto::object::{Feature, ManagerStatus, Node, RoutesChange, Service, UserRole};
+use weft_proto::spec::{Labels, STACK_LABEL};
+use weft_proto::{UserId, wire};
 
 type Pairs<'a> = &'a [(&'a str, &'a str)];
 
@@ -33,9 +17,7 @@ const PORT: (&str, &str) = ("weft.http.port", "80");
 
 fn labels(pairs: Pairs<'_>) -> Labels {
     let pairs = pairs.iter();
-    pairs
-        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-        .collect()
+    pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
 }
 
 /// The spec of service `svc<n>` with these labels.
@@ -59,10 +41,8 @@ fn edge() -> House {
 }
 
 async fn warnings(house: &House, spec: wire::ServiceSpec) -> Vec<String> {
-    let request = wire::CreateServiceRequest {
-        spec: Some(spec),
-        ..wire::CreateServiceRequest::default()
-    };
+    let request =
+        wire::CreateServiceRequest { spec: Some(spec), ..wire::CreateServiceRequest::default() };
     let answer = house.control.create_service(Request::new(request)).await;
     answer.unwrap().into_inner().warnings
 }
@@ -71,18 +51,10 @@ async fn warnings(house: &House, spec: wire::ServiceSpec) -> Vec<String> {
 async fn labels_that_cannot_be_honoured_are_refused_by_name() {
     let house = edge();
     let slip = labelled(1, &[("weft.http.hots", "shop.example.com"), PORT]);
-    refused(
-        house.create(slip).await,
-        Code::InvalidArgument,
-        &["weft.http.hots"],
-    );
+    refused(house.create(slip).await, Code::InvalidArgument, &["weft.http.hots"]);
     let cert = [HOST, PORT, ("weft.http.tls", "pw1")];
     let parts = ["secret pw1", "weft secret create pw1"];
-    refused(
-        house.create(labelled(1, &cert)).await,
-        Code::NotFound,
-        &parts,
-    );
+    refused(house.create(labelled(1, &cert)).await, Code::NotFound, &parts);
     house.fake.write(vec![Change::create(secret(1, 1))]);
     house.create(labelled(1, &cert)).await.unwrap();
     let ordered = [HOST, PORT, ("weft.http.tls", "auto")];
@@ -172,21 +144,14 @@ async fn whoever_is_limited_to_a_stack_learns_nothing_of_others() {
     // Nor can they take a part of it: visitors send the cookies of the whole host.
     let traefik = [
         ("traefik.enable", "true"),
-        (
-            "traefik.http.routers.a.rule",
-            "Host(`shop.example.com`) && PathPrefix(`/login`)",
-        ),
+        ("traefik.http.routers.a.rule", "Host(`shop.example.com`) && PathPrefix(`/login`)"),
         ("traefik.http.services.a.loadbalancer.server.port", "80"),
     ];
     let below = [HOST, PORT, ("weft.http.path", "/login")];
     let first = [HOST, PORT, ("weft.http.priority", "9")];
     for part in [&below[..], &first, &traefik] {
         let part = create(part).await;
-        refused(
-            part,
-            Code::AlreadyExists,
-            &["host shop.example.com", "another service"],
-        );
+        refused(part, Code::AlreadyExists, &["host shop.example.com", "another service"]);
     }
     let own = ("weft.http.host", "own.example.com");
     let secret = create(&[own, PORT, ("weft.http.tls", "pw1")]).await;
@@ -201,28 +166,20 @@ async fn routes_that_are_not_served_are_told() {
         assert!(found, "{warnings:?} do not say {part:?}");
     };
     assert_eq!(warnings(&house, labelled(1, &[HOST, PORT])).await, [""; 0]);
-    let elsewhere = [
-        ("weft.http.host", "eu.example.com"),
-        PORT,
-        ("weft.http.service-cluster", "eu"),
-    ];
+    let elsewhere =
+        [("weft.http.host", "eu.example.com"), PORT, ("weft.http.service-cluster", "eu")];
     let told = warnings(&house, labelled(2, &elsewhere)).await;
     says(&told, "http.cluster=eu");
     let on_80 = spec(3, &[], &[(80, 80)]);
-    says(
-        &warnings(&house, on_80).await,
-        "port 80 is also that of HTTP routes",
-    );
+    says(&warnings(&house, on_80).await, "port 80 is also that of HTTP routes");
     let late = [("weft.http.host", "late.example.com"), PORT];
     let told = warnings(&house, labelled(4, &late)).await;
     says(&told, "port 80 is published by service svc3");
 }
 
 async fn set(house: &House, http: wire::HttpSettings) -> Result<(), Status> {
-    let request = wire::UpdateClusterRequest {
-        http: Some(http),
-        ..wire::UpdateClusterRequest::default()
-    };
+    let request =
+        wire::UpdateClusterRequest { http: Some(http), ..wire::UpdateClusterRequest::default() };
     let answer = house.control.update_cluster(Request::new(request)).await;
     answer.map(|_| ())
 }
@@ -231,10 +188,7 @@ async fn set(house: &House, http: wire::HttpSettings) -> Result<(), Status> {
 async fn settings_that_would_cut_something_off_are_refused() {
     let house = edge();
     house.create(spec(1, &[], &[(8080, 80)])).await.unwrap();
-    let port = |port| wire::HttpSettings {
-        port,
-        ..wire::HttpSettings::default()
-    };
+    let port = |port| wire::HttpSettings { port, ..wire::HttpSettings::default() };
     for (settings, part) in [
         (port(2377), "the nodes themselves use it"),
         (port(22), "the nodes themselves use it"),
@@ -250,10 +204,7 @@ async fn settings_that_would_cut_something_off_are_refused() {
     };
     for (settings, part) in [
         (acme(|acme| acme.acme_email = "ops".to_owned()), "e-mail"),
-        (
-            acme(|acme| acme.acme_directory = "x".to_owned()),
-            "https://",
-        ),
+        (acme(|acme| acme.acme_directory = "x".to_owned()), "https://"),
         (acme(|acme| acme.acme_root = "x".to_owned()), "PEM"),
     ] {
         refused(set(&house, settings).await, Code::InvalidArgument, &[part]);
@@ -267,22 +218,13 @@ async fn settings_that_would_cut_something_off_are_refused() {
 async fn an_older_manager_hinders_settings_but_not_routes() {
     let mut old: Node = node(1);
     old.description.features.remove(&Feature::HttpRouting);
-    old.manager = Some(ManagerStatus {
-        raft_id: 1,
-        addr: "192.0.2.1:2377".parse().unwrap(),
-    });
+    old.manager = Some(ManagerStatus { raft_id: 1, addr: "192.0.2.1:2377".parse().unwrap() });
     let house = house(vec![old.into(), node(2).into()]);
-    let settings = wire::HttpSettings {
-        port: 8000,
-        ..wire::HttpSettings::default()
-    };
+    let settings = wire::HttpSettings { port: 8000, ..wire::HttpSettings::default() };
     let refusal = set(&house, settings).await;
     refused(refusal, Code::FailedPrecondition, &["n1", "HTTP routing"]);
     let told = warnings(&house, labelled(1, &[HOST, PORT])).await;
-    assert!(
-        told.iter().any(|text| text.contains("manager n1")),
-        "{told:?}"
-    );
+    assert!(told.iter().any(|text| text.contains("manager n1")), "{told:?}");
     let view = house.fake.view();
     let made = view.services().next().unwrap();
     assert_eq!(made.routes, None, "it could not read that in the log");

@@ -1,11 +1,9 @@
 use crate::api::ImageRegistries;
-use crate::api::tests::house;
-use crate::api::tests::spec;
+use crate::api::tests::{house, spec};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use weft_proto::object::Data;
-use weft_proto::spec::Digest;
-use weft_proto::spec::ImageRef;
+use weft_proto::spec::{Digest, ImageRef};
 use weft_proto::wire;
 
 /// Registries that know one digest for every image; `None` while they do not answer.
@@ -33,10 +31,7 @@ async fn only_another_image_or_other_tasks_get_another_digest() {
     let task = asked.task.as_mut().unwrap();
     task.command.clear();
     task.set_runtime(wire::Runtime::Container);
-    task.image = Some(wire::Image {
-        reference: "nginx:1.27".to_owned(),
-        ..wire::Image::default()
-    });
+    task.image = Some(wire::Image { reference: "nginx:1.27".to_owned(), ..wire::Image::default() });
     let made = house.create(asked.clone()).await.unwrap();
     assert_eq!(digest_of(&made), "");
 
@@ -68,10 +63,7 @@ async fn the_same_image_is_looked_for_again_if_the_caller_names_it_again() {
     let task = asked.task.as_mut().unwrap();
     task.command.clear();
     task.set_runtime(wire::Runtime::Container);
-    task.image = Some(wire::Image {
-        reference: "nginx:1.27".to_owned(),
-        ..wire::Image::default()
-    });
+    task.image = Some(wire::Image { reference: "nginx:1.27".to_owned(), ..wire::Image::default() });
     house.create(asked.clone()).await.unwrap();
     let digest = format!("sha256:{}", "0123456789abcdef".repeat(4));
     *registries.0.lock() = Some(digest.parse().unwrap());

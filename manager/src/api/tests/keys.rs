@@ -1,12 +1,6 @@
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::fixture::key_ring;
-use crate::fixture::node;
-use crate::fixture::tunnel_key;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
+use crate::api::tests::{House, house, refused};
+use crate::fixture::{key_ring, node, tunnel_key};
+use tonic::{Code, Request, Status};
 use weft_proto::object::KeyPhase;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
@@ -38,12 +32,7 @@ async fn a_new_key_is_asked_for_once_however_often_before_it_is_made() {
         assert_eq!(update(&house, true, None).await.unwrap().epoch, 1);
     }
     assert_eq!(house.fake.view().cluster().unwrap().keys_wanted, 1);
-    house
-        .fake
-        .write(vec![weft_proto::command::Change::create(key_ring(&[(
-            1,
-            KeyPhase::Active,
-        )]))]);
+    house.fake.write(vec![weft_proto::command::Change::create(key_ring(&[(1, KeyPhase::Active)]))]);
     assert_eq!(update(&house, true, None).await.unwrap().epoch, 2);
 }
 

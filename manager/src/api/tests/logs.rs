@@ -1,20 +1,11 @@
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::fixture::TaskFixture;
-use crate::fixture::node;
-use crate::fixture::service;
-use crate::fixture::task;
-use crate::fixture::task_id;
+use crate::api::tests::{House, house, refused};
+use crate::fixture::{TaskFixture, node, service, task, task_id};
 use crate::logs::LogQuery;
 use futures::StreamExt;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
+use tonic::{Code, Request, Status};
 use weft_proto::wire;
-use weft_proto::wire::LogLine;
-use weft_proto::wire::ServiceLogsRequest;
 use weft_proto::wire::control_server::Control;
+use weft_proto::wire::{LogLine, ServiceLogsRequest};
 
 fn some_tasks() -> House {
     let svc = service(1, 3);
@@ -35,21 +26,13 @@ async fn read(house: &House, request: wire::ServiceLogsRequest) -> Result<Vec<Lo
 }
 
 fn of(target: &str) -> ServiceLogsRequest {
-    ServiceLogsRequest {
-        target: target.to_owned(),
-        tail: 10,
-        ..ServiceLogsRequest::default()
-    }
+    ServiceLogsRequest { target: target.to_owned(), tail: 10, ..ServiceLogsRequest::default() }
 }
 
 #[tokio::test]
 async fn the_logs_of_a_service_are_those_of_its_tasks_that_had_a_node() {
     let house = some_tasks();
-    let request = ServiceLogsRequest {
-        follow: true,
-        since_ms: 5,
-        ..of("svc1")
-    };
+    let request = ServiceLogsRequest { follow: true, since_ms: 5, ..of("svc1") };
     let stream = house.control.service_logs(Request::new(request)).await;
     let lines: Vec<_> = stream.unwrap().into_inner().take(2).collect().await;
     assert!(lines.iter().all(Result::is_ok), "{lines:?}");
@@ -63,10 +46,7 @@ async fn the_logs_of_a_service_are_those_of_its_tasks_that_had_a_node() {
         until_ms: 0,
     };
     assert_eq!(asked, expected);
-    let all = ServiceLogsRequest {
-        all: true,
-        ..of("svc1")
-    };
+    let all = ServiceLogsRequest { all: true, ..of("svc1") };
     read(&house, all).await.unwrap();
     assert!(house.logs.0.lock().pop().unwrap().all);
 }
@@ -94,9 +74,5 @@ async fn logs_of_nothing_known_are_refused() {
     let house = some_tasks();
     let unknown = read(&house, of("svc9")).await;
     refused(unknown, Code::NotFound, &["no service \"svc9\"", "svc1"]);
-    refused(
-        read(&house, of("")).await,
-        Code::InvalidArgument,
-        &["service"],
-    );
+    refused(read(&house, of("")).await, Code::InvalidArgument, &["service"]);
 }

@@ -21,32 +21,23 @@ mod token;
 mod volume;
 mod watch;
 
-use crate::api::ControlService;
-use crate::api::Members;
-use crate::api::Replica;
+use crate::api::{ControlService, Members, Replica};
 use crate::fixture;
-use crate::logs::LogQuery;
-use crate::logs::LogSource;
+use crate::logs::{LogQuery, LogSource};
 use crate::propose::fake::FakeProposer;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
 use tokio_util::sync::CancellationToken;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
-use weft_proto::NodeId;
+use tonic::{Code, Request, Status};
 use weft_proto::object::Object;
 use weft_proto::time::Clock;
-use weft_proto::wire;
-use weft_proto::wire::LogLine;
-use weft_proto::wire::ManagerMember;
 use weft_proto::wire::control_server::Control;
+use weft_proto::wire::{LogLine, ManagerMember};
+use weft_proto::{NodeId, wire};
 
 /// A manager's API over a state in memory.
 struct House {
@@ -63,10 +54,10 @@ struct FakeLogs(Mutex<Vec<LogQuery>>);
 impl LogSource for FakeLogs {
     fn logs(&self, query: LogQuery) -> BoxStream<'static, LogLine> {
         self.0.lock().push(query.clone());
-        let lines = query.tasks.into_iter().map(|task| LogLine {
-            task_id: task.to_string(),
-            ..LogLine::default()
-        });
+        let lines = query
+            .tasks
+            .into_iter()
+            .map(|task| LogLine { task_id: task.to_string(), ..LogLine::default() });
         futures::stream::iter(lines.collect::<Vec<_>>()).boxed()
     }
 }
@@ -130,18 +121,9 @@ fn house(objects: Vec<Object>) -> House {
         clock.clone(),
         logs.clone(),
         members.clone(),
-        Replica {
-            store: fake.store(),
-            stop: CancellationToken::new(),
-        },
+        Replica { store: fake.store(), stop: CancellationToken::new() },
     );
-    House {
-        fake,
-        logs,
-        members,
-        clock,
-        control,
-    }
+    House { fake, logs, members, clock, control }
 }
 
 /// Asserts the code and that the text has every part.

@@ -1,23 +1,9 @@
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::api::tests::spec;
-use crate::fixture::TaskFixture;
-use crate::fixture::network;
-use crate::fixture::node;
-use crate::fixture::service;
-use crate::fixture::task;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
-use weft_proto::command::Change;
-use weft_proto::command::Precondition;
-use weft_proto::object::NodeState;
-use weft_proto::object::Service;
-use weft_proto::object::UpdateState;
-use weft_proto::object::UpdateStatus;
-use weft_proto::spec::Mode;
-use weft_proto::spec::RestartCondition;
+use crate::api::tests::{House, house, refused, spec};
+use crate::fixture::{TaskFixture, network, node, service, task};
+use tonic::{Code, Request, Status};
+use weft_proto::command::{Change, Precondition};
+use weft_proto::object::{NodeState, Service, UpdateState, UpdateStatus};
+use weft_proto::spec::{Mode, RestartCondition};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -66,10 +52,7 @@ fn state(service: &wire::Service) -> Option<wire::update_status::State> {
 fn job() -> wire::ServiceSpec {
     let mut spec = spec(1, &[], &[]);
     spec.replicated = None;
-    spec.replicated_job = Some(wire::ReplicatedJobMode {
-        completions: 2,
-        max_concurrent: 0,
-    });
+    spec.replicated_job = Some(wire::ReplicatedJobMode { completions: 2, max_concurrent: 0 });
     let restart = spec.task.as_mut().unwrap().restart.as_mut().unwrap();
     restart.condition = wire::RestartCondition::Unspecified.into();
     spec
@@ -97,15 +80,10 @@ async fn what_means_nothing_in_a_mode_is_refused_and_says_why() {
     };
     let spread = |spec: &mut wire::ServiceSpec| {
         global(spec);
-        spec.task.as_mut().unwrap().preferences = vec![wire::SpreadPreference {
-            key: "node.labels.zone".to_owned(),
-        }];
+        spec.task.as_mut().unwrap().preferences =
+            vec![wire::SpreadPreference { key: "node.labels.zone".to_owned() }];
     };
-    refuse(
-        &spread,
-        "placement preference is not supported in mode global",
-    )
-    .await;
+    refuse(&spread, "placement preference is not supported in mode global").await;
     let bounded = |spec: &mut wire::ServiceSpec| {
         global(spec);
         spec.task.as_mut().unwrap().max_per_node = 1;
@@ -121,11 +99,7 @@ async fn a_job_begins_a_run_when_it_is_made_and_when_its_tasks_change() {
     assert_eq!(made.run.unwrap().iteration, 1);
     let made = Service::try_from(made).unwrap();
     let condition = made.spec.task.restart.condition;
-    assert_eq!(
-        condition,
-        RestartCondition::OnFailure,
-        "a job that ended well is done"
-    );
+    assert_eq!(condition, RestartCondition::OnFailure, "a job that ended well is done");
 
     let mut more = job();
     more.replicated_job.as_mut().unwrap().completions = 5;
@@ -156,11 +130,7 @@ async fn a_change_rolls_over_and_can_be_rolled_back_but_not_the_scale() {
     let made = house.create(forced(0)).await.unwrap();
     assert_eq!((state(&made), made.previous), (None, None));
     let never = house.rollback("svc1").await;
-    refused(
-        never,
-        Code::FailedPrecondition,
-        &["no previous spec", "not changed since"],
-    );
+    refused(never, Code::FailedPrecondition, &["no previous spec", "not changed since"]);
 
     let changed = house.update("svc1", 0, forced(1)).await.unwrap();
     assert_eq!(state(&changed), Some(wire::update_status::State::Updating));
@@ -191,11 +161,7 @@ async fn what_never_came_to_its_end_is_nothing_to_return_to() {
     let back = house.rollback("svc1").await.unwrap();
     assert_eq!(force(back.spec.as_ref()), Some(0));
     assert_eq!(back.previous, None);
-    refused(
-        house.rollback("svc1").await,
-        Code::FailedPrecondition,
-        &["rolled back already"],
-    );
+    refused(house.rollback("svc1").await, Code::FailedPrecondition, &["rolled back already"]);
 }
 
 #[tokio::test]
@@ -210,11 +176,7 @@ async fn an_update_of_nothing_resumes_a_paused_one_and_scaling_does_not() {
     assert_eq!(state(&scaled), Some(wire::update_status::State::Paused));
     let resumed = house.update("svc1", 0, scaled.spec.unwrap()).await.unwrap();
     assert_eq!(state(&resumed), Some(wire::update_status::State::Updating));
-    assert_eq!(
-        resumed.update.unwrap().started_ms,
-        0,
-        "the leader says when"
-    );
+    assert_eq!(resumed.update.unwrap().started_ms, 0, "the leader says when");
 }
 
 #[tokio::test]
@@ -222,31 +184,17 @@ async fn a_rollback_to_a_network_that_is_gone_is_refused() {
     let house = house(vec![network(1).into()]);
     house.create(spec(1, &["net1"], &[])).await.unwrap();
     house.update("svc1", 0, spec(1, &[], &[])).await.unwrap();
-    let gone = wire::RemoveNetworkRequest {
-        request_id: String::new(),
-        target: "net1".to_owned(),
-    };
-    house
-        .control
-        .remove_network(Request::new(gone))
-        .await
-        .unwrap();
+    let gone = wire::RemoveNetworkRequest { request_id: String::new(), target: "net1".to_owned() };
+    house.control.remove_network(Request::new(gone)).await.unwrap();
     let answer = house.rollback("svc1").await;
-    refused(
-        answer,
-        Code::FailedPrecondition,
-        &["was removed", "service update"],
-    );
+    refused(answer, Code::FailedPrecondition, &["was removed", "service update"]);
 }
 
 #[tokio::test]
 async fn a_list_says_how_many_tasks_there_should_be() {
     let (mut global, mut work) = (service(1, 0), service(2, 0));
     global.spec.mode = Mode::Global;
-    work.spec.mode = Mode::ReplicatedJob {
-        completions: 5,
-        max_concurrent: 0,
-    };
+    work.spec.mode = Mode::ReplicatedJob { completions: 5, max_concurrent: 0 };
     work.run = Some(weft_proto::object::JobRun {
         started: Timestamp::from_millis(1),
         ..weft_proto::object::JobRun::new(2)
@@ -274,11 +222,7 @@ async fn a_list_says_how_many_tasks_there_should_be() {
         work.into(),
     ]);
     let all = wire::ListServicesRequest::default();
-    let answer = house
-        .control
-        .list_services(Request::new(all))
-        .await
-        .unwrap();
+    let answer = house.control.list_services(Request::new(all)).await.unwrap();
     let numbers: Vec<_> = answer
         .into_inner()
         .services

@@ -1,18 +1,8 @@
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::api::tests::spec;
-use crate::fixture::TaskFixture;
-use crate::fixture::file;
-use crate::fixture::network;
-use crate::fixture::node;
-use crate::fixture::secret;
-use crate::fixture::service;
-use crate::fixture::task;
-use tonic::Code;
-use tonic::Request;
+use crate::api::tests::{house, refused, spec};
+use crate::fixture::{TaskFixture, file, network, node, secret, service, task};
+use tonic::{Code, Request};
 use weft_proto::command::Change;
-use weft_proto::object::NodeState;
-use weft_proto::object::Object;
+use weft_proto::object::{NodeState, Object};
 use weft_proto::spec::NetworkRef;
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
@@ -40,11 +30,8 @@ async fn a_network_gets_a_subnet_and_an_identifier_of_its_own() {
         .await
         .unwrap()
         .into_inner();
-    let names: Vec<_> = listed
-        .networks
-        .iter()
-        .map(|n| n.spec.as_ref().unwrap().name.as_str())
-        .collect();
+    let names: Vec<_> =
+        listed.networks.iter().map(|n| n.spec.as_ref().unwrap().name.as_str()).collect();
     assert_eq!(names, ["back", "front"]);
 }
 
@@ -79,28 +66,17 @@ async fn a_network_that_cannot_be_is_refused_before_the_log_sees_it() {
     let house = house(vec![network(1).into(), node(1).into()]);
     let create = |name: &'static str, subnet: &'static str| house.create_network(name, subnet);
     let taken = create("net1", "").await;
-    refused(
-        taken,
-        Code::AlreadyExists,
-        &["network net1", "another name"],
-    );
+    refused(taken, Code::AlreadyExists, &["network net1", "another name"]);
     refused(
         create("a", "10.0.0.0/16").await,
         Code::InvalidArgument,
-        &[
-            "10.0.0.0/16 overlaps 10.0.1.0/24 of network net1",
-            "--subnet",
-        ],
+        &["10.0.0.0/16 overlaps 10.0.1.0/24 of network net1", "--subnet"],
     );
     let near = create("a", "192.0.2.0/24").await;
     refused(near, Code::InvalidArgument, &["192.0.2.1", "node n1"]);
     let ingress = create("a", "10.255.3.0/24").await;
     refused(ingress, Code::InvalidArgument, &["ingress pool"]);
-    for (name, subnet) in [
-        ("not a name", ""),
-        ("a", "10.0.0.0/33"),
-        ("a", "10.0.0.0/31"),
-    ] {
+    for (name, subnet) in [("not a name", ""), ("a", "10.0.0.0/33"), ("a", "10.0.0.0/31")] {
         refused(create(name, subnet).await, Code::InvalidArgument, &[]);
     }
     let none = wire::CreateNetworkRequest::default();
@@ -119,16 +95,9 @@ async fn a_network_of_before_there_was_ipv6_stays_as_it_is_and_a_new_one_has_bot
     assert!(subnet6.starts_with("fd") && subnet6.ends_with("::/64"));
     // Whoever knows of one subnet only sends that of IPv6 there.
     let asked = house.create_network("asked", "fd34::/64").await.unwrap();
-    assert_eq!(
-        (asked.subnet.as_str(), asked.subnet6.as_str()),
-        ("10.0.3.0/24", "fd34::/64")
-    );
+    assert_eq!((asked.subnet.as_str(), asked.subnet6.as_str()), ("10.0.3.0/24", "fd34::/64"));
     let twice = house.create_network("twice", "fd34::/60").await;
-    refused(
-        twice,
-        Code::InvalidArgument,
-        &["fd34::/60 overlaps fd34::/64 of network asked"],
-    );
+    refused(twice, Code::InvalidArgument, &["fd34::/60 overlaps fd34::/64 of network asked"]);
 }
 
 #[tokio::test]
@@ -138,26 +107,17 @@ async fn a_network_in_use_stays_and_the_refusal_names_the_user() {
     let used = house.control.remove_network(remove("net1")).await;
     refused(used, Code::FailedPrecondition, &["net1", "service svc1"]);
 
-    let request = wire::RemoveServiceRequest {
-        request_id: String::new(),
-        target: "svc1".to_owned(),
-    };
+    let request =
+        wire::RemoveServiceRequest { request_id: String::new(), target: "svc1".to_owned() };
     let removed = house.control.remove_service(Request::new(request)).await;
     assert!(removed.is_ok());
     let mut stopping = service(1, 1);
-    stopping.spec.task.networks = vec![NetworkRef {
-        id: network(1).id,
-        aliases: Vec::new(),
-        address: None,
-    }];
+    stopping.spec.task.networks =
+        vec![NetworkRef { id: network(1).id, aliases: Vec::new(), address: None }];
     let stopping = task(1, &stopping).state(TaskState::Running);
     house.fake.write(vec![Change::create(stopping)]);
     let used = house.control.remove_network(remove("net1")).await;
-    refused(
-        used,
-        Code::FailedPrecondition,
-        &["task svc1.1", "when it has ended"],
-    );
+    refused(used, Code::FailedPrecondition, &["task svc1.1", "when it has ended"]);
 }
 
 #[tokio::test]
@@ -167,18 +127,10 @@ async fn a_task_on_a_node_that_is_down_locks_neither_network_nor_secret() {
     let password = secret(1, 1);
     let mut lost = service(1, 1);
     lost.spec.task.files = vec![file(&password, 1)];
-    lost.spec.task.networks = vec![NetworkRef {
-        id: network(1).id,
-        aliases: Vec::new(),
-        address: None,
-    }];
+    lost.spec.task.networks =
+        vec![NetworkRef { id: network(1).id, aliases: Vec::new(), address: None }];
     let lost = task(1, &lost).on(&down).state(TaskState::Running);
-    let house = house(vec![
-        network(1).into(),
-        down.into(),
-        password.into(),
-        lost.clone().into(),
-    ]);
+    let house = house(vec![network(1).into(), down.into(), password.into(), lost.clone().into()]);
     house.control.remove_network(remove("net1")).await.unwrap();
     let gone = house.control.remove_network(remove("net1")).await;
     refused(gone, Code::NotFound, &["net1"]);
@@ -214,20 +166,14 @@ async fn an_unused_network_is_removed_by_the_beginning_of_its_identifier() {
 #[tokio::test]
 async fn a_network_that_gets_a_user_at_the_last_moment_stays() {
     let mut user = service(1, 1);
-    user.spec.task.networks = vec![NetworkRef {
-        id: network(1).id,
-        aliases: Vec::new(),
-        address: None,
-    }];
+    user.spec.task.networks =
+        vec![NetworkRef { id: network(1).id, aliases: Vec::new(), address: None }];
     let mut down = node(1);
     down.status.state = NodeState::Down;
     // With a task on a node that is down, the network is not deleted but loses its name.
     let lost = task(1, &user).on(&down).state(TaskState::Running);
     let nothing: Vec<Object> = vec![network(1).into()];
-    for objects in [
-        nothing.clone(),
-        [nothing, vec![down.into(), lost.into()]].concat(),
-    ] {
+    for objects in [nothing.clone(), [nothing, vec![down.into(), lost.into()]].concat()] {
         let house = house(objects);
         house.fake.rival(vec![Change::create(user.clone())]);
         let used = house.control.remove_network(remove("net1")).await;

@@ -1,17 +1,9 @@
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::member;
-use crate::api::tests::refused;
+use crate::api::tests::{House, house, member, refused};
 use crate::fixture::node;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
-use weft_proto::Role;
-use weft_proto::object::ManagerStatus;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::wire;
+use tonic::{Code, Request, Status};
+use weft_proto::object::{ManagerStatus, Node, NodeState};
 use weft_proto::wire::control_server::Control;
+use weft_proto::{Role, wire};
 
 fn down(mut node: Node) -> Node {
     node.status.state = NodeState::Down;
@@ -45,10 +37,7 @@ async fn update(house: &House, request: wire::UpdateNodeRequest) -> Result<wire:
 }
 
 fn label(key: &str, value: &str) -> wire::Label {
-    wire::Label {
-        key: key.to_owned(),
-        value: value.to_owned(),
-    }
+    wire::Label { key: key.to_owned(), value: value.to_owned() }
 }
 
 #[tokio::test]
@@ -93,11 +82,7 @@ async fn availability_and_labels_are_changed_and_nothing_else() {
     assert_eq!(spec.labels.len(), 2);
     let before = house.fake.proposals();
     update(&house, request).await.unwrap();
-    assert_eq!(
-        house.fake.proposals(),
-        before,
-        "the same again writes nothing"
-    );
+    assert_eq!(house.fake.proposals(), before, "the same again writes nothing");
     let request = wire::UpdateNodeRequest {
         target: "n2".to_owned(),
         remove_labels: vec!["rack".to_owned(), "never".to_owned()],
@@ -124,10 +109,7 @@ async fn who_saw_an_older_version_of_a_node_does_not_overwrite_the_newer_one() {
     refused(late, Code::Aborted, &["node n1 was changed meanwhile"]);
     // Older clients send no version.
     let old = request(0, wire::Availability::Drain);
-    assert_eq!(
-        update(&house, old).await.unwrap().availability(),
-        wire::Availability::Drain
-    );
+    assert_eq!(update(&house, old).await.unwrap().availability(), wire::Availability::Drain);
 }
 
 #[tokio::test]
@@ -145,16 +127,8 @@ async fn a_bad_change_of_a_node_is_refused() {
     }
     let bad = update(&house, request(None, vec![label("", "x")])).await;
     refused(bad, Code::InvalidArgument, &["labels[0]"]);
-    let bad = update(
-        &house,
-        request(None, vec![label("x", &"y".repeat(128 << 10))]),
-    )
-    .await;
-    refused(
-        bad,
-        Code::InvalidArgument,
-        &["node n1 is too large: 131", "fewer"],
-    );
+    let bad = update(&house, request(None, vec![label("x", &"y".repeat(128 << 10))])).await;
+    refused(bad, Code::InvalidArgument, &["node n1 is too large: 131", "fewer"]);
     assert_eq!(house.fake.proposals(), 0);
 }
 
@@ -169,11 +143,7 @@ async fn nodes_of_one_host_name_are_told_apart_and_the_answering_one_is_self() {
     refused(
         both,
         Code::InvalidArgument,
-        &[
-            "several nodes",
-            &format!("{} (down)", node(1).id),
-            &format!("{} (ready)", node(2).id),
-        ],
+        &["several nodes", &format!("{} (down)", node(1).id), &format!("{} (ready)", node(2).id)],
     );
     let own = wire::UpdateNodeRequest {
         target: "self".to_owned(),
@@ -190,12 +160,7 @@ async fn nodes_of_one_host_name_are_told_apart_and_the_answering_one_is_self() {
 async fn the_list_names_leader_answerer_and_members() {
     let house = house(vec![node(2).into(), manager(1).into()]);
     let request = Request::new(wire::ListNodesRequest::default());
-    let list = house
-        .control
-        .list_nodes(request)
-        .await
-        .unwrap()
-        .into_inner();
+    let list = house.control.list_nodes(request).await.unwrap().into_inner();
     let names: Vec<_> = list
         .nodes
         .iter()
@@ -228,14 +193,10 @@ fn three(answering: &[u16]) -> House {
 #[tokio::test]
 async fn promotion_says_what_a_node_is_to_be_and_gives_it_no_raft_id_yet() {
     let house = three(&[1, 2, 3]);
-    set_role(&house, "n4", wire::NodeRole::Manager)
-        .await
-        .unwrap();
+    set_role(&house, "n4", wire::NodeRole::Manager).await.unwrap();
     let node = house.fake.view().node(node(4).id).cloned().unwrap();
     assert_eq!((node.spec.role, node.manager), (Role::Manager, None));
-    set_role(&house, "n4", wire::NodeRole::Worker)
-        .await
-        .unwrap();
+    set_role(&house, "n4", wire::NodeRole::Worker).await.unwrap();
     let bad = set_role(&house, "n4", wire::NodeRole::Unspecified).await;
     refused(bad, Code::InvalidArgument, &["role"]);
 }
@@ -250,9 +211,7 @@ async fn a_node_of_an_older_release_manages_only_what_it_can_read() {
     service.spec.task = spec.into();
     let nodes = || vec![manager(1).into(), old.clone().into()];
     let plain = house(nodes());
-    set_role(&plain, "n2", wire::NodeRole::Manager)
-        .await
-        .unwrap();
+    set_role(&plain, "n2", wire::NodeRole::Manager).await.unwrap();
     let house = house([nodes(), vec![service.into()]].concat());
     refused(
         set_role(&house, "n2", wire::NodeRole::Manager).await,
@@ -270,16 +229,12 @@ async fn demotion_is_refused_when_the_rest_could_not_decide_and_counts_those_und
         &["without n2 there is no quorum: 2/3 managers are reachable now, and 1/2"],
     );
     assert_eq!(house.fake.proposals(), 0);
-    set_role(&house, "n3", wire::NodeRole::Worker)
-        .await
-        .unwrap();
+    set_role(&house, "n3", wire::NodeRole::Worker).await.unwrap();
     let view = house.fake.view();
     let three = view.node(node(3).id).unwrap();
     assert!(three.manager.is_some(), "until the others have let it go");
     // It still votes, and is counted as gone.
-    set_role(&house, "n2", wire::NodeRole::Worker)
-        .await
-        .unwrap();
+    set_role(&house, "n2", wire::NodeRole::Worker).await.unwrap();
     refused(
         set_role(&house, "n1", wire::NodeRole::Worker).await,
         Code::FailedPrecondition,
@@ -290,9 +245,7 @@ async fn demotion_is_refused_when_the_rest_could_not_decide_and_counts_those_und
 #[tokio::test]
 async fn a_manager_on_its_way_out_is_promoted_only_when_it_is_out() {
     let house = three(&[1, 2, 3]);
-    set_role(&house, "n3", wire::NodeRole::Worker)
-        .await
-        .unwrap();
+    set_role(&house, "n3", wire::NodeRole::Worker).await.unwrap();
     refused(
         set_role(&house, "n3", wire::NodeRole::Manager).await,
         Code::FailedPrecondition,
@@ -316,11 +269,7 @@ async fn a_node_is_revoked_whatever_it_does_and_a_manager_only_with_a_margin() {
     let nodes = [manager(1), manager(2), manager(3), node(4)];
     let house = house(nodes.map(Into::into).to_vec());
     revoke(&house, "n4").await.unwrap();
-    refused(
-        revoke(&house, "n1").await,
-        Code::FailedPrecondition,
-        &["itself", "another manager"],
-    );
+    refused(revoke(&house, "n1").await, Code::FailedPrecondition, &["itself", "another manager"]);
     *house.members.0.lock() = vec![member(1, true), member(2, true), member(3, false)];
     refused(
         revoke(&house, "n2").await,

@@ -2,10 +2,7 @@ use super::*;
 
 fn networks(stale: bool, min_revision: u64) -> Request<wire::ListNetworksRequest> {
     Request::new(wire::ListNetworksRequest {
-        read: Some(wire::ReadOptions {
-            stale,
-            min_revision,
-        }),
+        read: Some(wire::ReadOptions { stale, min_revision }),
         ..wire::ListNetworksRequest::default()
     })
 }
@@ -37,9 +34,5 @@ async fn a_stale_list_asks_nobody_and_is_never_older_than_asked_for() {
     let (answer, ()) = tokio::join!(waits, catches_up);
     assert_eq!(answer.unwrap().into_inner().shown.unwrap().revision, 2);
     let behind = house.control.list_networks(networks(true, 9)).await;
-    refused(
-        behind,
-        Code::Unavailable,
-        &["revision 2", "reached 9", "another manager"],
-    );
+    refused(behind, Code::Unavailable, &["revision 2", "reached 9", "another manager"]);
 }

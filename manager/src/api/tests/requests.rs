@@ -10,10 +10,7 @@ fn create_service(n: u8, id: &str) -> Request<wire::CreateServiceRequest> {
 
 fn create_network(id: &str) -> Request<wire::CreateNetworkRequest> {
     Request::new(wire::CreateNetworkRequest {
-        spec: Some(wire::NetworkSpec {
-            name: "net".to_owned(),
-            ..wire::NetworkSpec::default()
-        }),
+        spec: Some(wire::NetworkSpec { name: "net".to_owned(), ..wire::NetworkSpec::default() }),
         request_id: id.to_owned(),
     })
 }
@@ -27,10 +24,7 @@ fn sleepy(house: &House) -> ControlService {
         house.clock.clone(),
         house.logs.clone(),
         Arc::new(FakeMembers::default()),
-        Replica {
-            store: house.fake.store(),
-            stop: CancellationToken::new(),
-        },
+        Replica { store: house.fake.store(), stop: CancellationToken::new() },
     )
 }
 
@@ -85,10 +79,7 @@ async fn a_creation_is_recognised_by_its_object_when_its_command_is_long_forgott
     let first = first.unwrap().into_inner().network.unwrap();
     let mut snapshot = house.fake.view().to_snapshot();
     snapshot.recent.clear();
-    house
-        .fake
-        .store()
-        .restore(crate::store::State::from_snapshot(snapshot));
+    house.fake.store().restore(crate::store::State::from_snapshot(snapshot));
     let again = house.control.create_network(create_network("r1")).await;
     assert_eq!(again.unwrap().into_inner().network.unwrap(), first);
 }
@@ -107,13 +98,7 @@ async fn an_update_that_is_sent_again_is_done_once_although_the_version_has_move
             ..wire::UpdateServiceRequest::default()
         })
     };
-    let version = house
-        .fake
-        .view()
-        .service(fixture::service_id(1))
-        .unwrap()
-        .meta
-        .version;
+    let version = house.fake.view().service(fixture::service_id(1)).unwrap().meta.version;
     let first = house.control.update_service(update(5, version, "u1")).await;
     let first = first.unwrap().into_inner().service.unwrap();
     let again = house.control.update_service(update(5, version, "u1")).await;
@@ -125,17 +110,9 @@ async fn an_update_that_is_sent_again_is_done_once_although_the_version_has_move
 #[tokio::test]
 async fn a_write_asks_the_leader_nothing_unless_it_would_be_refused() {
     let house = house(Vec::new());
-    house
-        .control
-        .create_service(create_service(1, ""))
-        .await
-        .unwrap();
+    house.control.create_service(create_service(1, "")).await.unwrap();
     assert_eq!(house.fake.fresh_reads(), 0);
-    refused(
-        house.control.create_service(create_service(1, "")).await,
-        Code::AlreadyExists,
-        &[],
-    );
+    refused(house.control.create_service(create_service(1, "")).await, Code::AlreadyExists, &[]);
     assert_eq!(house.fake.fresh_reads(), 1);
 }
 
@@ -160,20 +137,14 @@ async fn a_removal_that_is_sent_again_answers_as_done() {
     // Another request for the same, and the same name of another call, are not done.
     let other = house.control.remove_service(rm(&id, "r2")).await;
     refused(other, Code::NotFound, &[]);
-    house
-        .control
-        .remove_service(rm("svc2", "r3"))
-        .await
-        .unwrap();
+    house.control.remove_service(rm("svc2", "r3")).await.unwrap();
     let by_name = house.control.remove_service(rm("svc2", "r3")).await;
     assert_eq!(by_name.unwrap().into_inner().service_id, "");
 
     let id = fixture::network_id(1).to_string();
     for _ in 0..2 {
-        let request = wire::RemoveNetworkRequest {
-            target: id.clone(),
-            request_id: "r1".to_owned(),
-        };
+        let request =
+            wire::RemoveNetworkRequest { target: id.clone(), request_id: "r1".to_owned() };
         let removed = house.control.remove_network(Request::new(request)).await;
         assert_eq!(removed.unwrap().into_inner().network_id, id);
     }

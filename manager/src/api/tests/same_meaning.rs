@@ -5,20 +5,14 @@ use crate::api::service;
 use crate::fixture;
 use crate::leader::Planner;
 use crate::request_context::Scope;
-use crate::store::State;
-use crate::store::apply;
+use crate::store::{State, apply};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
-use weft_proto::CommandId;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
-use weft_proto::object::JobRun;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::command::{Change, Command};
+use weft_proto::object::{JobRun, Service, Task};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{CommandId, wire};
 
 /// A cluster of two nodes and two networks whose agents do at once what they are told.
 struct Cluster {
@@ -47,12 +41,8 @@ impl Cluster {
 
     fn commit(&mut self, changes: Vec<Change>) {
         self.ids += 1;
-        let command = Command {
-            id: CommandId::from_entropy(self.ids),
-            at: self.now(),
-            changes,
-            actor: None,
-        };
+        let command =
+            Command { id: CommandId::from_entropy(self.ids), at: self.now(), changes, actor: None };
         let applied = apply(&self.state, self.state.revision() + 1, &command);
         applied.result.unwrap();
         self.state = applied.state;
@@ -68,11 +58,7 @@ impl Cluster {
             };
             let mut changes = planner.round(&self.state, None, now, &mut new_id).changes;
             if changes.is_empty() {
-                changes = self
-                    .state
-                    .tasks()
-                    .filter_map(|task| self.obeyed(task))
-                    .collect();
+                changes = self.state.tasks().filter_map(|task| self.obeyed(task)).collect();
             }
             if changes.is_empty() {
                 return;
@@ -135,11 +121,7 @@ fn some(all: &[&str]) -> impl Strategy<Value = Vec<String>> {
 fn spec() -> impl Strategy<Value = wire::ServiceSpec> {
     let lists = (
         some(&["A=1", "B=2", "C=x y"]),
-        some(&[
-            "node.role==worker",
-            "node.platform.arch in (arm64, x86_64)",
-            "node.labels.z!=b",
-        ]),
+        some(&["node.role==worker", "node.platform.arch in (arm64, x86_64)", "node.labels.z!=b"]),
         some(&["net1", "net2"]),
         some(&["db", "cache"]),
     );
@@ -151,33 +133,25 @@ fn spec() -> impl Strategy<Value = wire::ServiceSpec> {
             1 => spec.global = Some(wire::GlobalMode {}),
             2 => spec.global_job = Some(wire::GlobalJobMode {}),
             _ => {
-                spec.replicated_job = Some(wire::ReplicatedJobMode {
-                    completions: count,
-                    max_concurrent: count / 2,
-                });
+                spec.replicated_job =
+                    Some(wire::ReplicatedJobMode { completions: count, max_concurrent: count / 2 });
             }
         }
         if kind == 4 {
             spec.schedule = "0 3 1 1 *".to_owned();
         }
-        let port = |published, target| wire::Port {
-            target,
-            published,
-            ..wire::Port::default()
-        };
+        let port = |published, target| wire::Port { target, published, ..wire::Port::default() };
         if kind < 2 {
             spec.ports = vec![port(8080, 80), port(0, 81), port(8081, 80)];
         }
         let task = spec.task.as_mut().unwrap();
         task.restart = None;
         (task.env, task.constraints) = (env, constraints);
-        let networks = networks
-            .into_iter()
-            .map(|network_id| wire::NetworkAttachment {
-                network_id,
-                aliases: aliases.clone(),
-                ..wire::NetworkAttachment::default()
-            });
+        let networks = networks.into_iter().map(|network_id| wire::NetworkAttachment {
+            network_id,
+            aliases: aliases.clone(),
+            ..wire::NetworkAttachment::default()
+        });
         task.networks = networks.collect();
         spec
     })

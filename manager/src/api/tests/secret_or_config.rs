@@ -1,25 +1,12 @@
 use crate::api::secret_or_config;
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::api::tests::spec;
+use crate::api::tests::{House, house, refused, spec};
 use crate::fixture::*;
 use crate::request_context::Scope;
 use prost::Message;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
+use tonic::{Code, Request, Status};
 use weft_proto::command::Change;
-use weft_proto::object::AGENT_AWAY;
-use weft_proto::object::AcmeAccount;
-use weft_proto::object::AcmeRecord;
-use weft_proto::object::Data;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::Service;
-use weft_proto::spec::STACK_LABEL;
-use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::spec::SecretOrConfigSpec;
+use weft_proto::object::{AGENT_AWAY, AcmeAccount, AcmeRecord, Data, Node, NodeState, Service};
+use weft_proto::spec::{STACK_LABEL, SecretOrConfigKind, SecretOrConfigSpec};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
@@ -51,8 +38,7 @@ impl House {
     }
 
     async fn secret(&self, name: &str, data: &str) -> Result<wire::Material, Status> {
-        self.make(wire::MaterialKind::Secret, name, data, false)
-            .await
+        self.make(wire::MaterialKind::Secret, name, data, false).await
     }
 
     async fn renew(
@@ -71,10 +57,8 @@ impl House {
 
     async fn remove_secret(&self, target: &str) -> Result<String, Status> {
         let target = target.to_owned();
-        let request = Request::new(wire::RemoveMaterialRequest {
-            target,
-            request_id: String::new(),
-        });
+        let request =
+            Request::new(wire::RemoveMaterialRequest { target, request_id: String::new() });
         Ok(self.control.remove_secret(request).await?.into_inner().id)
     }
 
@@ -140,10 +124,7 @@ async fn a_secret_goes_in_and_its_data_never_comes_out() {
 async fn the_data_of_a_config_is_in_the_answer_to_its_name_only() {
     let house = house(vec![]);
     let config = wire::MaterialKind::Config;
-    house
-        .make(config, "site", "listen 80", false)
-        .await
-        .unwrap();
+    house.make(config, "site", "listen 80", false).await.unwrap();
     // Names of secrets are others.
     house.secret("site", "x").await.unwrap();
     for (target, shown) in [("", ""), ("site", "listen 80")] {
@@ -165,37 +146,17 @@ async fn what_cannot_be_kept_is_refused_by_name() {
     house.secret("pw", "x").await.unwrap();
     let before = house.fake.proposals();
     let taken = house.secret("pw", "y").await;
-    refused(
-        taken,
-        Code::AlreadyExists,
-        &["secret pw", "weft secret update pw"],
-    );
-    refused(
-        house.secret("e", "").await,
-        Code::InvalidArgument,
-        &["secret e has no data"],
-    );
+    refused(taken, Code::AlreadyExists, &["secret pw", "weft secret update pw"]);
+    refused(house.secret("e", "").await, Code::InvalidArgument, &["secret e has no data"]);
     let large = house.secret("l", &"x".repeat((500 << 10) + 1)).await;
     refused(large, Code::InvalidArgument, &["512001 bytes", "512000"]);
     let name = house.secret("a/b", "x").await;
     refused(name, Code::InvalidArgument, &["invalid name"]);
     let config = wire::MaterialKind::Config;
     let unknown = house.make(config, "t", "{{.Node.Nope}}", true).await;
-    refused(
-        unknown,
-        Code::InvalidArgument,
-        &["config t", "unknown placeholder {{.Node.Nope}}"],
-    );
-    refused(
-        house.renew("pw", "").await,
-        Code::InvalidArgument,
-        &["no data"],
-    );
-    refused(
-        house.renew("nope", "x").await,
-        Code::NotFound,
-        &["no secret \"nope\"", "pw"],
-    );
+    refused(unknown, Code::InvalidArgument, &["config t", "unknown placeholder {{.Node.Nope}}"]);
+    refused(house.renew("pw", "").await, Code::InvalidArgument, &["no data"]);
+    refused(house.renew("nope", "x").await, Code::NotFound, &["no secret \"nope\"", "pw"]);
     assert_eq!(house.fake.proposals(), before);
 }
 
@@ -205,17 +166,10 @@ async fn a_service_has_the_present_version_and_another_one_rolls_it_over() {
     house.secret("pw", "one").await.unwrap();
     house.create(with_secret(1, "pw")).await.unwrap();
     let file = house.stored(1).spec.task.files[0].clone();
-    assert_eq!(
-        (file.target.as_str(), file.mode, file.version),
-        ("/run/secrets/pw", 0o444, 1)
-    );
+    assert_eq!((file.target.as_str(), file.mode, file.version), ("/run/secrets/pw", 0o444, 1));
 
     let same = house.renew("pw", "one").await.unwrap();
-    assert_eq!(
-        (same.services.len(), house.pinned(1)),
-        (0, 1),
-        "nothing new"
-    );
+    assert_eq!((same.services.len(), house.pinned(1)), (0, 1), "nothing new");
     let done = house.renew("pw", "two").await.unwrap();
     assert_eq!(done.services, ["svc1"]);
     let service = house.stored(1);
@@ -228,11 +182,7 @@ async fn a_service_has_the_present_version_and_another_one_rolls_it_over() {
         target: "svc1".to_owned(),
         ..wire::RollbackServiceRequest::default()
     };
-    house
-        .control
-        .rollback_service(Request::new(request))
-        .await
-        .unwrap();
+    house.control.rollback_service(Request::new(request)).await.unwrap();
     assert_eq!(house.pinned(1), 1);
     let view = house.fake.store().view();
     let secret = view.secrets_and_configs().next().unwrap();
@@ -253,13 +203,7 @@ async fn a_service_that_comes_while_a_secret_changes_is_not_left_behind() {
     let house = house(vec![]);
     house.secret("pw", "one").await.unwrap();
     let secret = weft_proto::object::SecretOrConfig::clone(
-        house
-            .fake
-            .store()
-            .view()
-            .secrets_and_configs()
-            .next()
-            .unwrap(),
+        house.fake.store().view().secrets_and_configs().next().unwrap(),
     );
     let mut late = service(1, 1);
     late.spec.task.files = vec![file(&secret, 1)];
@@ -276,25 +220,13 @@ async fn a_secret_in_use_cannot_be_removed() {
     house.create(with_secret(1, "pw")).await.unwrap();
     house.create(with_secret(2, &made.id)).await.unwrap();
     let used = house.remove_secret("pw").await;
-    refused(
-        used,
-        Code::FailedPrecondition,
-        &["services svc1, svc2", "take it out"],
-    );
+    refused(used, Code::FailedPrecondition, &["services svc1, svc2", "take it out"]);
     let (one, two) = (house.stored(1), house.stored(2));
     let stopping = task(7, &one).state(TaskState::Running);
-    house.fake.rival(vec![
-        Change::create(stopping),
-        Change::remove(one),
-        Change::remove(two),
-    ]);
+    house.fake.rival(vec![Change::create(stopping), Change::remove(one), Change::remove(two)]);
     house.secret("other", "x").await.unwrap();
     let used = house.remove_secret("pw").await;
-    refused(
-        used,
-        Code::FailedPrecondition,
-        &["svc1.1", "still stopping"],
-    );
+    refused(used, Code::FailedPrecondition, &["svc1.1", "still stopping"]);
     house.remove_secret("other").await.unwrap();
 }
 
@@ -302,16 +234,11 @@ async fn a_secret_in_use_cannot_be_removed() {
 async fn a_certificate_of_a_route_cannot_be_removed() {
     let house = house(vec![node(1).into()]);
     house.secret("cert", "pem").await.unwrap();
-    let label = |(key, value): (&str, &str)| wire::Label {
-        key: key.to_owned(),
-        value: value.to_owned(),
-    };
+    let label =
+        |(key, value): (&str, &str)| wire::Label { key: key.to_owned(), value: value.to_owned() };
     let labels = [("host", "a.example.com"), ("port", "80"), ("tls", "cert")];
     let labels = labels.map(|(key, value)| label((&format!("weft.http.{key}"), value)));
-    let routed = wire::ServiceSpec {
-        labels: labels.into(),
-        ..spec(1, &[], &[])
-    };
+    let routed = wire::ServiceSpec { labels: labels.into(), ..spec(1, &[], &[]) };
     house.create(routed).await.unwrap();
     let used = house.remove_secret("cert").await;
     refused(used, Code::FailedPrecondition, &["service svc1"]);
@@ -329,9 +256,7 @@ async fn a_task_whose_daemon_is_only_away_keeps_its_secret() {
     house.create(with_secret(1, "pw")).await.unwrap();
     let one = house.stored(1);
     let running = task(7, &one).on(&away).state(TaskState::Running);
-    house
-        .fake
-        .write(vec![Change::create(running), Change::remove(one)]);
+    house.fake.write(vec![Change::create(running), Change::remove(one)]);
     refused(
         house.remove_secret("pw").await,
         Code::FailedPrecondition,
@@ -350,29 +275,19 @@ async fn uses_that_cannot_be_are_refused() {
     house.secret("b", "x").await.unwrap();
     let unknown = house.create(with_secret(1, "nope")).await;
     refused(unknown, Code::NotFound, &["no secret \"nope\""]);
-    let config = house
-        .create(using(1, wire::MaterialKind::Config, &["a"]))
-        .await;
+    let config = house.create(using(1, wire::MaterialKind::Config, &["a"])).await;
     refused(config, Code::NotFound, &["no config \"a\""]);
     let mut twice = using(1, wire::MaterialKind::Secret, &["a", "b"]);
     twice.task.as_mut().unwrap().files[1].target = "a".to_owned();
     let twice = house.create(twice).await;
-    refused(
-        twice,
-        Code::InvalidArgument,
-        &["secret a and secret b", "/run/secrets/a"],
-    );
+    refused(twice, Code::InvalidArgument, &["secret a and secret b", "/run/secrets/a"]);
     let mut climbs = with_secret(1, "a");
     climbs.task.as_mut().unwrap().files[0].target = "../../etc/passwd".to_owned();
     let climbs = house.create(climbs).await;
     refused(climbs, Code::InvalidArgument, &["files[0].target", ".."]);
     let mut gone = with_secret(1, "a");
     gone.task.as_mut().unwrap().files[0].version = 9;
-    refused(
-        house.create(gone).await,
-        Code::FailedPrecondition,
-        &["version 9 of secret a"],
-    );
+    refused(house.create(gone).await, Code::FailedPrecondition, &["version 9 of secret a"]);
 }
 
 #[tokio::test]
@@ -390,26 +305,13 @@ async fn placeholders_are_checked_where_they_are_written() {
     );
     let task = asked.task.as_mut().unwrap();
     task.files.extend(with_secret(1, "pw").task.unwrap().files);
-    refused(
-        house.create(asked.clone()).await,
-        Code::InvalidArgument,
-        &["Service.Labels \"zone\""],
-    );
-    let label = |key: &str, value: &str| wire::Label {
-        key: key.to_owned(),
-        value: value.to_owned(),
-    };
+    refused(house.create(asked.clone()).await, Code::InvalidArgument, &["Service.Labels \"zone\""]);
+    let label =
+        |key: &str, value: &str| wire::Label { key: key.to_owned(), value: value.to_owned() };
     asked.labels = vec![label("zone", "z1"), label("other", "o")];
-    refused(
-        house.create(asked.clone()).await,
-        Code::InvalidArgument,
-        &["env \"LEVEL\""],
-    );
+    refused(house.create(asked.clone()).await, Code::InvalidArgument, &["env \"LEVEL\""]);
     let task = asked.task.as_mut().unwrap();
-    task.env = vec![
-        "LEVEL=info".to_owned(),
-        "HOST={{.Node.Hostname}}".to_owned(),
-    ];
+    task.env = vec!["LEVEL=info".to_owned(), "HOST={{.Node.Hostname}}".to_owned()];
     house.create(asked.clone()).await.unwrap();
     let labels = house.stored(1).spec.task.template_labels.clone();
     assert_eq!(labels.len(), 1, "only what is asked for: {labels:?}");
@@ -417,11 +319,7 @@ async fn placeholders_are_checked_where_they_are_written() {
 
     let mut env = spec(2, &[], &[]);
     env.task.as_mut().unwrap().env = vec!["P={{secret \"pw\"}}".to_owned()];
-    refused(
-        house.create(env).await,
-        Code::InvalidArgument,
-        &["secrets and configs only"],
-    );
+    refused(house.create(env).await, Code::InvalidArgument, &["secrets and configs only"]);
 }
 
 #[test]
@@ -443,11 +341,7 @@ fn people_of_a_stack_have_its_secrets_and_no_others() {
     };
     let mut spec = other.spec.clone();
     spec.name = "pw9".parse().unwrap();
-    refused(
-        create(&spec).map_err(Status::from),
-        Code::PermissionDenied,
-        &["weft.stack=shop"],
-    );
+    refused(create(&spec).map_err(Status::from), Code::PermissionDenied, &["weft.stack=shop"]);
     spec.labels.extend(labelled("shop"));
     assert_eq!(create(&spec).unwrap().changes.len(), 1);
     // All nodes would log in at the registry with it.
@@ -461,10 +355,7 @@ fn people_of_a_stack_have_its_secrets_and_no_others() {
     // A service of somebody else uses it: it gets the new version, and is not named.
     let update = |target| secret_or_config::update(&state, &shop, kind, target, &data);
     let updated = update("pw1").unwrap();
-    assert_eq!(
-        (updated.changes.len(), updated.outcome.services.len()),
-        (2, 0)
-    );
+    assert_eq!((updated.changes.len(), updated.outcome.services.len()), (2, 0));
     let listed = secret_or_config::list(&state, &shop, kind, "").unwrap();
     assert_eq!((listed.len(), listed[0].1.len()), (1, 0));
     let remove = |target| secret_or_config::remove(&state, &shop, kind, target);
@@ -487,16 +378,11 @@ fn people_of_a_stack_have_its_secrets_and_no_others() {
 async fn labels_and_data_change_together_or_not_at_all() {
     let house = house(vec![secret(1, 1).into()]);
     let update = async |data: &[u8], stage: &str| {
-        let label = wire::Label {
-            key: "stage".to_owned(),
-            value: stage.to_owned(),
-        };
+        let label = wire::Label { key: "stage".to_owned(), value: stage.to_owned() };
         let request = wire::UpdateMaterialRequest {
             target: "pw1".to_owned(),
             data: data.to_vec(),
-            labels: Some(wire::MaterialLabels {
-                labels: vec![label],
-            }),
+            labels: Some(wire::MaterialLabels { labels: vec![label] }),
             request_id: String::new(),
         };
         let answer = Control::update_secret(&house.control, Request::new(request)).await;
@@ -508,11 +394,7 @@ async fn labels_and_data_change_together_or_not_at_all() {
         (secret.spec.labels.get("stage").cloned(), secret.current())
     };
     let too_large = vec![0; weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES + 1];
-    refused(
-        update(&too_large, "test").await,
-        Code::InvalidArgument,
-        &["too large"],
-    );
+    refused(update(&too_large, "test").await, Code::InvalidArgument, &["too large"]);
     assert_eq!(stored(), (None, 1));
     let proposals = house.fake.proposals();
     update(b"new", "test").await.unwrap();

@@ -1,20 +1,10 @@
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::api::tests::spec;
-use crate::fixture::TaskFixture;
-use crate::fixture::network;
-use crate::fixture::node;
-use crate::fixture::service;
-use crate::fixture::task;
+use crate::api::tests::{House, house, refused, spec};
+use crate::fixture::{TaskFixture, network, node, service, task};
 use crate::propose::ProposeError;
-use tonic::Code;
-use tonic::Request;
+use tonic::{Code, Request};
 use weft_proto::command::Change;
-use weft_proto::object::ManagerStatus;
-use weft_proto::object::Service;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{ManagerStatus, Service};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 
@@ -92,19 +82,13 @@ async fn a_service_may_choose_its_address_and_keeps_it_until_it_asks_for_another
     );
     let mut nameless = with(2, "10.0.1.201");
     nameless.endpoint_mode = wire::EndpointMode::Dnsrr.into();
-    refused(
-        house.create(nameless).await,
-        Code::InvalidArgument,
-        &["dnsrr", "ip=10.0.1.201"],
-    );
+    refused(house.create(nameless).await, Code::InvalidArgument, &["dnsrr", "ip=10.0.1.201"]);
     let update = |asked: wire::ServiceSpec| {
-        house
-            .control
-            .update_service(Request::new(wire::UpdateServiceRequest {
-                target: "svc1".to_owned(),
-                spec: Some(asked),
-                ..wire::UpdateServiceRequest::default()
-            }))
+        house.control.update_service(Request::new(wire::UpdateServiceRequest {
+            target: "svc1".to_owned(),
+            spec: Some(asked),
+            ..wire::UpdateServiceRequest::default()
+        }))
     };
     let updated = update(with(1, "10.0.1.201")).await.unwrap().into_inner();
     assert_eq!(vips(&updated.service.unwrap()), ["10.0.1.201"]);
@@ -134,11 +118,7 @@ async fn a_service_that_cannot_be_is_refused_before_the_log_sees_it() {
         &["port 8080/tcp", "service svc1"],
     );
     let own = create(spec(2, &[], &[(2377, 80)])).await;
-    refused(
-        own,
-        Code::InvalidArgument,
-        &["2377/tcp", "the cluster itself"],
-    );
+    refused(own, Code::InvalidArgument, &["2377/tcp", "the cluster itself"]);
     let twice = create(spec(2, &[], &[(9000, 80), (9000, 81)])).await;
     refused(twice, Code::InvalidArgument, &["published twice"]);
     let mut empty = spec(2, &[], &[]);
@@ -153,11 +133,7 @@ async fn a_service_that_cannot_be_is_refused_before_the_log_sees_it() {
     refused(
         large,
         Code::InvalidArgument,
-        &[
-            "service svc2 is too large: 131",
-            "limit 131072",
-            "weft config create",
-        ],
+        &["service svc2 is too large: 131", "limit 131072", "weft config create"],
     );
     let none = wire::CreateServiceRequest::default();
     let none = house.control.create_service(Request::new(none)).await;
@@ -191,9 +167,7 @@ async fn a_network_that_goes_at_the_last_moment_is_noticed() {
 async fn two_services_that_choose_the_same_numbers_end_with_two() {
     let house = two_networks();
     let mut rival = service(9, 1);
-    rival
-        .vips
-        .insert(network(1).id, "10.0.1.2".parse().unwrap());
+    rival.vips.insert(network(1).id, "10.0.1.2".parse().unwrap());
     house.fake.rival(vec![Change::create(rival)]);
     let made = house.create(spec(1, &["net1"], &[])).await.unwrap();
     assert_eq!(vips(&made), ["10.0.1.3"]);
@@ -205,10 +179,7 @@ async fn an_update_keeps_addresses_and_ports_that_are_still_asked_for() {
     house.create(spec(9, &["net1"], &[(0, 70)])).await.unwrap();
     let first = spec(1, &["net1"], &[(0, 80), (9000, 90)]);
     let made = house.create(first).await.unwrap();
-    assert_eq!(
-        (vips(&made), published(&made)),
-        (vec!["10.0.1.3".into()], vec![9000, 30001])
-    );
+    assert_eq!((vips(&made), published(&made)), (vec!["10.0.1.3".into()], vec![9000, 30001]));
     let next = spec(1, &["net2", "net1"], &[(0, 80), (0, 81)]);
     let updated = house.update("svc1", 0, next).await.unwrap();
     assert_eq!(vips(&updated), ["10.0.1.3", "10.0.2.2"]);
@@ -226,10 +197,7 @@ async fn an_update_of_what_was_not_looked_at_is_refused() {
     let mut scaled = spec(1, &[], &[]);
     scaled.replicated.as_mut().unwrap().replicas = 5;
     let updated = house.update("svc1", version, scaled.clone()).await.unwrap();
-    assert_eq!(
-        updated.spec.as_ref().unwrap().replicated.unwrap().replicas,
-        5
-    );
+    assert_eq!(updated.spec.as_ref().unwrap().replicated.unwrap().replicas, 5);
     let old = house.update("svc1", version, spec(1, &[], &[])).await;
     refused(old, Code::Aborted, &["svc1", "weft service inspect svc1"]);
     let unchanged = house.update("svc1", 0, scaled).await.unwrap();
@@ -245,10 +213,7 @@ async fn an_update_of_what_was_not_looked_at_is_refused() {
 #[tokio::test]
 async fn no_service_takes_the_ways_to_the_machines_themselves() {
     let mut manager = node(1);
-    manager.manager = Some(ManagerStatus {
-        raft_id: 1,
-        addr: "192.0.2.1:2390".parse().unwrap(),
-    });
+    manager.manager = Some(ManagerStatus { raft_id: 1, addr: "192.0.2.1:2390".parse().unwrap() });
     let house = house(vec![manager.into()]);
     let control = house.create(spec(1, &[], &[(2390, 80)])).await;
     refused(control, Code::InvalidArgument, &["2390/tcp"]);
@@ -305,38 +270,20 @@ async fn a_list_counts_tasks_that_run_and_are_wanted() {
     ]);
     let list = |target: &str| {
         let target = target.to_owned();
-        house
-            .control
-            .list_services(Request::new(wire::ListServicesRequest {
-                target,
-                ..wire::ListServicesRequest::default()
-            }))
+        house.control.list_services(Request::new(wire::ListServicesRequest {
+            target,
+            ..wire::ListServicesRequest::default()
+        }))
     };
     let all = list("").await.unwrap().into_inner().services;
     let shown: Vec<_> = all
         .iter()
-        .map(|l| {
-            (
-                l.service
-                    .as_ref()
-                    .unwrap()
-                    .spec
-                    .as_ref()
-                    .unwrap()
-                    .name
-                    .as_str(),
-                l.running,
-            )
-        })
+        .map(|l| (l.service.as_ref().unwrap().spec.as_ref().unwrap().name.as_str(), l.running))
         .collect();
     assert_eq!(shown, [("svc1", 1), ("svc2", 0)]);
     let one = list("svc2").await.unwrap().into_inner().services;
     assert_eq!(one.len(), 1);
-    refused(
-        list("svc3").await,
-        Code::NotFound,
-        &["did you mean svc1, svc2?"],
-    );
+    refused(list("svc3").await, Code::NotFound, &["did you mean svc1, svc2?"]);
 }
 
 #[tokio::test]

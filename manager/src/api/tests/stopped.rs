@@ -1,41 +1,28 @@
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::api::tests::spec;
-use crate::fixture::node;
-use crate::fixture::service;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
-use weft_proto::Role;
+use crate::api::tests::{House, house, refused, spec};
+use crate::fixture::{node, service};
+use tonic::{Code, Request, Status};
 use weft_proto::object::Feature;
-use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
+use weft_proto::{Role, wire};
 
 impl House {
     async fn stop(&self, target: &str) -> Result<wire::Service, Status> {
-        let request = wire::StopServiceRequest {
-            target: target.to_owned(),
-            request_id: String::new(),
-        };
+        let request =
+            wire::StopServiceRequest { target: target.to_owned(), request_id: String::new() };
         let answer = Control::stop_service(&self.control, Request::new(request)).await?;
         Ok(answer.into_inner().service.unwrap())
     }
 
     async fn create_stopped(&self) -> Result<wire::Service, Status> {
-        let request = wire::CreateServiceRequest {
-            spec: Some(spec(7, &[], &[])),
-            request_id: String::new(),
-        };
+        let request =
+            wire::CreateServiceRequest { spec: Some(spec(7, &[], &[])), request_id: String::new() };
         let answer = Control::create_stopped_service(&self.control, Request::new(request)).await?;
         Ok(answer.into_inner().service.unwrap())
     }
 
     async fn start(&self, target: &str) -> Result<wire::Service, Status> {
-        let request = wire::StartServiceRequest {
-            target: target.to_owned(),
-            request_id: String::new(),
-        };
+        let request =
+            wire::StartServiceRequest { target: target.to_owned(), request_id: String::new() };
         let answer = Control::start_service(&self.control, Request::new(request)).await?;
         Ok(answer.into_inner().service.unwrap())
     }
@@ -78,11 +65,7 @@ async fn nothing_is_stopped_while_a_manager_would_start_it_again() {
     let house = house(vec![older.into(), service(1, 2).into()]);
     let parts = ["n1", "stopped services"];
     refused(house.stop("svc1").await, Code::FailedPrecondition, &parts);
-    refused(
-        house.create_stopped().await,
-        Code::FailedPrecondition,
-        &parts,
-    );
+    refused(house.create_stopped().await, Code::FailedPrecondition, &parts);
 }
 
 #[tokio::test]

@@ -1,19 +1,9 @@
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
-use crate::fixture::TaskFixture;
-use crate::fixture::node;
-use crate::fixture::service;
-use crate::fixture::task;
-use crate::fixture::task_id;
+use crate::api::tests::{House, house, refused};
+use crate::fixture::{TaskFixture, node, service, task, task_id};
 use std::time::Duration;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
+use tonic::{Code, Request, Status};
 use weft_proto::command::Change;
-use weft_proto::object::Object;
-use weft_proto::object::UpdateState;
-use weft_proto::object::UpdateStatus;
+use weft_proto::object::{Object, UpdateState, UpdateStatus};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -89,30 +79,16 @@ async fn tasks_say_until_when_they_wait() {
         ended: None,
         message: String::new(),
     });
-    let mut failed = task(1, &svc)
-        .slot(1)
-        .on(&node(1))
-        .at(10)
-        .state(TaskState::Failed);
+    let mut failed = task(1, &svc).slot(1).on(&node(1)).at(10).state(TaskState::Failed);
     failed.status.at = Timestamp::from_millis(20_000);
-    let moves = task(2, &svc)
-        .slot(2)
-        .on(&drained)
-        .at(10)
-        .state(TaskState::Running);
-    let mut new = task(4, &svc)
-        .slot(4)
-        .on(&node(1))
-        .at(10)
-        .state(TaskState::Running);
+    let moves = task(2, &svc).slot(2).on(&drained).at(10).state(TaskState::Running);
+    let mut new = task(4, &svc).slot(4).on(&node(1)).at(10).state(TaskState::Running);
     new.status.at = Timestamp::from_millis(30_000);
     let objects = [failed, moves, old, new].map(Object::from).to_vec();
     let nodes = vec![svc.into(), node(1).into(), drained.into()];
     let house = house([nodes, objects].concat());
-    let request = wire::ListTasksRequest {
-        service: "svc1".to_owned(),
-        ..wire::ListTasksRequest::default()
-    };
+    let request =
+        wire::ListTasksRequest { service: "svc1".to_owned(), ..wire::ListTasksRequest::default() };
     let answer = house.control.list_tasks(Request::new(request)).await;
     let answer = answer.unwrap().into_inner();
     let told = |n: u128| {

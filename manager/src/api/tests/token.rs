@@ -1,22 +1,15 @@
-use crate::api::tests::House;
 use crate::api::tests::cluster::real_house;
-use crate::api::tests::refused;
+use crate::api::tests::{House, refused};
 use crate::fixture::node;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
+use tonic::{Code, Request, Status};
 use weft_pki::JoinToken;
-use weft_proto::JoinTokenId;
-use weft_proto::NodeId;
-use weft_proto::Role;
 use weft_proto::command::Change;
-use weft_proto::object::IssuedToken;
-use weft_proto::object::PendingNode;
+use weft_proto::object::{IssuedToken, PendingNode};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
+use weft_proto::{JoinTokenId, NodeId, Role, wire};
 
 fn order() -> wire::CreateJoinTokenRequest {
     wire::CreateJoinTokenRequest {
@@ -24,10 +17,7 @@ fn order() -> wire::CreateJoinTokenRequest {
         name: "rack 7".to_owned(),
         ttl_ms: 60_000,
         uses: 3,
-        labels: vec![wire::Label {
-            key: "zone".to_owned(),
-            value: "a".to_owned(),
-        }],
+        labels: vec![wire::Label { key: "zone".to_owned(), value: "a".to_owned() }],
         approve: true,
     }
 }
@@ -47,18 +37,13 @@ async fn list(house: &House) -> Vec<wire::JoinToken> {
 }
 
 async fn remove(house: &House, target: &str) -> Result<String, Status> {
-    let request = Request::new(wire::RemoveJoinTokenRequest {
-        target: target.to_owned(),
-    });
+    let request = Request::new(wire::RemoveJoinTokenRequest { target: target.to_owned() });
     let answer = house.control.remove_join_token(request).await?;
     Ok(answer.into_inner().id)
 }
 
 async fn decide(house: &House, target: &str, accept: bool) -> Result<NodeId, Status> {
-    let request = Request::new(wire::DecideNodeRequest {
-        target: target.to_owned(),
-        accept,
-    });
+    let request = Request::new(wire::DecideNodeRequest { target: target.to_owned(), accept });
     let answer = house.control.decide_node(request).await?;
     Ok(answer.into_inner().node_id.parse().unwrap())
 }
@@ -105,10 +90,7 @@ async fn the_secret_is_told_once_and_the_state_cannot_tell_it() {
     assert_eq!(kept.id, token.secret().id());
     assert_eq!(kept.sha256, *token.verifier().sha256());
     assert_eq!(kept.expires, Some(Timestamp::from_millis(65_000)));
-    assert_eq!(
-        (kept.uses_left, kept.used, kept.approve),
-        (Some(3), 0, true)
-    );
+    assert_eq!((kept.uses_left, kept.used, kept.approve), (Some(3), 0, true));
     assert_eq!(kept.labels.get("zone").map(String::as_str), Some("a"));
     // Neither lists nor watchers get what it is recognised by, nor logs the secret.
     assert!(shown.sha256.is_empty() && list(&house).await[0].sha256.is_empty());
@@ -130,23 +112,11 @@ async fn what_no_token_can_be_is_refused() {
     };
     let code = Code::InvalidArgument;
     refused(bad(|o| o.role = 0).await, code, &["role"]);
-    refused(
-        bad(|o| o.name = "x".repeat(999)).await,
-        code,
-        &["name", "999"],
-    );
-    refused(
-        bad(|o| o.labels[0].key.clear()).await,
-        code,
-        &["labels[0].key"],
-    );
+    refused(bad(|o| o.name = "x".repeat(999)).await, code, &["name", "999"]);
+    refused(bad(|o| o.labels[0].key.clear()).await, code, &["labels[0].key"]);
     let many = |o: &mut wire::CreateJoinTokenRequest| {
-        o.labels = (0..65)
-            .map(|n| wire::Label {
-                key: n.to_string(),
-                value: String::new(),
-            })
-            .collect();
+        o.labels =
+            (0..65).map(|n| wire::Label { key: n.to_string(), value: String::new() }).collect();
     };
     refused(bad(many).await, code, &["65", "64"]);
     assert_eq!(house.fake.view().join_tokens().count(), 0);
@@ -159,11 +129,7 @@ async fn tokens_are_removed_by_name_or_identifier_and_bounded_in_number() {
     assert_eq!(remove(&house, "rack 7").await.unwrap(), first.id);
     let second = create(&house, order()).await.unwrap().made.unwrap();
     assert_eq!(remove(&house, &second.id[..9]).await.unwrap(), second.id);
-    refused(
-        remove(&house, &second.id).await,
-        Code::NotFound,
-        &["there is no join token"],
-    );
+    refused(remove(&house, &second.id).await, Code::NotFound, &["there is no join token"]);
     for _ in 0..1024 {
         create(&house, order()).await.unwrap();
     }
@@ -188,22 +154,12 @@ async fn a_waiting_machine_is_let_in_with_the_labels_of_its_token() {
     let view = house.fake.view();
     let joined = view.node(id).unwrap();
     assert_eq!(joined.description.hostname, "n7");
-    assert_eq!(
-        joined.spec.labels.get("zone").map(String::as_str),
-        Some("a")
-    );
+    assert_eq!(joined.spec.labels.get("zone").map(String::as_str), Some("a"));
     assert_eq!(waiting(&house).await, ["n8"]);
     decide(&house, "n8", false).await.unwrap();
     assert!(waiting(&house).await.is_empty());
-    assert!(
-        stored(&house, &token).pending[0].rejected,
-        "it will be told"
-    );
-    refused(
-        decide(&house, "n8", true).await,
-        Code::NotFound,
-        &["no waiting node \"n8\""],
-    );
+    assert!(stored(&house, &token).pending[0].rejected, "it will be told");
+    refused(decide(&house, "n8", true).await, Code::NotFound, &["no waiting node \"n8\""]);
 }
 
 #[tokio::test]
@@ -212,9 +168,5 @@ async fn an_address_that_was_given_away_meanwhile_speaks_against_whoever_waits()
     let token = create(&house, order()).await.unwrap().made.unwrap().id;
     wait(&house, &token, 7);
     house.fake.write(vec![Change::create(node(7))]);
-    refused(
-        decide(&house, "n7", true).await,
-        Code::AlreadyExists,
-        &["192.0.2.7", "node n7"],
-    );
+    refused(decide(&house, "n7", true).await, Code::AlreadyExists, &["192.0.2.7", "node n7"]);
 }

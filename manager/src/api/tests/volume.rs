@@ -1,25 +1,15 @@
-use crate::api::tests::House;
-use crate::api::tests::house;
-use crate::api::tests::refused;
+use crate::api::tests::{House, house, refused};
 use crate::api::volume;
-use crate::fixture::TaskFixture;
-use crate::fixture::node;
-use crate::fixture::node_id;
-use crate::fixture::service;
-use crate::fixture::service_id;
-use crate::fixture::task;
+use crate::fixture::{TaskFixture, node, node_id, service, service_id, task};
 use crate::request_context::Scope;
 use std::collections::BTreeMap;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
-use weft_proto::VolumeId;
+use tonic::{Code, Request, Status};
 use weft_proto::command::Change;
 use weft_proto::object::*;
 use weft_proto::spec::*;
 use weft_proto::task_state::TaskState;
-use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
+use weft_proto::{VolumeId, wire};
 
 fn db() -> Service {
     let mut db = service(1, 1);
@@ -40,10 +30,7 @@ fn volume(name: &str) -> Volume {
     Volume {
         meta: Meta::default(),
         id: VolumeId::from_entropy(5),
-        spec: VolumeSpec {
-            name: name.to_owned(),
-            ..VolumeSpec::default()
-        },
+        spec: VolumeSpec { name: name.to_owned(), ..VolumeSpec::default() },
         slot: None,
         copies: BTreeMap::from([(node_id(2), VolumeCopy { slots })]),
     }
@@ -88,11 +75,7 @@ async fn a_volume_is_created_once_and_never_with_other_options() {
         Code::AlreadyExists,
         &["volume db already exists with another driver"],
     );
-    refused(
-        house.create_volume("a/b", "").await,
-        Code::InvalidArgument,
-        &["is a path"],
-    );
+    refused(house.create_volume("a/b", "").await, Code::InvalidArgument, &["is a path"]);
     let unnamed = house.create_volume("", "").await.unwrap();
     assert_ne!(unnamed, first);
 }
@@ -100,29 +83,18 @@ async fn a_volume_is_created_once_and_never_with_other_options() {
 #[tokio::test]
 async fn what_is_in_use_stays_and_says_who_uses_it() {
     let runs = task(1, &db()).on(&node(2)).state(TaskState::Running);
-    let house = house(vec![
-        node(1).into(),
-        node(2).into(),
-        db().into(),
-        runs.into(),
-        volume("db").into(),
-    ]);
+    let house =
+        house(vec![node(1).into(), node(2).into(), db().into(), runs.into(), volume("db").into()]);
     let parts = ["in use by service svc1", "weft volume rm --force db"];
-    refused(
-        house.remove_volume("db", false).await,
-        Code::FailedPrecondition,
-        &parts,
-    );
+    refused(house.remove_volume("db", false).await, Code::FailedPrecondition, &parts);
     refused(
         house.remove_volume("db", true).await,
         Code::FailedPrecondition,
         &["also with --force", "service svc1"],
     );
-    let listed = Control::list_volumes(
-        &house.control,
-        Request::new(wire::ListVolumesRequest::default()),
-    )
-    .await;
+    let listed =
+        Control::list_volumes(&house.control, Request::new(wire::ListVolumesRequest::default()))
+            .await;
     let listed = listed.unwrap().into_inner().volumes;
     assert_eq!(listed[0].hostnames, ["n2"]);
     assert_eq!(listed[0].users, ["service svc1"]);
@@ -132,40 +104,22 @@ async fn what_is_in_use_stays_and_says_who_uses_it() {
 async fn a_removed_volume_frees_its_name_and_its_node_deletes_the_data() {
     let mut away = node(2);
     away.status.state = NodeState::Down;
-    let house = house(vec![
-        node(1).into(),
-        away.into(),
-        db().into(),
-        volume("db").into(),
-    ]);
+    let house = house(vec![node(1).into(), away.into(), db().into(), volume("db").into()]);
     // Its service waits for a node that is gone for good.
     let removed = house.remove_volume("db", true).await.unwrap();
-    assert!(
-        removed.notes[0].contains("deleted when the node is back"),
-        "{:?}",
-        removed.notes
-    );
+    assert!(removed.notes[0].contains("deleted when the node is back"), "{:?}", removed.notes);
     let view = house.fake.store().view();
     assert_eq!(view.volumes().count(), 0);
     let removals = &view.node(node_id(2)).unwrap().volume_removals;
     assert_eq!(removals.values().collect::<Vec<_>>(), ["db"]);
-    refused(
-        house.remove_volume("db", false).await,
-        Code::NotFound,
-        &["there is no volume"],
-    );
+    refused(house.remove_volume("db", false).await, Code::NotFound, &["there is no volume"]);
 }
 
 #[tokio::test]
 async fn a_node_with_data_that_is_missed_is_removed_by_force_only() {
     let mut away = node(2);
     away.status.state = NodeState::Down;
-    let house = house(vec![
-        node(1).into(),
-        away.into(),
-        db().into(),
-        volume("db").into(),
-    ]);
+    let house = house(vec![node(1).into(), away.into(), db().into(), volume("db").into()]);
     let remove = |force| {
         let request = wire::RemoveNodeRequest {
             target: "n2".to_owned(),
@@ -185,18 +139,12 @@ async fn a_node_with_data_that_is_missed_is_removed_by_force_only() {
 async fn an_older_manager_would_lose_volumes_so_there_are_none() {
     let mut older = node(2);
     older.description.features.remove(&Feature::Volumes);
-    older.manager = Some(ManagerStatus {
-        raft_id: 2,
-        addr: "192.0.2.2:2377".parse().unwrap(),
-    });
+    older.manager = Some(ManagerStatus { raft_id: 2, addr: "192.0.2.2:2377".parse().unwrap() });
     let house = house(vec![node(1).into(), older.clone().into()]);
     refused(
         house.create_volume("db", "").await,
         Code::FailedPrecondition,
-        &[
-            "n2 runs release 0.1.0, which does not know volumes",
-            "upgrade it first",
-        ],
+        &["n2 runs release 0.1.0, which does not know volumes", "upgrade it first"],
     );
     let view = house.fake.store().view();
     let mut newer = Node::clone(view.node(older.id).unwrap());

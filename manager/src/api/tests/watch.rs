@@ -31,11 +31,7 @@ async fn change(events: &mut Events) -> wire::WatchChange {
 
 fn relabel(house: &House, label: &str) {
     let view = house.fake.view();
-    let mut network = view
-        .network(fixture::network_id(1))
-        .unwrap()
-        .as_ref()
-        .clone();
+    let mut network = view.network(fixture::network_id(1)).unwrap().as_ref().clone();
     let value = label.to_owned();
     network.spec.labels.insert("l".to_owned(), value);
     house.fake.write(vec![Change::update(network)]);
@@ -55,13 +51,7 @@ async fn a_watcher_sees_all_there_is_and_then_each_version_of_each_object_once()
         relabel(&house, label);
     }
     house.fake.write(vec![Change::remove(
-        house
-            .fake
-            .view()
-            .network(fixture::network_id(1))
-            .unwrap()
-            .as_ref()
-            .clone(),
+        house.fake.view().network(fixture::network_id(1)).unwrap().as_ref().clone(),
     )]);
     for (label, revision) in [("a", 2), ("b", 3), ("c", 4)] {
         let change = change(&mut events).await;
@@ -128,11 +118,7 @@ async fn secrets_stay_where_they_are() {
     }
     assert_eq!(told.len(), 2);
     let secrets = |cluster: &wire::Cluster| {
-        let texts = [
-            &cluster.root_key_pem,
-            &cluster.worker_token,
-            &cluster.manager_token,
-        ];
+        let texts = [&cluster.root_key_pem, &cluster.worker_token, &cluster.manager_token];
         texts.map(String::is_empty)
     };
     for cluster in &told {
@@ -151,10 +137,7 @@ fn cluster_of(object: wire::Object) -> Option<wire::Cluster> {
 
 #[tokio::test]
 async fn only_the_kinds_asked_for_are_told() {
-    let house = house(vec![
-        fixture::network(1).into(),
-        fixture::service(1, 1).into(),
-    ]);
+    let house = house(vec![fixture::network(1).into(), fixture::service(1, 1).into()]);
     let mut events = watch(&house, 0, &[wire::ObjectKind::Network]).await;
     let Event::Snapshot(snapshot) = next(&mut events).await else {
         panic!("no snapshot");
@@ -164,10 +147,7 @@ async fn only_the_kinds_asked_for_are_told() {
     relabel(&house, "a");
     let change = change(&mut events).await;
     assert_eq!((change.previous, change.revision), (1, 3));
-    let request = wire::WatchRequest {
-        kinds: vec![77],
-        ..wire::WatchRequest::default()
-    };
+    let request = wire::WatchRequest { kinds: vec![77], ..wire::WatchRequest::default() };
     let refusal = house.control.watch(Request::new(request)).await;
     refused(refusal.map(|_| ()), Code::InvalidArgument, &["kind 77"]);
 }
@@ -216,13 +196,7 @@ async fn who_waits_for_a_revision_hears_of_it_at_once_although_its_change_is_lef
             since_ms: 0,
         };
         let control = &house.control;
-        async move {
-            control
-                .watch(Request::new(request))
-                .await
-                .unwrap()
-                .into_inner()
-        }
+        async move { control.watch(Request::new(request)).await.unwrap().into_inner() }
     };
     let told = waiting(2).await.next().now_or_never();
     let told = told.unwrap().unwrap().unwrap().kind;
@@ -237,18 +211,9 @@ async fn who_asks_since_a_time_gets_the_changes_after_it_without_a_snapshot() {
     relabel(&house, "a");
     relabel(&house, "b");
     let since = |since_ms| {
-        let request = wire::WatchRequest {
-            since_ms,
-            ..wire::WatchRequest::default()
-        };
+        let request = wire::WatchRequest { since_ms, ..wire::WatchRequest::default() };
         let control = &house.control;
-        async move {
-            control
-                .watch(Request::new(request))
-                .await
-                .unwrap()
-                .into_inner()
-        }
+        async move { control.watch(Request::new(request)).await.unwrap().into_inner() }
     };
     let mut all = since(1_500).await;
     let first = change(&mut all).await;
@@ -325,9 +290,5 @@ async fn the_hash_of_a_state_names_its_revision_and_its_manager() {
     relabel(&house, "a");
     let second = hash(2).await.unwrap().into_inner();
     assert_ne!(first.sha256, second.sha256);
-    refused(
-        hash(9).await,
-        Code::Unavailable,
-        &["revision 2", "reached 9"],
-    );
+    refused(hash(9).await, Code::Unavailable, &["revision 2", "reached 9"]);
 }

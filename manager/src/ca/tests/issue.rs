@@ -1,24 +1,12 @@
-use crate::ca::tests::House;
-use crate::ca::tests::csr;
-use crate::ca::tests::house;
-use crate::ca::tests::now;
-use crate::ca::tests::refused;
+use crate::ca::tests::{House, csr, house, now, refused};
 use crate::fixture::network;
 use std::time::Duration;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tonic::Code;
-use weft_pki::CertificateChain;
-use weft_pki::Credentials;
-use weft_pki::JoinToken;
-use weft_pki::PrivateKey;
-use weft_pki::RootCert;
-use weft_pki::TokenSecret;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use weft_pki::{CertificateChain, Credentials, JoinToken, PrivateKey, RootCert, TokenSecret};
 use weft_proto::command::Change;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::wire;
+use weft_proto::object::{Node, NodeState};
+use weft_proto::{NodeId, Role, wire};
 
 fn node_of(house: &House, answer: &wire::IssueResponse) -> Node {
     let id: NodeId = answer.node_id.parse().unwrap();
@@ -89,11 +77,7 @@ async fn a_machine_of_an_older_release_joins_only_where_it_can_read_what_is_in_u
     let mut named = network(1);
     named.spec.name = crate::fixture::name("shop_net");
     house.fake.write(vec![Change::create(named)]);
-    refused(
-        old(4, Role::Worker).await,
-        Code::FailedPrecondition,
-        &["names with capitals"],
-    );
+    refused(old(4, Role::Worker).await, Code::FailedPrecondition, &["names with capitals"]);
     house.join(4, Role::Manager).await;
 }
 
@@ -104,9 +88,7 @@ async fn two_managers_that_admit_at_one_moment_give_different_numbers() {
     cluster.next_raft_id = 9;
     let mut rival = crate::fixture::node(7);
     rival.number = 2.try_into().unwrap();
-    house
-        .fake
-        .rival(vec![Change::update(cluster), Change::create(rival)]);
+    house.fake.rival(vec![Change::update(cluster), Change::create(rival)]);
     let answer = house.join(2, Role::Manager).await;
     assert_eq!(answer.raft_id, 9);
     assert_eq!(node_of(&house, &answer).number.get(), 3);
@@ -131,11 +113,7 @@ async fn a_token_that_is_none_is_called_what_it_is() {
     };
     let half = &good[..good.len() / 2];
     refused(issue(half).await, Code::InvalidArgument, &["cut off"]);
-    refused(
-        issue("").await,
-        Code::InvalidArgument,
-        &["not a join token"],
-    );
+    refused(issue("").await, Code::InvalidArgument, &["not a join token"]);
     let swapped = good.replace("_w_", "_m_");
     refused(issue(&swapped).await, Code::InvalidArgument, &["checksum"]);
     assert_eq!(house.fake.proposals(), 0);
@@ -187,11 +165,7 @@ async fn a_token_that_is_rotated_meanwhile_does_not_admit() {
     let fresh = JoinToken::new(Role::Manager, stored.cluster(), stored.root(), secret);
     cluster.manager_token = (&fresh.reveal()).into();
     house.fake.rival(vec![Change::update(cluster)]);
-    refused(
-        house.issue(request).await,
-        Code::PermissionDenied,
-        &["rotated"],
-    );
+    refused(house.issue(request).await, Code::PermissionDenied, &["rotated"]);
     assert_eq!(house.fake.view().nodes().count(), 1);
 }
 
@@ -207,23 +181,11 @@ async fn addresses_that_no_node_can_have_are_refused() {
     };
     let good = "192.0.2.2:2377";
     let bad = Code::InvalidArgument;
-    for data in [
-        "",
-        "here",
-        "192.0.2.2:1",
-        "0.0.0.0",
-        "::",
-        "224.0.0.1",
-        "fe80::1",
-    ] {
+    for data in ["", "here", "192.0.2.2:1", "0.0.0.0", "::", "224.0.0.1", "fe80::1"] {
         refused(issue(data, good).await, bad, &["--data-path-addr"]);
     }
     for advertise in ["", "192.0.2.2", "0.0.0.0:2377", "192.0.2.2:0"] {
-        refused(
-            issue("192.0.2.2", advertise).await,
-            bad,
-            &["--advertise-addr"],
-        );
+        refused(issue("192.0.2.2", advertise).await, bad, &["--advertise-addr"]);
     }
     refused(issue("10.0.1.9", good).await, bad, &["network net1"]);
     refused(issue("10.255.1.9", good).await, bad, &["ingress pool"]);
@@ -240,22 +202,14 @@ async fn an_address_of_a_living_node_is_refused_with_its_name() {
         set_state(&house, &other, state);
         let taken = house.issue(request.clone()).await;
         let state = state.to_string();
-        refused(
-            taken,
-            Code::AlreadyExists,
-            &["192.0.2.2", "node n2", &state],
-        );
+        refused(taken, Code::AlreadyExists, &["192.0.2.2", "node n2", &state]);
     }
     set_state(&house, &other, NodeState::Down);
     assert!(house.issue(request).await.is_ok());
 
     let mut request = house.request(4, Role::Manager);
     request.advertise_addr = "192.0.2.1:2377".to_owned();
-    refused(
-        house.issue(request).await,
-        Code::AlreadyExists,
-        &["node n1"],
-    );
+    refused(house.issue(request).await, Code::AlreadyExists, &["node n1"]);
 }
 
 #[tokio::test]
@@ -277,24 +231,12 @@ async fn a_request_without_its_parts_is_refused() {
     let house = house();
     let mut request = house.request(2, Role::Worker);
     request.csr_der = b"hello".to_vec();
-    refused(
-        house.issue(request).await,
-        Code::InvalidArgument,
-        &["damaged or not signed"],
-    );
+    refused(house.issue(request).await, Code::InvalidArgument, &["damaged or not signed"]);
     let mut request = house.request(2, Role::Worker);
     request.description = None;
-    refused(
-        house.issue(request).await,
-        Code::InvalidArgument,
-        &["description"],
-    );
+    refused(house.issue(request).await, Code::InvalidArgument, &["description"]);
     let mut request = house.request(2, Role::Worker);
     request.description.as_mut().unwrap().hostname.clear();
-    refused(
-        house.issue(request).await,
-        Code::InvalidArgument,
-        &["host name"],
-    );
+    refused(house.issue(request).await, Code::InvalidArgument, &["host name"]);
     assert_eq!(house.fake.proposals(), 0);
 }

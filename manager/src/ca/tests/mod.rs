@@ -8,29 +8,18 @@ mod reattest;
 mod renew;
 mod tokens;
 
-use crate::ca::BootstrapParams;
-use crate::ca::BootstrappedCluster;
-use crate::ca::CaService;
-use crate::ca::bootstrap;
+use crate::ca::{BootstrapParams, BootstrappedCluster, CaService, bootstrap};
 use crate::fixture;
 use crate::propose::fake::FakeProposer;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
-use weft_pki::PrivateKey;
-use weft_pki::certificate_request;
-use weft_proto::Role;
-use weft_proto::defaults;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tonic::{Code, Request, Status};
+use weft_pki::{PrivateKey, certificate_request};
 use weft_proto::object::Cluster;
 use weft_proto::time::Clock;
-use weft_proto::wire;
 use weft_proto::wire::ca_server::Ca;
+use weft_proto::{Role, defaults, wire};
 
 #[derive(Debug)]
 struct Stopped(SystemTime);

@@ -1,10 +1,5 @@
-use crate::ca::AddressError;
-use crate::ca::BootstrapError;
-use crate::ca::bootstrap;
-use crate::ca::tests::found;
-use crate::ca::tests::house_of;
-use crate::ca::tests::now;
-use crate::ca::tests::params;
+use crate::ca::tests::{found, house_of, now, params};
+use crate::ca::{AddressError, BootstrapError, bootstrap};
 use weft_pki::JoinToken;
 use weft_proto::Role;
 use weft_proto::object::NodeState;
@@ -32,10 +27,9 @@ fn the_tokens_of_a_new_cluster_are_for_their_roles_and_pin_its_root() {
     let founded = found(now());
     let root = founded.credentials.root().digest();
     let cluster = house_of(founded.changes, now()).cluster();
-    for (text, role) in [
-        (cluster.worker_token, Role::Worker),
-        (cluster.manager_token, Role::Manager),
-    ] {
+    for (text, role) in
+        [(cluster.worker_token, Role::Worker), (cluster.manager_token, Role::Manager)]
+    {
         let token = JoinToken::parse(text.expose()).unwrap();
         assert_eq!((token.role(), token.root()), (role, root));
         assert_eq!(token.cluster(), cluster.id);
@@ -45,10 +39,7 @@ fn the_tokens_of_a_new_cluster_are_for_their_roles_and_pin_its_root() {
 #[test]
 fn a_founding_shows_no_secret_in_debug() {
     let shown = format!("{:?}", found(now()));
-    assert!(
-        !shown.contains("WFTKN") && !shown.contains("PRIVATE"),
-        "{shown}"
-    );
+    assert!(!shown.contains("WFTKN") && !shown.contains("PRIVATE"), "{shown}");
 }
 
 #[test]
@@ -63,10 +54,7 @@ fn a_founder_needs_an_address_that_others_can_reach() {
         Err(BootstrapError::Address(error)) => error,
         other => panic!("{other:?}"),
     };
-    assert!(matches!(
-        error(unspecified),
-        AddressError::Unreachable { .. }
-    ));
+    assert!(matches!(error(unspecified), AddressError::Unreachable { .. }));
     assert!(matches!(error(portless), AddressError::NoPort { .. }));
     assert!(matches!(error(ingress), AddressError::InIngress { .. }));
 }

@@ -2,37 +2,23 @@
 //! denied.
 
 use crate::authz::AuthorizeLayer;
-use crate::ca::tests::csr;
-use crate::ca::tests::found;
-use crate::ca::tests::house_of;
-use crate::ca::tests::refused;
+use crate::ca::tests::{csr, found, house_of, refused};
 use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tonic::Code;
-use weft_pki::CertificateChain;
-use weft_pki::Credentials;
-use weft_pki::Expect;
-use weft_pki::JoinToken;
-use weft_pki::LiveCredentials;
-use weft_pki::PrivateKey;
-use weft_pki::RootCert;
-use weft_pki::RootDigest;
-use weft_pki::channel;
-use weft_pki::connect_error;
-use weft_pki::enrol_channel;
-use weft_pki::serve_incoming;
-use weft_pki::server;
-use weft_proto::Role;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
-use weft_proto::wire;
+use weft_pki::{
+    CertificateChain, Credentials, Expect, JoinToken, LiveCredentials, PrivateKey, RootCert,
+    RootDigest, channel, connect_error, enrol_channel, serve_incoming, server,
+};
+use weft_proto::time::{Clock, SystemClock};
 use weft_proto::wire::ca_client::CaClient;
 use weft_proto::wire::ca_server::CaServer;
 use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::peer_client::PeerClient;
+use weft_proto::{Role, wire};
 
 /// A manager that listens until the set is dropped, its root, and a good request of a worker.
 struct Manager {
@@ -56,19 +42,11 @@ async fn manager() -> Manager {
     let addr = listener.local_addr().unwrap();
     let incoming = serve_incoming(listener, live, pending());
     let router = server()
-        .layer(AuthorizeLayer::tls(
-            Arc::new(crate::store::Store::default()),
-        ))
+        .layer(AuthorizeLayer::tls(Arc::new(crate::store::Store::default())))
         .add_service(CaServer::new(house.ca));
     let mut serving = JoinSet::new();
     serving.spawn(async move { router.serve_with_incoming(incoming).await.unwrap() });
-    Manager {
-        addr,
-        root,
-        request,
-        key,
-        _serving: serving,
-    }
+    Manager { addr, root, request, key, _serving: serving }
 }
 
 #[tokio::test]
@@ -81,9 +59,8 @@ async fn a_machine_joins_renews_and_may_do_nothing_else() {
 
     let early = CaClient::new(outside.clone()).renew(renewal.clone()).await;
     refused(early, Code::Unauthenticated, &["needs a certificate"]);
-    let curious = ControlClient::new(outside.clone())
-        .list_nodes(wire::ListNodesRequest::default())
-        .await;
+    let curious =
+        ControlClient::new(outside.clone()).list_nodes(wire::ListNodesRequest::default()).await;
     refused(curious, Code::Unauthenticated, &["ListNodes"]);
 
     let joined = CaClient::new(outside).issue(manager.request.clone()).await;
@@ -98,9 +75,8 @@ async fn a_machine_joins_renews_and_may_do_nothing_else() {
     let again = Credentials::new(manager.key, chain, manager.root).unwrap();
     assert_eq!(again.identity().node.to_string(), joined.node_id);
 
-    let nodes = ControlClient::new(inside.clone())
-        .list_nodes(wire::ListNodesRequest::default())
-        .await;
+    let nodes =
+        ControlClient::new(inside.clone()).list_nodes(wire::ListNodesRequest::default()).await;
     refused(nodes, Code::PermissionDenied, &["a worker", "on a manager"]);
     let command = wire::ProposeRequest::default();
     let proposed = PeerClient::new(inside).propose(command).await;
@@ -111,9 +87,6 @@ async fn a_machine_joins_renews_and_may_do_nothing_else() {
 async fn a_machine_with_the_token_of_another_root_sends_it_to_nobody() {
     let manager = manager().await;
     let elsewhere = enrol_channel(manager.addr, RootDigest::from_bytes([7; 32]));
-    let status = CaClient::new(elsewhere)
-        .issue(manager.request)
-        .await
-        .unwrap_err();
+    let status = CaClient::new(elsewhere).issue(manager.request).await.unwrap_err();
     assert!(connect_error(&status).is_some(), "{status:?}");
 }

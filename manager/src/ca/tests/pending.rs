@@ -1,28 +1,15 @@
 //! Tests nodes that wait for approval.
 
-use crate::ca::accept;
-use crate::ca::reject;
-use crate::ca::tests::House;
-use crate::ca::tests::csr;
-use crate::ca::tests::house;
-use crate::ca::tests::now;
-use crate::ca::tests::refused;
-use crate::ca::tests::tokens::make;
-use crate::ca::tests::tokens::request;
-use crate::ca::tests::tokens::stored;
+use crate::ca::tests::tokens::{make, request, stored};
+use crate::ca::tests::{House, csr, house, now, refused};
+use crate::ca::{accept, reject};
 use std::time::Duration;
 use tonic::Code;
-use weft_pki::CertificateChain;
-use weft_pki::Credentials;
-use weft_pki::PrivateKey;
-use weft_pki::RootCert;
-use weft_proto::NodeId;
-use weft_proto::Role;
+use weft_pki::{CertificateChain, Credentials, PrivateKey, RootCert};
 use weft_proto::command::Change;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
+use weft_proto::object::{Node, NodeState};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{NodeId, Role, wire};
 
 fn approving(house: &House, role: Role) -> String {
     make(house, role, |token| token.approve = true)
@@ -57,9 +44,7 @@ async fn who_waits_gets_no_certificate_until_a_person_lets_it_in() {
 
     accept_first(&house, &token);
     // The token may be gone by then: the node is identified by its key.
-    house
-        .fake
-        .write(vec![Change::remove(stored(&house, &token))]);
+    house.fake.write(vec![Change::remove(stored(&house, &token))]);
     let joined = house.issue(asks.clone()).await.unwrap();
     assert_eq!(joined.node_id, waits.node_id);
     assert!(!joined.waits && joined.role() == wire::NodeRole::Manager);
@@ -74,11 +59,7 @@ async fn who_waits_gets_no_certificate_until_a_person_lets_it_in() {
     let mut node = Node::clone(house.fake.view().node(id).unwrap());
     node.status.state = NodeState::Ready;
     house.fake.write(vec![Change::update(node)]);
-    refused(
-        house.issue(asks).await,
-        Code::PermissionDenied,
-        &["not valid"],
-    );
+    refused(house.issue(asks).await, Code::PermissionDenied, &["not valid"]);
 }
 
 #[tokio::test]
@@ -130,13 +111,7 @@ async fn so_many_wait_and_no_more_and_those_of_yesterday_are_forgotten() {
         pending.asked = yesterday;
     }
     house.fake.write(vec![Change::update(kept)]);
-    assert!(
-        house
-            .issue(request(&house, 71, &token))
-            .await
-            .unwrap()
-            .waits
-    );
+    assert!(house.issue(request(&house, 71, &token)).await.unwrap().waits);
     assert_eq!(stored(&house, &token).pending.len(), 1);
 }
 
@@ -150,11 +125,7 @@ async fn an_accepted_node_that_was_removed_before_it_came_is_told_so() {
     let id = waits.node_id.parse().unwrap();
     let node = Node::clone(house.fake.view().node(id).unwrap());
     house.fake.write(vec![Change::remove(node)]);
-    refused(
-        house.issue(asks).await,
-        Code::PermissionDenied,
-        &["was rejected"],
-    );
+    refused(house.issue(asks).await, Code::PermissionDenied, &["was rejected"]);
 }
 
 #[tokio::test]

@@ -1,18 +1,9 @@
-use crate::ca::tests::House;
-use crate::ca::tests::csr;
-use crate::ca::tests::house;
-use crate::ca::tests::now;
-use crate::ca::tests::refused;
+use crate::ca::tests::{House, csr, house, now, refused};
 use tonic::Code;
-use weft_pki::CertificateChain;
-use weft_pki::Credentials;
-use weft_pki::PrivateKey;
-use weft_pki::TrustBundle;
-use weft_pki::rotation;
-use weft_proto::Role;
+use weft_pki::{CertificateChain, Credentials, PrivateKey, TrustBundle, rotation};
 use weft_proto::command::Change;
 use weft_proto::object::Node;
-use weft_proto::wire;
+use weft_proto::{Role, wire};
 
 /// A worker that joined, with its credentials.
 async fn joined(house: &House) -> Credentials {
@@ -69,21 +60,13 @@ async fn neither_the_wrong_token_nor_a_strangers_key_nor_a_removed_node_is_let_i
 
     let (_, mut forged) = again(&house, &was, Role::Worker);
     forged.csr_der = csr(&PrivateKey::generate().unwrap());
-    refused(
-        house.issue(forged).await,
-        Code::PermissionDenied,
-        &["could not prove its identity"],
-    );
+    refused(house.issue(forged).await, Code::PermissionDenied, &["could not prove its identity"]);
 
     let object = Node::clone(house.fake.view().node(was.identity().node).unwrap());
     house.fake.write(vec![Change::remove(object)]);
     let (_, request) = again(&house, &was, Role::Worker);
     let answer = house.issue(request).await;
-    refused(
-        answer,
-        Code::PermissionDenied,
-        &["removed", "leave --force"],
-    );
+    refused(answer, Code::PermissionDenied, &["removed", "leave --force"]);
 }
 
 #[tokio::test]
@@ -95,10 +78,9 @@ async fn what_is_issued_follows_the_change_of_the_root() {
     let issuing = rotation::step(&spreading, &[]).unwrap();
     let done = rotation::step(&issuing, &[]).unwrap();
     let old_token = house.token(Role::Worker);
-    for (n, (cluster, issuer)) in (3..).zip([
-        (&spreading, was.issuer()),
-        (&issuing, new.cert().digest().into()),
-    ]) {
+    for (n, (cluster, issuer)) in
+        (3..).zip([(&spreading, was.issuer()), (&issuing, new.cert().digest().into())])
+    {
         write(&house, cluster);
         let key = PrivateKey::generate().unwrap();
         let mut request = house.request(n, Role::Worker);
@@ -112,11 +94,7 @@ async fn what_is_issued_follows_the_change_of_the_root() {
     let mut stale = house.request(9, Role::Worker);
     stale.token = old_token;
     let answer = house.issue(stale).await;
-    refused(
-        answer,
-        Code::PermissionDenied,
-        &["not valid", "join-token worker"],
-    );
+    refused(answer, Code::PermissionDenied, &["not valid", "join-token worker"]);
     house.join(9, Role::Worker).await;
 }
 

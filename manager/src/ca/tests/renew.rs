@@ -1,20 +1,10 @@
-use crate::ca::tests::House;
-use crate::ca::tests::csr;
-use crate::ca::tests::house;
-use crate::ca::tests::refused;
-use tonic::Code;
-use tonic::Request;
-use tonic::Status;
-use weft_pki::CertificateChain;
-use weft_pki::NodeIdentity;
-use weft_pki::PeerIdentity;
-use weft_pki::PrivateKey;
-use weft_proto::ClusterId;
-use weft_proto::Role;
+use crate::ca::tests::{House, csr, house, refused};
+use tonic::{Code, Request, Status};
+use weft_pki::{CertificateChain, NodeIdentity, PeerIdentity, PrivateKey};
 use weft_proto::command::Change;
 use weft_proto::object::Node;
-use weft_proto::wire;
 use weft_proto::wire::ca_server::Ca;
+use weft_proto::{ClusterId, Role, wire};
 
 async fn renew(
     house: &House,
@@ -23,12 +13,7 @@ async fn renew(
 ) -> Result<wire::RenewResponse, Status> {
     let mut request = Request::new(wire::RenewRequest { csr_der });
     let remote = "192.0.2.2:40000".parse().unwrap();
-    request.extensions_mut().insert(PeerIdentity {
-        node,
-        user: None,
-        remote,
-        revoked: false,
-    });
+    request.extensions_mut().insert(PeerIdentity { node, user: None, remote, revoked: false });
     Ok(house.ca.renew(request).await?.into_inner())
 }
 
@@ -65,10 +50,7 @@ async fn a_node_renews_its_own_certificate_without_writing_anything() {
 async fn the_new_certificate_has_the_role_that_the_node_has_now() {
     let house = house();
     let worker = joined(&house).await;
-    let claims_more = NodeIdentity {
-        role: Role::Manager,
-        ..worker
-    };
+    let claims_more = NodeIdentity { role: Role::Manager, ..worker };
     let answer = renew(&house, Some(claims_more), fresh_csr()).await.unwrap();
     assert_eq!(holder(answer), worker);
 }
@@ -92,16 +74,9 @@ async fn nobody_renews_without_an_identity_of_this_cluster() {
     let node = joined(&house).await;
     let anonymous = renew(&house, None, fresh_csr()).await;
     refused(anonymous, Code::Unauthenticated, &["join again"]);
-    let stranger = NodeIdentity {
-        cluster: ClusterId::from_entropy(5),
-        ..node
-    };
+    let stranger = NodeIdentity { cluster: ClusterId::from_entropy(5), ..node };
     let stranger = renew(&house, Some(stranger), fresh_csr()).await;
-    refused(
-        stranger,
-        Code::PermissionDenied,
-        &["not a member of cluster"],
-    );
+    refused(stranger, Code::PermissionDenied, &["not a member of cluster"]);
     let garbage = renew(&house, Some(node), vec![0; 9]).await;
     refused(garbage, Code::InvalidArgument, &["damaged"]);
 }

@@ -1,22 +1,15 @@
 //! Tests tokens with limits, and invalid ones.
 
-use crate::ca::admit::admit;
-use crate::ca::admit::check_token;
-use crate::ca::tests::House;
-use crate::ca::tests::house;
-use crate::ca::tests::now;
-use crate::ca::tests::refused;
+use crate::ca::admit::{admit, check_token};
+use crate::ca::tests::{House, house, now, refused};
 use std::time::Duration;
 use tonic::Code;
-use weft_pki::JoinToken;
-use weft_pki::TokenSecret;
-use weft_proto::Role;
+use weft_pki::{JoinToken, TokenSecret};
 use weft_proto::command::Change;
-use weft_proto::object::IssuedToken;
-use weft_proto::object::Meta;
+use weft_proto::object::{IssuedToken, Meta};
 use weft_proto::spec::Labels;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{Role, wire};
 
 /// Creates a token and returns its text; `change` sets its limits.
 pub(super) fn make(house: &House, role: Role, change: impl FnOnce(&mut IssuedToken)) -> String {
@@ -48,10 +41,7 @@ pub(super) fn stored(house: &House, token: &str) -> IssuedToken {
 
 pub(super) fn request(house: &House, n: u16, token: &str) -> wire::IssueRequest {
     let role = JoinToken::parse(token).unwrap().role();
-    wire::IssueRequest {
-        token: token.to_owned(),
-        ..house.request(n, role)
-    }
+    wire::IssueRequest { token: token.to_owned(), ..house.request(n, role) }
 }
 
 fn later(after: Duration) -> Timestamp {
@@ -68,11 +58,7 @@ async fn a_use_is_taken_with_the_enrolment_and_the_last_one_is_the_last() {
     let kept = stored(&house, &token);
     assert_eq!((kept.uses_left, kept.used), (Some(0), 2));
     let third = house.issue(request(&house, 4, &token)).await;
-    refused(
-        third,
-        Code::PermissionDenied,
-        &["used up", "2 nodes joined"],
-    );
+    refused(third, Code::PermissionDenied, &["used up", "2 nodes joined"]);
     assert_eq!(house.fake.view().nodes().count(), 3);
 }
 
@@ -110,15 +96,11 @@ async fn an_expired_or_removed_token_admits_nobody() {
     let hour = Duration::from_secs(3600);
     let good = make(&house, Role::Worker, |t| t.expires = Some(later(hour)));
     assert!(house.issue(request(&house, 2, &good)).await.is_ok());
-    let ends_now = make(&house, Role::Worker, |t| {
-        t.expires = Some(later(Duration::ZERO))
-    });
+    let ends_now = make(&house, Role::Worker, |t| t.expires = Some(later(Duration::ZERO)));
     let expired = house.issue(request(&house, 3, &ends_now)).await;
     refused(expired, Code::PermissionDenied, &["expired", "create"]);
     // Removed between the decision and the proposal.
-    house
-        .fake
-        .rival(vec![Change::remove(stored(&house, &good))]);
+    house.fake.rival(vec![Change::remove(stored(&house, &good))]);
     let removed = house.issue(request(&house, 4, &good)).await;
     refused(removed, Code::PermissionDenied, &["not valid"]);
     assert_eq!(house.fake.view().nodes().count(), 2);
@@ -135,11 +117,7 @@ async fn a_standing_token_that_is_rotated_meanwhile_admits_no_worker() {
     let fresh = JoinToken::new(Role::Worker, other.cluster(), other.root(), fresh);
     cluster.worker_token = (&fresh.reveal()).into();
     house.fake.rival(vec![Change::update(cluster)]);
-    refused(
-        house.issue(request).await,
-        Code::PermissionDenied,
-        &["rotated"],
-    );
+    refused(house.issue(request).await, Code::PermissionDenied, &["rotated"]);
     assert_eq!(house.fake.view().nodes().count(), 1);
 }
 
@@ -156,12 +134,8 @@ async fn a_node_gets_the_labels_and_the_role_of_its_token_and_no_others() {
     assert_eq!(node.spec.labels, stored(&house, &token).labels);
     // The worker's secret in a manager token, with a valid checksum.
     let token = JoinToken::parse(&token).unwrap();
-    let forged = JoinToken::new(
-        Role::Manager,
-        token.cluster(),
-        token.root(),
-        token.secret().clone(),
-    );
+    let forged =
+        JoinToken::new(Role::Manager, token.cluster(), token.root(), token.secret().clone());
     let forged = house.issue(request(&house, 3, &forged.reveal())).await;
     refused(forged, Code::PermissionDenied, &["not valid"]);
 }
@@ -190,15 +164,11 @@ fn of_a_million_bad_tokens_none_is_accepted() {
     let (house, mut dice) = (house(), Dice(0x5eed));
     let cluster = house.cluster();
     let ended = [
-        make(&house, Role::Worker, |t| {
-            t.expires = Some(later(Duration::ZERO))
-        }),
+        make(&house, Role::Worker, |t| t.expires = Some(later(Duration::ZERO))),
         make(&house, Role::Manager, |t| t.uses_left = Some(0)),
     ];
     let removed = make(&house, Role::Worker, |_| {});
-    house
-        .fake
-        .write(vec![Change::remove(stored(&house, &removed))]);
+    house.fake.write(vec![Change::remove(stored(&house, &removed))]);
     let good = [
         cluster.worker_token.expose().to_owned(),
         cluster.manager_token.expose().to_owned(),
@@ -210,10 +180,7 @@ fn of_a_million_bad_tokens_none_is_accepted() {
     for text in &good {
         let token = JoinToken::parse(text).unwrap();
         let admitted = admit(&state, &cluster, &token, at);
-        assert!(
-            admitted.is_ok(),
-            "the tokens that are changed are good ones"
-        );
+        assert!(admitted.is_ok(), "the tokens that are changed are good ones");
     }
     let [workers, managers] =
         [&good[0], &good[1]].map(|standing| JoinToken::parse(standing).unwrap());
@@ -257,22 +224,12 @@ fn of_a_million_bad_tokens_none_is_accepted() {
                 let secret = TokenSecret::from_bytes(&secret).unwrap();
                 admits(&JoinToken::new(token.role(), parts.0, parts.1, secret))
             }
-            3 => admits(&JoinToken::new(
-                other_role,
-                parts.0,
-                parts.1,
-                parts.2.clone(),
-            )),
+            3 => admits(&JoinToken::new(other_role, parts.0, parts.1, parts.2.clone())),
             4 => {
                 let mut root = *token.root().as_bytes();
                 root[dice.below(32)] ^= 1 << dice.below(8);
                 let root = weft_pki::RootDigest::from_bytes(root);
-                admits(&JoinToken::new(
-                    token.role(),
-                    parts.0,
-                    root,
-                    parts.2.clone(),
-                ))
+                admits(&JoinToken::new(token.role(), parts.0, root, parts.2.clone()))
             }
             _ => match dice.below(3) {
                 0 => admits(&ended[0]),

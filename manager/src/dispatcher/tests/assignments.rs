@@ -1,25 +1,18 @@
 //! Tests which assignments a node receives.
 
-use crate::dispatcher::assignments_for;
-use crate::dispatcher::diff;
+use crate::dispatcher::{assignments_for, diff};
 use crate::fixture::*;
 use crate::store::State;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use weft_proto::NodeId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::EndpointRecord;
-use weft_proto::assignment::PublishedRecord;
-use weft_proto::assignment::ServiceRecord;
+use weft_proto::assignment::{
+    Assignment, AssignmentKey, EndpointRecord, PublishedRecord, ServiceRecord,
+};
 use weft_proto::object::*;
-use weft_proto::spec::NetworkRef;
-use weft_proto::spec::Port;
-use weft_proto::spec::Protocol;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::spec::{NetworkRef, Port, Protocol};
+use weft_proto::task_state::{DesiredState, TaskState};
 
 /// A service on networks, with an alias, a virtual address on each, and port 8080 published.
 fn service_on(n: u8, networks: &[u8]) -> Service {
@@ -27,11 +20,7 @@ fn service_on(n: u8, networks: &[u8]) -> Service {
     for network in networks {
         let id = network_id(u128::from(*network));
         let aliases = vec![dns_name(&format!("alias{n}"))];
-        service.spec.task.networks.push(NetworkRef {
-            id,
-            aliases,
-            address: None,
-        });
+        service.spec.task.networks.push(NetworkRef { id, aliases, address: None });
         let vip = IpAddr::V4(Ipv4Addr::new(10, 0, *network, 100 + n));
         service.vips.insert(id, vip);
     }
@@ -46,9 +35,7 @@ fn service_on(n: u8, networks: &[u8]) -> Service {
 
 /// A task that runs, with an address on each network of its service.
 fn running(n: u8, service: &Service, node: &Node) -> Task {
-    let mut task = task(u128::from(n), service)
-        .on(node)
-        .state(TaskState::Running);
+    let mut task = task(u128::from(n), service).on(node).state(TaskState::Running);
     for reference in &service.spec.task.networks {
         let (&network, vip) = service.vips.get_key_value(&reference.id).unwrap();
         let IpAddr::V4(vip) = vip else { unreachable!() };
@@ -65,11 +52,8 @@ fn running(n: u8, service: &Service, node: &Node) -> Task {
 fn world() -> Vec<Object> {
     let (n1, n2, n3) = (node(1), node(2), node(3));
     let (one, two) = (service_on(1, &[1]), service_on(2, &[2]));
-    let (t1, t2, t3) = (
-        running(11, &one, &n1),
-        running(12, &one, &n2).slot(2),
-        running(13, &two, &n2),
-    );
+    let (t1, t2, t3) =
+        (running(11, &one, &n1), running(12, &one, &n2).slot(2), running(13, &two, &n2));
     let networks = [network(1), network(2)].map(Object::from);
     let nodes = [n1, n2, n3].map(Object::from);
     let services = [one, two].map(Object::from);
@@ -111,10 +95,8 @@ fn published(state: &State, port: u16) -> PublishedRecord {
     }
 }
 
-const MESH: [AssignmentKey; 2] = [
-    AssignmentKey::Published(Protocol::Tcp, 8081),
-    AssignmentKey::Published(Protocol::Tcp, 8082),
-];
+const MESH: [AssignmentKey; 2] =
+    [AssignmentKey::Published(Protocol::Tcp, 8081), AssignmentKey::Published(Protocol::Tcp, 8082)];
 
 /// All nodes, and that each of them routes HTTP requests.
 fn peers() -> impl Iterator<Item = AssignmentKey> {
@@ -160,16 +142,8 @@ fn a_task_on_its_way_out_keeps_its_networks_until_it_has_ended() {
     let mut expected = vec![AssignmentKey::Task(task_id(11))];
     expected.extend(MESH);
     expected.extend(peers());
-    assert_eq!(
-        keys(&ended, 1),
-        expected,
-        "the record stays, the network goes"
-    );
-    assert_eq!(
-        endpoint(&ended, 2, 11),
-        None,
-        "nor is it an endpoint elsewhere"
-    );
+    assert_eq!(keys(&ended, 1), expected, "the record stays, the network goes");
+    assert_eq!(endpoint(&ended, 2, 11), None, "nor is it an endpoint elsewhere");
 }
 
 #[test]
@@ -220,15 +194,8 @@ fn only_a_task_that_runs_and_shall_run_on_a_node_in_reach_takes_connections() {
     for (n, broken) in breaks.into_iter().enumerate() {
         let state = world_with(broken);
         let seen = endpoint(&state, 1, 12).unwrap();
-        assert!(
-            !seen.ready,
-            "case {n}: it is an endpoint still, but not ready"
-        );
-        assert_eq!(
-            published(&state, 8081).backends,
-            [],
-            "case {n}: the port stays"
-        );
+        assert!(!seen.ready, "case {n}: it is an endpoint still, but not ready");
+        assert_eq!(published(&state, 8081).backends, [], "case {n}: the port stays");
     }
 }
 
@@ -236,24 +203,17 @@ fn only_a_task_that_runs_and_shall_run_on_a_node_in_reach_takes_connections() {
 fn a_published_port_leads_to_the_tasks_that_take_connections() {
     let record = published(&state(world()), 8081);
     assert_eq!(record.service_name, name("svc1"));
-    let backends: Vec<_> = record
-        .backends
-        .iter()
-        .map(|b| (b.task, b.addr.to_string(), b.port))
-        .collect();
-    let expected = [
-        (task_id(11), "10.255.1.11".to_owned(), 80),
-        (task_id(12), "10.255.1.12".to_owned(), 80),
-    ];
+    let backends: Vec<_> =
+        record.backends.iter().map(|b| (b.task, b.addr.to_string(), b.port)).collect();
+    let expected =
+        [(task_id(11), "10.255.1.11".to_owned(), 80), (task_id(12), "10.255.1.12".to_owned(), 80)];
     assert_eq!(backends, expected);
 }
 
 #[test]
 fn a_removed_node_is_no_peer_and_its_tasks_are_no_endpoints() {
-    let objects = world()
-        .into_iter()
-        .filter(|object| object.key() != ObjectKey::Node(node_id(2)))
-        .collect();
+    let objects =
+        world().into_iter().filter(|object| object.key() != ObjectKey::Node(node_id(2))).collect();
     let state = state(objects);
     assert!(!keys(&state, 1).contains(&AssignmentKey::Peer(node_id(2))));
     assert_eq!(endpoint(&state, 1, 12), None);

@@ -2,23 +2,16 @@
 
 use crate::dispatcher::assignments_for;
 use crate::fixture::*;
-use crate::http_routing::NODE_LABEL;
-use crate::http_routing::account_secret;
-use crate::http_routing::certificate_secret;
+use crate::http_routing::{NODE_LABEL, account_secret, certificate_secret};
 use crate::store::State;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::HttpServiceRecord;
+use weft_proto::assignment::{Assignment, AssignmentKey, HttpServiceRecord};
 use weft_proto::object::*;
 use weft_proto::spec::Labels;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 
 fn labels(pairs: &[(&str, &str)]) -> Labels {
     let pairs = pairs.iter();
-    pairs
-        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-        .collect()
+    pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
 }
 
 /// Service 1 has a route with a certificate, and another one for the service cluster `eu` without.
@@ -82,18 +75,14 @@ fn only_nodes_that_serve_a_route_know_it_and_its_private_key() {
     let record = told(&state, 1).unwrap();
     assert_eq!(record.name, name("svc1"));
     assert!(!record.labels.contains_key("tier"), "{record:?}");
-    let secrets: Vec<_> = { record.secrets.iter() }
-        .map(|secret| (secret.name.as_str(), secret.version))
-        .collect();
+    let secrets: Vec<_> =
+        { record.secrets.iter() }.map(|secret| (secret.name.as_str(), secret.version)).collect();
     assert_eq!(secrets, [("pw1", 2)], "its current version");
     let backends: Vec<_> = { record.backends.iter() }
         .map(|backend| (backend.name.as_str(), backend.addr.to_string()))
         .collect();
     let expected = [("svc1.1", "10.255.3.1"), ("svc1.2", "10.255.3.2")];
-    assert_eq!(
-        backends,
-        expected.map(|(name, addr)| (name, addr.to_owned()))
-    );
+    assert_eq!(backends, expected.map(|(name, addr)| (name, addr.to_owned())));
     assert!(knows(&state, 1, certificate()));
 
     let elsewhere = told(&state, 2).unwrap();
@@ -149,14 +138,8 @@ fn an_ordered_certificate_goes_where_its_hosts_are_served_and_its_proof_everywhe
         own.acme = Some(acme);
         Object::from(own)
     };
-    let issued = AcmeCertificate {
-        hosts,
-        ..AcmeCertificate::default()
-    };
-    let account = AcmeAccount {
-        challenges: vec![challenge.clone()],
-        ..AcmeAccount::default()
-    };
+    let issued = AcmeCertificate { hosts, ..AcmeCertificate::default() };
+    let account = AcmeAccount { challenges: vec![challenge.clone()], ..AcmeAccount::default() };
     let name = certificate_secret(&issued.hosts);
     let mut web = service(1, 1);
     web.spec.labels = labels(&[

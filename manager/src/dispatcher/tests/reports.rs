@@ -2,21 +2,15 @@
 
 use super::support::Fake;
 use crate::dispatcher::SessionTimings;
-use crate::dispatcher::report::Report;
-use crate::dispatcher::report::plan;
-use crate::dispatcher::report::read;
-use crate::dispatcher::reporter::Reporter;
-use crate::dispatcher::reporter::in_turn;
+use crate::dispatcher::report::{Report, plan, read};
+use crate::dispatcher::reporter::{Reporter, in_turn};
 use crate::fixture::*;
 use crate::propose::ProposeError;
 use crate::sessions::SessionRegistry;
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::Object;
-use weft_proto::object::Task;
-use weft_proto::object::TaskStatus;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{Object, Task, TaskStatus};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
@@ -31,22 +25,14 @@ fn status(state: TaskState) -> TaskStatus {
 }
 
 fn wire_report(status: TaskStatus) -> wire::TaskReport {
-    wire::TaskReport {
-        task_id: task_id(7).to_string(),
-        status: Some((&status).into()),
-    }
+    wire::TaskReport { task_id: task_id(7).to_string(), status: Some((&status).into()) }
 }
 
 /// Node 1 with tasks 1 to `tasks`, all assigned.
 fn world(tasks: u128) -> (Fake, Arc<SessionRegistry>, Arc<Reporter>) {
     let (node, service) = (node(1), service(1, 1));
     let mut objects: Vec<Object> = (1..=tasks)
-        .map(|n| {
-            task(n, &service)
-                .on(&node)
-                .state(TaskState::Assigned)
-                .into()
-        })
+        .map(|n| task(n, &service).on(&node).state(TaskState::Assigned).into())
         .collect();
     objects.push(node.into());
     let fake = Fake::new(objects);
@@ -75,20 +61,14 @@ async fn until_running(fake: &Fake, n: u128) {
 fn a_node_speaks_for_its_own_tasks_only() {
     let (fake, _, _) = world(1);
     let forged = (node_id(2), task_id(1));
-    let report = |state| Report {
-        session: 1,
-        status: status(state),
-    };
+    let report = |state| Report { session: 1, status: status(state) };
     for state in [TaskState::Running, TaskState::Failed, TaskState::Complete] {
         let decided = plan(&fake.store.view(), &[(forged, report(state))].into());
         assert!(decided.changes.is_empty(), "{state}");
         assert_eq!(decided.foreign, [forged]);
     }
     let own = (node_id(1), task_id(1));
-    let decided = plan(
-        &fake.store.view(),
-        &[(own, report(TaskState::Running))].into(),
-    );
+    let decided = plan(&fake.store.view(), &[(own, report(TaskState::Running))].into());
     assert_eq!(decided.changes.len(), 1);
 }
 
@@ -131,20 +111,13 @@ fn a_wrong_clock_of_a_node_does_not_matter() {
     let now = Timestamp::from_millis(1_000_000);
     let at = |at, sent: Option<i64>| {
         let at = Timestamp::from_millis(at);
-        let report = wire_report(TaskStatus {
-            at,
-            ..status(TaskState::Running)
-        });
+        let report = wire_report(TaskStatus { at, ..status(TaskState::Running) });
         let (_, read) = read(report, sent.map(Timestamp::from_millis), now).unwrap();
         read.at.as_millis()
     };
     assert_eq!(at(400_000, Some(403_000)), 997_000, "it is behind");
     assert_eq!(at(5_000_000, Some(5_003_000)), 997_000, "it is ahead");
-    assert_eq!(
-        at(5_000, Some(3_000)),
-        1_000_000,
-        "it was set back meanwhile"
-    );
+    assert_eq!(at(5_000, Some(3_000)), 1_000_000, "it was set back meanwhile");
     assert_eq!(at(400_000, None), 400_000, "an agent that does not say");
 }
 
@@ -195,13 +168,8 @@ async fn reports_of_many_tasks_are_one_transaction() {
 async fn the_progress_of_a_task_travels_with_the_state_that_follows_soon() {
     let (fake, sessions, reporter) = world(1);
     let handle = sessions.register(node_id(1), 0);
-    let say = |state| {
-        reporter.report(
-            node_id(1),
-            handle.session,
-            vec![(task_id(1), status(state))],
-        )
-    };
+    let say =
+        |state| reporter.report(node_id(1), handle.session, vec![(task_id(1), status(state))]);
     let starts = async {
         for state in [TaskState::Preparing, TaskState::Starting] {
             say(state);
@@ -234,11 +202,7 @@ async fn a_task_that_changed_meanwhile_holds_up_no_other() {
     tokio::select! { () = reporter.run() => {}, () = both => {} }
     let view = fake.store.view();
     let task = view.task(task_id(1)).unwrap();
-    assert_eq!(
-        task.desired,
-        DesiredState::Shutdown,
-        "the rival's change stays"
-    );
+    assert_eq!(task.desired, DesiredState::Shutdown, "the rival's change stays");
 }
 
 #[tokio::test]
@@ -294,8 +258,5 @@ async fn without_a_leader_reports_of_an_ended_session_are_forgotten() {
     };
     tokio::select! { () = reporter.run() => {}, () = second => {} }
     let view = fake.store.view();
-    assert_eq!(
-        view.task(task_id(1)).unwrap().status.state,
-        TaskState::Assigned
-    );
+    assert_eq!(view.task(task_id(1)).unwrap().status.state, TaskState::Assigned);
 }

@@ -1,22 +1,14 @@
 //! Tests sessions over a real connection.
 
-use super::support::Bed;
-use super::support::eventually;
-use super::support::hello;
+use super::support::{Bed, eventually, hello};
 use crate::fixture::*;
 use prost::Message;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tonic::Code;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Assignments;
+use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
 use weft_proto::command::Change;
-use weft_proto::object::Feature;
-use weft_proto::object::ManagerStatus;
-use weft_proto::object::Node;
-use weft_proto::object::Object;
-use weft_proto::object::Task;
+use weft_proto::object::{Feature, ManagerStatus, Node, Object, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as FromAgent;
@@ -25,10 +17,7 @@ use weft_proto::wire::manager_message::Kind as ToAgent;
 /// Node 1 is a manager; nodes 1 and 2 have task 1 and 2, assigned.
 fn world() -> Vec<Object> {
     let mut n1 = node(1);
-    n1.manager = Some(ManagerStatus {
-        raft_id: 1,
-        addr: "192.0.2.1:2377".parse().unwrap(),
-    });
+    n1.manager = Some(ManagerStatus { raft_id: 1, addr: "192.0.2.1:2377".parse().unwrap() });
     let (n2, service) = (node(2), service(1, 2));
     let t1 = task(1, &service).on(&n1).state(TaskState::Assigned);
     let t2 = task(2, &service).on(&n2).state(TaskState::Assigned);
@@ -51,10 +40,7 @@ fn report(tasks: &[u128]) -> FromAgent {
             }),
         })
         .collect();
-    FromAgent::Status(wire::StatusReport {
-        tasks,
-        ..wire::StatusReport::default()
-    })
+    FromAgent::Status(wire::StatusReport { tasks, ..wire::StatusReport::default() })
 }
 
 fn state_of(bed: &Bed, n: u128) -> TaskState {
@@ -72,9 +58,7 @@ async fn a_session_brings_a_snapshot_and_then_what_changes() {
     assert!(own.contains(&AssignmentKey::Task(task_id(2))), "{own:?}");
     assert!(!own.contains(&AssignmentKey::Task(task_id(1))), "{own:?}");
 
-    let third = task(3, &service(1, 2))
-        .on(&node(2))
-        .state(TaskState::Assigned);
+    let third = task(3, &service(1, 2)).on(&node(2)).state(TaskState::Assigned);
     bed.fake.write(vec![Change::create(third)]);
     let delta = agent.news().await;
     assert!(!delta.snapshot);
@@ -84,10 +68,7 @@ async fn a_session_brings_a_snapshot_and_then_what_changes() {
 
     let third = Task::clone(bed.fake.store.view().task(task_id(3)).unwrap());
     bed.fake.write(vec![Change::remove(third)]);
-    assert_eq!(
-        agent.news().await.removals,
-        [AssignmentKey::Task(task_id(3))]
-    );
+    assert_eq!(agent.news().await.removals, [AssignmentKey::Task(task_id(3))]);
 }
 
 #[tokio::test]
@@ -102,9 +83,7 @@ async fn a_secret_travels_to_the_nodes_of_its_tasks_and_to_no_other() {
         bytes.windows(6).any(|part| part == b"pw1 v1")
     };
     assert!(!has(&snapshot));
-    let mut third = task(3, &service(1, 2))
-        .on(&node(2))
-        .state(TaskState::Assigned);
+    let mut third = task(3, &service(1, 2)).on(&node(2)).state(TaskState::Assigned);
     third.spec.files = vec![file(&secret(1, 1), 1)];
     bed.fake.write(vec![Change::create(third)]);
     let told = loop {
@@ -144,20 +123,12 @@ async fn an_agent_hears_of_new_managers() {
     let bed = Bed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     let mut second = Node::clone(bed.fake.store.view().node(node_id(2)).unwrap());
-    second.manager = Some(ManagerStatus {
-        raft_id: 2,
-        addr: "192.0.2.2:2377".parse().unwrap(),
-    });
+    second.manager = Some(ManagerStatus { raft_id: 2, addr: "192.0.2.2:2377".parse().unwrap() });
     bed.fake.write(vec![Change::update(second)]);
     // It is itself the new one, and hears that first.
     assert!(matches!(agent.hear().await, ToAgent::Standing(standing) if standing.raft_id == 2));
-    let managers: Vec<_> = agent
-        .assignments()
-        .await
-        .managers
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let managers: Vec<_> =
+        agent.assignments().await.managers.iter().map(ToString::to_string).collect();
     assert_eq!(managers, ["192.0.2.1:2377", "192.0.2.2:2377"]);
 }
 
@@ -189,11 +160,7 @@ async fn what_a_node_says_about_itself_becomes_state() {
     })
     .await;
     let view = bed.fake.store.view();
-    assert_eq!(
-        view.node(node_id(2)).unwrap().spec.labels.len(),
-        1,
-        "the rival's change stays"
-    );
+    assert_eq!(view.node(node_id(2)).unwrap().spec.labels.len(), 1, "the rival's change stays");
 }
 
 #[tokio::test]
@@ -301,10 +268,7 @@ async fn a_second_session_of_a_node_ends_the_first() {
     assert_eq!(first.ended().await.code(), Code::Aborted);
     second.say(beat(1)).await;
     eventually("the second one counts", || {
-        bed.sessions
-            .heard()
-            .iter()
-            .any(|heard| heard.applied_revision == 1)
+        bed.sessions.heard().iter().any(|heard| heard.applied_revision == 1)
     })
     .await;
 }
@@ -341,10 +305,7 @@ async fn only_nodes_of_the_cluster_get_a_session() {
     assert_eq!(refused.code(), Code::Unauthenticated);
     let refused = bed.dial(Some(&node(77))).await.err().unwrap();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    assert!(
-        refused.message().contains("this node was removed"),
-        "{refused}"
-    );
+    assert!(refused.message().contains("this node was removed"), "{refused}");
 }
 
 #[tokio::test]
@@ -364,9 +325,7 @@ async fn a_session_begins_with_an_acceptable_hello() {
     assert_eq!(agent.ended().await.code(), Code::InvalidArgument);
     for addr in ["", "eth0", "0.0.0.0", "224.0.0.1"] {
         let mut agent = bed.dial(Some(&node(2))).await.unwrap();
-        let FromAgent::Hello(mut hello) = hello(&node(2)) else {
-            unreachable!()
-        };
+        let FromAgent::Hello(mut hello) = hello(&node(2)) else { unreachable!() };
         hello.data_addr = addr.to_owned();
         agent.say(FromAgent::Hello(hello)).await;
         assert_eq!(agent.ended().await.code(), Code::InvalidArgument, "{addr}");
@@ -381,10 +340,7 @@ async fn when_the_manager_stops_agents_are_told_at_once() {
     bed.shutdown.cancel();
     assert_eq!(agent.ended().await.code(), Code::Unavailable);
     let run = bed.run.take().unwrap();
-    tokio::time::timeout(Duration::from_secs(10), run)
-        .await
-        .expect("all sessions ended")
-        .unwrap();
+    tokio::time::timeout(Duration::from_secs(10), run).await.expect("all sessions ended").unwrap();
 }
 
 fn certificate(n: u8) -> FromAgent {
@@ -402,9 +358,7 @@ async fn what_a_node_holds_is_written_down_and_it_is_told_what_it_should_hold() 
     let held = |bed: &Bed| {
         let view = bed.fake.store.view();
         let node = view.node(node_id(2)).unwrap();
-        node.certificate
-            .as_ref()
-            .map(|held| held.issuer.as_bytes()[0])
+        node.certificate.as_ref().map(|held| held.issuer.as_bytes()[0])
     };
     for n in [5, 6] {
         agent.say(certificate(n)).await;
@@ -461,10 +415,7 @@ async fn a_second_machine_with_one_identity_is_refused_while_the_first_one_answe
     assert!(refused.message().contains("weft node revoke"), "{refused}");
     assert!(first.assignments().await.snapshot, "the first one goes on");
     let told = bed.sessions.heard();
-    assert!(
-        told.iter()
-            .any(|heard| heard.doubled && heard.instance == 7)
-    );
+    assert!(told.iter().any(|heard| heard.doubled && heard.instance == 7));
 }
 
 #[tokio::test]
@@ -492,10 +443,7 @@ async fn an_agent_that_the_leader_wants_refused_loses_its_session_and_gets_no_ot
     agent.say(hello_of(&node(2), 8)).await;
     assert!(matches!(agent.hear().await, ToAgent::Welcome(_)));
     assert!(agent.assignments().await.snapshot);
-    bed.sessions.refuse(&[wire::RefusedAgent {
-        node_id: node_id(2).to_string(),
-        instance: 8,
-    }]);
+    bed.sessions.refuse(&[wire::RefusedAgent { node_id: node_id(2).to_string(), instance: 8 }]);
     let ended = loop {
         match agent.next().await {
             Ok(Some(_)) => {}
@@ -519,10 +467,7 @@ async fn agents_are_asked_to_move_but_for_the_managers_own_and_nobody_twice() {
     let (mut own, ..) = bed.session(&node(1)).await;
     let (mut other, ..) = bed.session(&node(2)).await;
     let to = ["192.0.2.3:2377".to_owned(), "192.0.2.4:2377".to_owned()];
-    let ask = || {
-        bed.sessions
-            .ask_to_move(node(1).id, &to, Duration::from_secs(1))
-    };
+    let ask = || bed.sessions.ask_to_move(node(1).id, &to, Duration::from_secs(1));
     ask();
     let order = loop {
         if let ToAgent::Move(order) = other.hear().await {
@@ -558,14 +503,8 @@ async fn a_manager_that_stops_asks_all_to_go_elsewhere_and_waits_for_it() {
 async fn a_connection_is_followed_by_the_agent_that_holds_a_session_here() {
     let bed = Bed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
-    let question = wire::TraceRequest {
-        name: "web".to_owned(),
-        ..wire::TraceRequest::default()
-    };
-    let trace = wire::Trace {
-        applied_revision: 1,
-        ..wire::Trace::default()
-    };
+    let question = wire::TraceRequest { name: "web".to_owned(), ..wire::TraceRequest::default() };
+    let trace = wire::Trace { applied_revision: 1, ..wire::Trace::default() };
     let answer = async {
         let id = loop {
             if let ToAgent::Trace(request) = agent.hear().await {
@@ -573,9 +512,7 @@ async fn a_connection_is_followed_by_the_agent_that_holds_a_session_here() {
             }
         };
         let trace = Some(trace.clone());
-        agent
-            .say(FromAgent::Trace(wire::TraceReport { id, trace }))
-            .await;
+        agent.say(FromAgent::Trace(wire::TraceReport { id, trace })).await;
     };
     let (answered, ()) = tokio::join!(bed.traces.ask(node(2).id, question), answer);
     assert_eq!(answered, Ok(trace));

@@ -1,13 +1,10 @@
 //! Tests many agents connecting at once (thundering herd).
 
-use crate::dispatcher::tests::support::Bed;
-use crate::dispatcher::tests::support::eventually;
+use crate::dispatcher::tests::support::{Bed, eventually};
 use crate::fixture::*;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tonic::Status;
 use weft_proto::addr::NodeNumber;
@@ -62,11 +59,7 @@ async fn a_thousand_agents_that_come_at_once_are_all_served() {
         }
     };
     let ceiling = tokio::time::timeout(Duration::from_secs(300), all).await;
-    assert!(
-        ceiling.is_ok(),
-        "{} were served",
-        served.load(Ordering::Relaxed)
-    );
+    assert!(ceiling.is_ok(), "{} were served", served.load(Ordering::Relaxed));
     assert_eq!(served.load(Ordering::Relaxed), usize::from(AGENTS));
     let left = || bed.sessions.count() == 0;
     eventually("agents that left hold no session", left).await;

@@ -1,17 +1,11 @@
 //! Test bed: a dispatcher on loopback, scripted agents, and a log in memory.
 
 use crate::access::AccessBroker;
-use crate::dispatcher::Dispatcher;
-use crate::dispatcher::DispatcherConfig;
-use crate::dispatcher::SessionTimings;
+use crate::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
 use crate::logs::LogBroker;
-use crate::propose::BoxFuture;
-use crate::propose::ProposeError;
-use crate::propose::Proposer;
+use crate::propose::{BoxFuture, ProposeError, Proposer};
 use crate::sessions::SessionRegistry;
-use crate::store::State;
-use crate::store::Store;
-use crate::store::View;
+use crate::store::{State, Store, View};
 use crate::trace::TraceBroker;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -20,29 +14,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
-use tokio_stream::wrappers::ReceiverStream;
-use tokio_stream::wrappers::TcpListenerStream;
-use tokio_util::sync::CancellationToken;
-use tokio_util::sync::DropGuard;
-use tonic::Request;
-use tonic::Status;
-use tonic::Streaming;
-use weft_pki::NodeIdentity;
-use weft_pki::PeerIdentity;
-use weft_proto::ClusterId;
-use weft_proto::CommandId;
-use weft_proto::Role;
+use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tonic::{Request, Status, Streaming};
+use weft_pki::{NodeIdentity, PeerIdentity};
 use weft_proto::assignment::Assignments;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
-use weft_proto::object::Node;
-use weft_proto::object::Object;
-use weft_proto::time::SystemClock;
-use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::command::{Change, Command};
+use weft_proto::object::{Node, Object};
+use weft_proto::time::{SystemClock, Timestamp};
 use weft_proto::wire::agent_message::Kind as FromAgent;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 use weft_proto::wire::manager_message::Kind as ToAgent;
+use weft_proto::{ClusterId, CommandId, Role, wire};
 
 const CEILING: Duration = Duration::from_secs(10);
 
@@ -148,10 +131,7 @@ impl Bed {
         };
         let fake = Fake::new(objects);
         let sessions = Arc::new(SessionRegistry::default());
-        let logs = Arc::new(LogBroker::new(
-            Arc::clone(&fake.store),
-            Arc::clone(&sessions),
-        ));
+        let logs = Arc::new(LogBroker::new(Arc::clone(&fake.store), Arc::clone(&sessions)));
         let traces = TraceBroker::new(Arc::clone(&sessions));
         let shutdown = CancellationToken::new();
         let dispatcher = Dispatcher::new(DispatcherConfig {
@@ -177,23 +157,12 @@ impl Bed {
         let server = tonic::transport::Server::builder().add_service(service);
         tokio::spawn(server.serve_with_incoming_shutdown(incoming, ended));
         let run = tokio::spawn(async move { dispatcher.run().await });
-        Bed {
-            fake,
-            sessions,
-            logs,
-            traces,
-            shutdown,
-            run: Some(run),
-            addr,
-            _end: end.drop_guard(),
-        }
+        Bed { fake, sessions, logs, traces, shutdown, run: Some(run), addr, _end: end.drop_guard() }
     }
 
     /// A connection of a node's agent that says nothing yet.
     pub(crate) async fn dial(&self, node: Option<&Node>) -> Result<Agent, Status> {
-        let mut client = DispatcherClient::connect(format!("http://{}", self.addr))
-            .await
-            .unwrap();
+        let mut client = DispatcherClient::connect(format!("http://{}", self.addr)).await.unwrap();
         let (say, words) = mpsc::channel(16);
         let mut request = Request::new(ReceiverStream::new(words));
         if let Some(node) = node {
@@ -242,12 +211,7 @@ fn identified(mut request: Request<()>, remote: SocketAddr) -> Request<()> {
         role: Role::Worker,
         node: id.to_str().unwrap().parse().unwrap(),
     });
-    request.extensions_mut().insert(PeerIdentity {
-        node,
-        user: None,
-        remote,
-        revoked: false,
-    });
+    request.extensions_mut().insert(PeerIdentity { node, user: None, remote, revoked: false });
     request
 }
 
@@ -255,10 +219,7 @@ pub(crate) fn hello(node: &Node) -> FromAgent {
     FromAgent::Hello(wire::Hello {
         description: Some((&node.description).into()),
         data_addr: node.data_addr.to_string(),
-        tunnel_key: node
-            .tunnel_key
-            .map(|key| key.as_bytes().to_vec())
-            .unwrap_or_default(),
+        tunnel_key: node.tunnel_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default(),
         ..wire::Hello::default()
     })
 }
@@ -276,9 +237,7 @@ impl Agent {
     }
 
     pub(crate) async fn next(&mut self) -> Result<Option<wire::ManagerMessage>, Status> {
-        tokio::time::timeout(CEILING, self.hear.message())
-            .await
-            .expect("the manager says nothing")
+        tokio::time::timeout(CEILING, self.hear.message()).await.expect("the manager says nothing")
     }
 
     pub(crate) async fn hear(&mut self) -> ToAgent {

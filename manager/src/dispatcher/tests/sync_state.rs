@@ -1,34 +1,23 @@
 //! Tests deltas against whole snapshots.
 
-use crate::dispatcher::assignment::CommonAssignments;
-use crate::dispatcher::assignment::assignments_for;
+use crate::dispatcher::assignment::{CommonAssignments, assignments_for};
 use crate::dispatcher::delta::AssignmentDelta;
 use crate::dispatcher::delta_log::DeltaEntry;
 use crate::dispatcher::sync_state::AgentSyncState;
 use crate::fixture::*;
 use crate::http_routing::NODE_LABEL;
-use crate::store::Store;
-use crate::store::View;
+use crate::store::{Store, View};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
-use weft_proto::CommandId;
-use weft_proto::NodeId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::Assignments;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
+use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
+use weft_proto::command::{Change, Command};
 use weft_proto::object::*;
-use weft_proto::spec::Labels;
-use weft_proto::spec::NetworkRef;
-use weft_proto::spec::Port;
-use weft_proto::spec::Protocol;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::spec::{Labels, NetworkRef, Port, Protocol};
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{CommandId, NodeId};
 
 /// A state that changes, and what agents that follow it know.
 struct World {
@@ -42,21 +31,14 @@ impl World {
         let store = Store::default();
         write(&store, objects.into_iter().map(Change::create).collect());
         let seen = store.view();
-        World {
-            store,
-            seen,
-            steps: Vec::new(),
-        }
+        World { store, seen, steps: Vec::new() }
     }
 
     /// One step over everything that was written since the last one.
     fn step(&mut self) {
         let new = self.store.view();
         let sets = self.store.changes_since(self.seen.revision()).unwrap();
-        let keys = sets
-            .iter()
-            .flat_map(|set| set.changed.iter().copied())
-            .collect();
+        let keys = sets.iter().flat_map(|set| set.changed.iter().copied()).collect();
         let delta = Some(AssignmentDelta::of(&self.seen, &new, &keys));
         let old = std::mem::replace(&mut self.seen, Arc::clone(&new));
         self.steps.push(Arc::new(DeltaEntry { old, new, delta }));
@@ -105,9 +87,7 @@ fn a_task_that_waits_for_a_node_is_told_to_nobody() {
     let mut world = World::new(base());
     let (mut agent, snapshot) = world.agent(node_id(1));
     assert!(snapshot.snapshot);
-    let waits = task(7, &service(1, 1))
-        .state(TaskState::Pending)
-        .on(&node(1));
+    let waits = task(7, &service(1, 1)).state(TaskState::Pending).on(&node(1));
     write(&world.store, vec![Change::create(waits)]);
     world.step();
     assert_eq!(world.look(&mut agent, false), None);
@@ -153,9 +133,7 @@ fn secrets(told: &Assignments) -> Vec<String> {
         | Assignment::HttpService(_)
         | Assignment::Epochs(_) => None,
     });
-    records
-        .map(|data| String::from_utf8(data.bytes().to_vec()).unwrap())
-        .collect()
+    records.map(|data| String::from_utf8(data.bytes().to_vec()).unwrap()).collect()
 }
 
 #[test]
@@ -164,38 +142,19 @@ fn a_node_has_the_data_of_a_secret_only_while_a_task_on_it_uses_it() {
     let mut web = service(1, 2);
     web.spec.task.files = vec![file(&secret, 2)];
     let mut objects = base();
-    objects.extend([
-        Object::from(node(2)),
-        secret.clone().into(),
-        web.clone().into(),
-    ]);
+    objects.extend([Object::from(node(2)), secret.clone().into(), web.clone().into()]);
     let mut world = World::new(objects);
     let (mut one, snapshot) = world.agent(node_id(1));
-    assert_eq!(
-        secrets(&snapshot),
-        [""; 0],
-        "nothing of it before there is a task"
-    );
+    assert_eq!(secrets(&snapshot), [""; 0], "nothing of it before there is a task");
     let (mut two, _) = world.agent(node_id(2));
 
     let assigned = task(7, &web).state(TaskState::Assigned).on(&node(1));
     write(&world.store, vec![Change::create(assigned)]);
     world.step();
     let told = world.look(&mut one, false).unwrap();
-    assert_eq!(
-        secrets(&told),
-        ["pw1 v2"],
-        "the version of its spec, and no other"
-    );
-    assert_eq!(
-        world.look(&mut two, true).map(|told| secrets(&told)),
-        Some(vec![])
-    );
-    assert_eq!(
-        secrets(&world.agent(node_id(1)).1),
-        ["pw1 v2"],
-        "a new session too"
-    );
+    assert_eq!(secrets(&told), ["pw1 v2"], "the version of its spec, and no other");
+    assert_eq!(world.look(&mut two, true).map(|told| secrets(&told)), Some(vec![]));
+    assert_eq!(secrets(&world.agent(node_id(1)).1), ["pw1 v2"], "a new session too");
     assert_eq!(secrets(&world.agent(node_id(2)).1), [""; 0]);
 
     // It goes on while the task is stopping, and ends with it.
@@ -233,11 +192,7 @@ fn a_new_certificate_reaches_the_nodes_that_route_without_an_update_of_the_servi
     let told = world.look(&mut edge, false).unwrap();
     assert_eq!(secrets(&told), ["renewed 2"]);
     assert_eq!(told.removals, [AssignmentKey::SecretOrConfig(cert.id, 1)]);
-    assert_eq!(
-        told.upserts.len(),
-        2,
-        "and the service, which names its version"
-    );
+    assert_eq!(told.upserts.len(), 2, "and the service, which names its version");
     assert_eq!(world.look(&mut other, false), None);
 }
 
@@ -274,9 +229,7 @@ fn route_labels(n: u8, what: u8) -> Labels {
         ("weft.http.service-cluster", cluster),
     ];
     let labels = labels.into_iter();
-    labels
-        .filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())))
-        .collect()
+    labels.filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned()))).collect()
 }
 
 #[derive(Clone, Debug)]
@@ -294,12 +247,8 @@ enum Event {
 }
 
 fn event() -> impl Strategy<Value = Event> {
-    let states = vec![
-        TaskState::Assigned,
-        TaskState::Running,
-        TaskState::Running,
-        TaskState::Failed,
-    ];
+    let states =
+        vec![TaskState::Assigned, TaskState::Running, TaskState::Running, TaskState::Failed];
     prop_oneof![
         4 => any::<(u8, u8, u8)>().prop_map(|(a, b, c)| Event::Create(a, b, c)),
         6 => (any::<u8>(), prop::sample::select(states)).prop_map(|(n, to)| Event::Move(n, to)),
@@ -315,11 +264,7 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 fn reference(n: u8) -> NetworkRef {
-    NetworkRef {
-        id: network_id(u128::from(n)),
-        aliases: vec![],
-        address: None,
-    }
+    NetworkRef { id: network_id(u128::from(n)), aliases: vec![], address: None }
 }
 
 fn change_of_service(view: &View, n: u8, what: u8) -> Option<Change> {
@@ -375,9 +320,8 @@ fn change_of_routes(view: &View, n: u8, what: u8) -> Option<Change> {
             let mut cluster = Cluster::clone(view.cluster()?);
             let http = &mut cluster.settings.http;
             http.port = 8000 + u16::from(n);
-            let constraint = (what / 5)
-                .is_multiple_of(2)
-                .then(|| "node.hostname!=n2".parse().unwrap());
+            let constraint =
+                (what / 5).is_multiple_of(2).then(|| "node.hostname!=n2".parse().unwrap());
             http.nodes = constraint.into_iter().collect();
             Some(Change::update(cluster))
         }
@@ -413,12 +357,10 @@ fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
             task.node = Some(node_id(u128::from(on % 4 + 1)));
             Some(Change::create(task.state(state)))
         }
-        Event::Move(n, to) => a_task(*n)
-            .filter(|task| task.status.state < *to)
-            .map(|mut task| {
-                task.status.state = *to;
-                Change::update(task)
-            }),
+        Event::Move(n, to) => a_task(*n).filter(|task| task.status.state < *to).map(|mut task| {
+            task.status.state = *to;
+            Change::update(task)
+        }),
         Event::Leave(n) => a_task(*n).filter(Task::is_wanted).map(|mut task| {
             task.desired = DesiredState::Shutdown;
             Change::update(task)
@@ -426,10 +368,7 @@ fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
         Event::Remove(n) => a_task(*n).map(Change::remove),
         Event::Node(n, what) => {
             let number = u16::from(n % 4 + 1);
-            match view
-                .node(node_id(u128::from(number)))
-                .map(|node| Node::clone(node))
-            {
+            match view.node(node_id(u128::from(number))).map(|node| Node::clone(node)) {
                 None => Some(Change::create(node(number))),
                 Some(node) if what % 8 == 0 => Some(Change::remove(node)),
                 Some(mut node) => {

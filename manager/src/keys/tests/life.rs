@@ -1,30 +1,20 @@
 //! A small cluster in which keys change every second, leaders die, nodes sleep and tasks move.
 
 use crate::fixture::*;
-use crate::keys::KeyHolders;
-use crate::keys::Tunnels;
-use crate::keys::plan;
 use crate::keys::tests::*;
-use crate::store::State;
-use crate::store::apply;
+use crate::keys::{KeyHolders, Tunnels, plan};
+use crate::store::{State, apply};
 use proptest::prelude::*;
 use prost::Message;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use weft_proto::CommandId;
-use weft_proto::NodeId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::EpochsRecord;
-use weft_proto::assignment::TunnelRecord;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
+use weft_proto::assignment::{Assignment, AssignmentKey, EpochsRecord, TunnelRecord};
+use weft_proto::command::{Change, Command};
 use weft_proto::key::SecretKey;
 use weft_proto::object::*;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{CommandId, NodeId, wire};
 
 /// One tick of simulated time.
 const TICK: Duration = Duration::from_millis(100);
@@ -164,10 +154,7 @@ impl World {
             }
         }
         let listened = TICK * u32::try_from(self.tick - self.office).unwrap();
-        let heard = KeyHolders {
-            held: &self.held,
-            listened,
-        };
+        let heard = KeyHolders { held: &self.held, listened };
         let mut key = [0; 32];
         key.fill_with(|| u8::try_from(self.dice.below(256)).unwrap());
         let now = self.now();
@@ -218,10 +205,9 @@ impl World {
             }
         };
         let fits = match &change {
-            Change::Put {
-                object: Object::Task(task),
-                ..
-            } => self.state.task(task.id).is_none() || task.status.state.is_terminal(),
+            Change::Put { object: Object::Task(task), .. } => {
+                self.state.task(task.id).is_none() || task.status.state.is_terminal()
+            }
             Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => true,
         };
         if fits {
@@ -232,9 +218,8 @@ impl World {
     fn follow_pairs(&mut self) {
         let mut now = BTreeSet::new();
         for network in self.state.networks() {
-            let nodes: Vec<NodeId> = crate::keys::nodes_on(&self.state, network.id)
-                .into_iter()
-                .collect();
+            let nodes: Vec<NodeId> =
+                crate::keys::nodes_on(&self.state, network.id).into_iter().collect();
             for one in 1..=NODES {
                 for other in one + 1..=NODES {
                     let is_on = |n: u16| nodes.contains(&node_id(n.into()));
@@ -335,16 +320,9 @@ impl World {
             let used =
                 |known: &Known, peer| known.peers[&peer].keys.get(&known.epochs.active).cloned();
             let (used_by_a, used_by_b) = (used(a, other), used(b, one));
-            assert!(
-                used_by_a.is_some() && used_by_b.is_some(),
-                "tick {}",
-                self.tick
-            );
+            assert!(used_by_a.is_some() && used_by_b.is_some(), "tick {}", self.tick);
             let holds = |known: &Known, peer, key: &Option<SecretKey>| {
-                known.peers[&peer]
-                    .keys
-                    .values()
-                    .any(|held| Some(held) == key.as_ref())
+                known.peers[&peer].keys.values().any(|held| Some(held) == key.as_ref())
             };
             assert!(holds(b, one, &used_by_a), "tick {}", self.tick);
             assert!(holds(a, other, &used_by_b), "tick {}", self.tick);

@@ -3,11 +3,8 @@ mod plan;
 mod tunnels;
 
 use crate::fixture::*;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use weft_proto::object::Network;
-use weft_proto::object::Node;
-use weft_proto::object::Task;
+use std::net::{IpAddr, Ipv4Addr};
+use weft_proto::object::{Network, Node, Task};
 use weft_proto::task_state::TaskState;
 
 /// A ready node that can encrypt, and told its public key.

@@ -1,24 +1,17 @@
 //! Tests key rotation step by step.
 
 use crate::fixture::*;
-use crate::keys::DISTRIBUTE_WITHIN;
-use crate::keys::KeyHolders;
-use crate::keys::Plan;
-use crate::keys::RETIRED_FOR;
-use crate::keys::plan;
 use crate::keys::tests::*;
-use crate::store::State;
-use crate::store::apply;
+use crate::keys::{DISTRIBUTE_WITHIN, KeyHolders, Plan, RETIRED_FOR, plan};
+use crate::store::{State, apply};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use weft_proto::CommandId;
-use weft_proto::NodeId;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
+use weft_proto::command::{Change, Command};
 use weft_proto::defaults::KEY_ROTATION;
 use weft_proto::key::SecretKey;
 use weft_proto::object::*;
 use weft_proto::time::Timestamp;
+use weft_proto::{CommandId, NodeId};
 
 /// A state whose time a test sets, and what its leader heard.
 struct World {
@@ -67,15 +60,10 @@ impl World {
     }
 
     fn plan(&self) -> Plan {
-        let heard = KeyHolders {
-            held: &self.held,
-            listened: self.listened,
-        };
+        let heard = KeyHolders { held: &self.held, listened: self.listened };
         // Every key is another one.
         let number = u8::try_from(self.state.revision() % 251).unwrap();
-        plan(&self.state, heard, self.now, || {
-            SecretKey::new([number; 32])
-        })
+        plan(&self.state, heard, self.now, || SecretKey::new([number; 32]))
     }
 
     /// Plans until nothing is left to do; says which nodes are waited for.
@@ -132,10 +120,7 @@ fn a_new_key_is_used_when_all_that_need_it_hold_it_and_the_old_one_is_known_for_
     world.pass(KEY_ROTATION - Duration::from_secs(1));
     world.settle();
     assert_eq!(world.ring(), [(1, A)]);
-    assert_eq!(
-        world.plan().wake_at,
-        Some(world.now.after(Duration::from_secs(1)))
-    );
+    assert_eq!(world.plan().wake_at, Some(world.now.after(Duration::from_secs(1))));
     world.pass(Duration::from_secs(1));
     assert_eq!(world.settle(), [node_id(1), node_id(2)], "not the third");
     assert_eq!(world.ring(), [(1, A), (2, D)]);

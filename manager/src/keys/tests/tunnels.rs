@@ -1,15 +1,12 @@
 //! Tests which tunnel keys a node receives.
 
 use crate::fixture::*;
-use crate::keys::Tunnels;
-use crate::keys::nodes_on;
 use crate::keys::tests::*;
+use crate::keys::{Tunnels, nodes_on};
 use crate::store::State;
 use std::collections::BTreeSet;
 use weft_proto::NodeId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::AssignmentKey;
-use weft_proto::assignment::TunnelRecord;
+use weft_proto::assignment::{Assignment, AssignmentKey, TunnelRecord};
 use weft_proto::object::*;
 use weft_proto::task_state::TaskState;
 

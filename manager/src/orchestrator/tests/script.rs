@@ -16,11 +16,7 @@ fn parse(text: &str) -> Vec<Block> {
     let paragraphs = text.split("\n\n").map(str::trim_end);
     let full = paragraphs.filter(|paragraph| !paragraph.trim().is_empty());
     full.map(|paragraph| {
-        let lines: Vec<String> = paragraph
-            .trim_matches('\n')
-            .lines()
-            .map(str::to_owned)
-            .collect();
+        let lines: Vec<String> = paragraph.trim_matches('\n').lines().map(str::to_owned).collect();
         let rule = lines.iter().position(|line| line == RULE);
         let (given, expected) = lines.split_at(rule.unwrap_or(lines.len()));
         Block {

@@ -1,8 +1,6 @@
 use crate::fixture::*;
-use crate::orchestrator::Plan;
-use crate::orchestrator::plan;
-use crate::store::State;
-use crate::store::apply;
+use crate::orchestrator::{Plan, plan};
+use crate::store::{State, apply};
 use std::time::Duration;
 use weft_proto::CommandId;
 use weft_proto::command::Command;
@@ -20,11 +18,7 @@ struct World {
 
 impl World {
     fn new(objects: Vec<Object>) -> World {
-        World {
-            state: state([vec![cluster().into()], objects].concat()),
-            now: 1_000,
-            ids: 500,
-        }
+        World { state: state([vec![cluster().into()], objects].concat()), now: 1_000, ids: 500 }
     }
 
     fn plan(&mut self) -> Plan {
@@ -83,9 +77,7 @@ impl World {
         for task in self.tasks() {
             let now = Timestamp::from_millis(self.now);
             let up = task.node.is_none_or(|id| {
-                self.state
-                    .node(id)
-                    .is_some_and(|n| n.status.state == NodeState::Ready)
+                self.state.node(id).is_some_and(|n| n.status.state == NodeState::Ready)
             });
             if task.desired > DesiredState::Running && !task.status.state.is_terminal() && up {
                 self.set(&task, |task| {
@@ -166,10 +158,7 @@ fn a_task_that_only_http_routes_lead_to_is_drained_before_it_stops() {
         world.tasks()[0].released
     };
     assert!(stops_at_once(&[]), "nobody sends to it");
-    let routes = [
-        ("weft.http.host", "web.example.com"),
-        ("weft.http.port", "80"),
-    ];
+    let routes = [("weft.http.host", "web.example.com"), ("weft.http.port", "80")];
     assert!(!stops_at_once(&routes));
 }
 
@@ -184,10 +173,7 @@ fn a_failed_task_is_replaced_in_its_slot_after_the_delay() {
     });
     let waiting = world.plan();
     assert_eq!(waiting.changes, []);
-    assert_eq!(
-        waiting.wake_at,
-        Some(at.after(weft_proto::defaults::RESTART_DELAY))
-    );
+    assert_eq!(waiting.wake_at, Some(at.after(weft_proto::defaults::RESTART_DELAY)));
     world.now += 5_000;
     world.run(2);
     assert_eq!(world.slots(), [1, 2, 3]);
@@ -232,11 +218,7 @@ fn a_task_that_may_not_restart_stays_ended() {
         let task = world.wanted()[0].clone();
         world.set(&task, |task| task.status.state = end);
         world.run(1);
-        assert_eq!(
-            world.wanted().len(),
-            usize::from(restarts),
-            "{condition:?} {end:?}"
-        );
+        assert_eq!(world.wanted().len(), usize::from(restarts), "{condition:?} {end:?}");
     }
 }
 
@@ -267,19 +249,10 @@ fn tasks_of_a_dead_node_are_replaced_at_once_and_stopped_when_it_returns() {
     world.node(1, |node| node.status.state = NodeState::Down);
     world.run(2);
     assert_eq!(world.slots(), [1, 2, 3]);
-    assert!(
-        world
-            .wanted()
-            .iter()
-            .all(|task| task.node == Some(node_id(2)))
-    );
+    assert!(world.wanted().iter().all(|task| task.node == Some(node_id(2))));
     world.node(1, |node| node.status.state = NodeState::Ready);
     world.run(2);
-    let ghosts = world
-        .tasks()
-        .into_iter()
-        .filter(|t| !t.status.state.is_terminal())
-        .count();
+    let ghosts = world.tasks().into_iter().filter(|t| !t.status.state.is_terminal()).count();
     assert_eq!(ghosts, 3);
 }
 
@@ -288,12 +261,7 @@ fn a_drained_node_is_emptied() {
     let mut world = three();
     world.node(1, |node| node.spec.availability = Availability::Drain);
     world.run(2);
-    assert!(
-        world
-            .wanted()
-            .iter()
-            .all(|task| task.node == Some(node_id(2)))
-    );
+    assert!(world.wanted().iter().all(|task| task.node == Some(node_id(2))));
     assert_eq!(world.slots(), [1, 2, 3]);
 }
 
@@ -304,11 +272,8 @@ fn tasks_of_a_removed_node_are_orphaned_and_replaced() {
     world.commit(vec![weft_proto::command::Change::remove(gone)]);
     world.run(2);
     assert_eq!(world.slots(), [1, 2, 3]);
-    let orphaned = world
-        .tasks()
-        .into_iter()
-        .filter(|t| t.status.state == TaskState::Orphaned)
-        .count();
+    let orphaned =
+        world.tasks().into_iter().filter(|t| t.status.state == TaskState::Orphaned).count();
     assert_eq!(orphaned, 3);
 }
 
@@ -322,22 +287,14 @@ fn an_update_replaces_one_slot_at_a_time() {
         if !changes.is_empty() {
             world.commit(changes);
         }
-        let running = world
-            .wanted()
-            .iter()
-            .filter(|t| t.status.state == TaskState::Running)
-            .count();
+        let running =
+            world.wanted().iter().filter(|t| t.status.state == TaskState::Running).count();
         least = least.min(running);
         world.agents(1);
     }
     assert_eq!(least, 2, "one at a time");
     assert_eq!(world.slots(), [1, 2, 3]);
-    assert!(
-        world
-            .wanted()
-            .iter()
-            .all(|task| task.spec.force_update == 1)
-    );
+    assert!(world.wanted().iter().all(|task| task.spec.force_update == 1));
 }
 
 #[test]
@@ -362,12 +319,7 @@ fn an_update_that_starts_first_never_has_fewer_than_all_running() {
         world.agents(1);
     }
     assert_eq!(world.wanted().len(), 3);
-    assert!(
-        world
-            .wanted()
-            .iter()
-            .all(|task| task.spec.force_update == 1)
-    );
+    assert!(world.wanted().iter().all(|task| task.spec.force_update == 1));
 }
 
 #[test]
@@ -378,13 +330,8 @@ fn the_update_delay_is_kept_between_slots() {
         service.spec.update.delay = Duration::from_secs(30);
     });
     world.run(1);
-    let updated = |world: &World| {
-        world
-            .wanted()
-            .iter()
-            .filter(|task| task.spec.force_update == 1)
-            .count()
-    };
+    let updated =
+        |world: &World| world.wanted().iter().filter(|task| task.spec.force_update == 1).count();
     assert_eq!(updated(&world), 1);
     world.now += 30_000;
     world.run(1);
@@ -409,12 +356,7 @@ fn removing_a_service_stops_its_tasks_and_then_forgets_them() {
     let gone = Service::clone(world.state.services().next().unwrap());
     world.commit(vec![weft_proto::command::Change::remove(gone)]);
     world.settle();
-    assert!(
-        world
-            .tasks()
-            .iter()
-            .all(|task| task.desired == DesiredState::Remove)
-    );
+    assert!(world.tasks().iter().all(|task| task.desired == DesiredState::Remove));
     world.run(1);
     assert_eq!(world.tasks().len(), 0);
 }
@@ -444,11 +386,6 @@ fn a_task_of_a_bad_spec_does_not_hold_up_the_next_update() {
     world.settle();
     world.service(|service| service.spec.task.force_update = 1);
     world.settle();
-    assert!(
-        world
-            .wanted()
-            .iter()
-            .all(|task| task.spec.force_update == 1)
-    );
+    assert!(world.wanted().iter().all(|task| task.spec.force_update == 1));
     assert_eq!(world.slots(), [1, 2]);
 }

@@ -1,9 +1,7 @@
 //! Implements the commands of scripts.
 
-use crate::fixture;
-use crate::orchestrator;
-use crate::orchestrator::tests::world::Fate;
-use crate::orchestrator::tests::world::World;
+use crate::orchestrator::tests::world::{Fate, World};
+use crate::{fixture, orchestrator};
 use std::time::Duration;
 use weft_proto::command::Change;
 use weft_proto::object::*;
@@ -145,9 +143,7 @@ impl World {
     /// `secret 1`: there is a secret pw1, or another version of it.
     fn secret(&mut self, number: &str) {
         let number: u8 = number.parse().unwrap();
-        let Some(old) = self
-            .state
-            .secret_or_config(fixture::secret_or_config_id(number.into()))
+        let Some(old) = self.state.secret_or_config(fixture::secret_or_config_id(number.into()))
         else {
             return self.commit(vec![Change::create(fixture::secret(number, 1))]);
         };
@@ -245,8 +241,7 @@ impl World {
         for task in self.tasks() {
             let ended = task.status.state.is_terminal();
             if let Some(note) = notes.get(&task.id).filter(|_| ended) {
-                self.log
-                    .push(format!("  {}: {}", self.tag(&task), note.why));
+                self.log.push(format!("  {}: {}", self.tag(&task), note.why));
             }
         }
     }
@@ -290,10 +285,7 @@ fn configure(spec: &mut ServiceSpec, words: &[&str]) {
                 spec.mode = match value {
                     "global" => Mode::Global,
                     "global-job" => Mode::GlobalJob,
-                    "replicated-job" => Mode::ReplicatedJob {
-                        completions: 1,
-                        max_concurrent: 0,
-                    },
+                    "replicated-job" => Mode::ReplicatedJob { completions: 1, max_concurrent: 0 },
                     _ => panic!("{value:?} is no mode"),
                 };
                 if spec.mode.is_job() {

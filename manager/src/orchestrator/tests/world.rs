@@ -2,23 +2,16 @@
 //! are played. Everything that happens is written down, with the time since the beginning.
 
 use crate::fixture;
-use crate::orchestrator::Orchestrator;
-use crate::orchestrator::plan;
 use crate::orchestrator::tests::words::told;
-use crate::store::State;
-use crate::store::apply;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use weft_proto::CommandId;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
+use crate::orchestrator::{Orchestrator, plan};
+use crate::store::{State, apply};
+use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::command::{Change, Command};
 use weft_proto::object::*;
 use weft_proto::spec::*;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_proto::{CommandId, NodeId, TaskId};
 
 /// When every world begins: a full minute, so that schedules are easy to read.
 const BEGIN: i64 = 60_000_000;
@@ -192,11 +185,7 @@ impl World {
     pub(super) fn tasks(&self) -> Vec<Task> {
         let mut tasks: Vec<Task> = self.state.tasks().map(|task| Task::clone(task)).collect();
         tasks.sort_by_key(|task| {
-            (
-                task.service_name.clone(),
-                task.slot,
-                self.tags.get(&task.id).copied(),
-            )
+            (task.service_name.clone(), task.slot, self.tags.get(&task.id).copied())
         });
         tasks
     }
@@ -275,12 +264,7 @@ impl World {
                 && task.spec.constraints.iter().all(|c| node.meets(c))
                 && task.node.is_none_or(|wanted| wanted == node.id)
         };
-        let load = |id: NodeId| {
-            self.state
-                .tasks_of_node(id)
-                .filter(|t| t.is_wanted())
-                .count()
-        };
+        let load = |id: NodeId| self.state.tasks_of_node(id).filter(|t| t.is_wanted()).count();
         let nodes = self.state.nodes().filter(suits);
         let best = nodes.min_by_key(|node| (load(node.id), node.number));
         best.map(|node| node.id)
@@ -290,12 +274,9 @@ impl World {
     fn run(&mut self) -> bool {
         let mut moved = false;
         for task in self.tasks() {
-            let up = task
-                .node
-                .and_then(|id| self.state.node(id))
-                .is_some_and(|node| {
-                    node.status.state == NodeState::Ready && !self.held.contains(&node.id)
-                });
+            let up = task.node.and_then(|id| self.state.node(id)).is_some_and(|node| {
+                node.status.state == NodeState::Ready && !self.held.contains(&node.id)
+            });
             let state = task.status.state;
             if !up || state.is_terminal() || state < TaskState::Assigned {
                 continue;

@@ -1,7 +1,6 @@
 //! Tests that every call that changes something is audited with its caller.
 
-use super::World;
-use super::founded;
+use super::{World, founded};
 use crate::authz::AuthorizeLayer;
 use crate::fixture;
 use prost::Message;
@@ -11,8 +10,7 @@ use tonic::service::Routes;
 use tower::Layer;
 use weft_pki::PrivateKey;
 use weft_proto::spec::Availability;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
+use weft_proto::time::{Clock, SystemClock};
 use weft_proto::wire;
 use weft_proto::wire::control_client::ControlClient;
 
@@ -47,10 +45,7 @@ const READS: &[&str] = &[
 /// The calls of this test, in order, and the expected audit entries.
 const CHANGES: &[(&str, &str)] = &[
     ("Ca/Issue", "created node n2"),
-    (
-        "Membership/Announce",
-        "changed node n2: manager at 192.0.2.7:2377",
-    ),
+    ("Membership/Announce", "changed node n2: manager at 192.0.2.7:2377"),
     ("Membership/Depart", "removed node n2"),
     ("Control/GetJoinToken", "rotated the manager token"),
     ("Control/UpdateNode", "changed node n1: availability pause"),
@@ -66,14 +61,8 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/CreateVolume", "created volume data"),
     ("Control/RemoveVolume", "removed volume data"),
     ("Control/RemoveNode", "removed node n2"),
-    (
-        "Control/UpdateKeys",
-        "keys of encrypted networks: rotate now, rotate every 60s",
-    ),
-    (
-        "Control/UpdateCluster",
-        "set the certificate lifetime to 3600 s",
-    ),
+    ("Control/UpdateKeys", "keys of encrypted networks: rotate now, rotate every 60s"),
+    ("Control/UpdateCluster", "set the certificate lifetime to 3600 s"),
     ("Control/RotateCa", "started a root CA rotation"),
     ("Control/CreateJoinToken", "created join-token spare"),
     ("Control/RemoveJoinToken", "removed join-token spare"),
@@ -81,10 +70,7 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/SetAutolock", "turned autolock on"),
     ("Control/GetUnlockKey", "rotated the unlock key"),
     ("Control/CreateUser", "created user alice"),
-    (
-        "Control/RenewUser",
-        "changed user alice: certificate renewed",
-    ),
+    ("Control/RenewUser", "changed user alice: certificate renewed"),
     ("Control/UpdateUser", "changed user alice: role viewer"),
     ("Control/RemoveUser", "removed user alice"),
     ("Control/CreateSecret", "created secret pass"),
@@ -147,9 +133,7 @@ async fn change_everything(world: &World) {
         ..wire::UpdateNodeRequest::default()
     };
     socket.update_node(promote).await.unwrap();
-    let announce = wire::AnnounceRequest {
-        advertise_addr: "192.0.2.7:2377".to_owned(),
-    };
+    let announce = wire::AnnounceRequest { advertise_addr: "192.0.2.7:2377".to_owned() };
     node.announce(announce).await.unwrap();
     // A manager could not be removed while it is not in the Raft group; so a worker is.
     let remove = wire::RemoveNodeRequest {
@@ -195,10 +179,8 @@ async fn change_everything(world: &World) {
         ..wire::RollbackServiceRequest::default()
     };
     socket.rollback_service(rollback).await.unwrap();
-    let stop = wire::StopServiceRequest {
-        target: target.clone(),
-        ..wire::StopServiceRequest::default()
-    };
+    let stop =
+        wire::StopServiceRequest { target: target.clone(), ..wire::StopServiceRequest::default() };
     socket.stop_service(stop).await.unwrap();
     let start = wire::StartServiceRequest {
         target: target.clone(),
@@ -209,16 +191,10 @@ async fn change_everything(world: &World) {
         spec: service("A=1"),
         ..wire::CreateServiceRequest::default()
     };
-    let service = wire::RemoveServiceRequest {
-        target,
-        request_id: String::new(),
-    };
+    let service = wire::RemoveServiceRequest { target, request_id: String::new() };
     socket.remove_service(service).await.unwrap();
     let target = "net7".to_owned();
-    let network = wire::RemoveNetworkRequest {
-        target,
-        request_id: String::new(),
-    };
+    let network = wire::RemoveNetworkRequest { target, request_id: String::new() };
     socket.remove_network(network).await.unwrap();
     socket.create_stopped_service(stopped).await.unwrap();
     world.worker_at(4).await;
@@ -241,17 +217,11 @@ async fn change_everything(world: &World) {
 async fn change_volumes(socket: &mut Socket) {
     let target = "data".to_owned();
     let create = wire::CreateVolumeRequest {
-        spec: Some(wire::VolumeSpec {
-            name: target.clone(),
-            ..wire::VolumeSpec::default()
-        }),
+        spec: Some(wire::VolumeSpec { name: target.clone(), ..wire::VolumeSpec::default() }),
         ..wire::CreateVolumeRequest::default()
     };
     socket.create_volume(create).await.unwrap();
-    let remove = wire::RemoveVolumeRequest {
-        target,
-        ..wire::RemoveVolumeRequest::default()
-    };
+    let remove = wire::RemoveVolumeRequest { target, ..wire::RemoveVolumeRequest::default() };
     socket.remove_volume(remove).await.unwrap();
 }
 
@@ -299,19 +269,13 @@ async fn let_in(world: &World, socket: &mut Socket) {
     let key = PrivateKey::generate().unwrap();
     let waits = world.ask_to_join(&made.into_inner().token, &key, 5).await;
     assert!(waits.waits);
-    let accept = wire::DecideNodeRequest {
-        target: waits.node_id,
-        accept: true,
-    };
+    let accept = wire::DecideNodeRequest { target: waits.node_id, accept: true };
     socket.decide_node(accept).await.unwrap();
 }
 
 async fn change_secrets_and_configs(socket: &mut Socket) {
     let create = |name: &str| wire::CreateMaterialRequest {
-        spec: Some(wire::MaterialSpec {
-            name: name.to_owned(),
-            ..wire::MaterialSpec::default()
-        }),
+        spec: Some(wire::MaterialSpec { name: name.to_owned(), ..wire::MaterialSpec::default() }),
         data: b"one".to_vec(),
         ..wire::CreateMaterialRequest::default()
     };
@@ -343,9 +307,7 @@ async fn change_people(world: &World, socket: &mut Socket) {
         ..wire::UpdateUserRequest::default()
     };
     socket.update_user(update).await.unwrap();
-    let renew = wire::RenewUserRequest {
-        csr_der: weft_pki::certificate_request(&key).unwrap(),
-    };
+    let renew = wire::RenewUserRequest { csr_der: weft_pki::certificate_request(&key).unwrap() };
     ControlClient::new(channel).renew_user(renew).await.unwrap();
     let remove = wire::RemoveUserRequest { target };
     socket.remove_user(remove).await.unwrap();
@@ -360,10 +322,7 @@ async fn every_call_that_changes_something_leaves_a_record() {
         .map(str::to_owned)
         .collect();
     let untold: Vec<_> = calls().difference(&told).cloned().collect();
-    assert!(
-        untold.is_empty(),
-        "say in READS or CHANGES what these do: {untold:?}"
-    );
+    assert!(untold.is_empty(), "say in READS or CHANGES what these do: {untold:?}");
     let dir = tempfile::tempdir().unwrap();
     let world = founded(&dir.path().join("raft")).await;
     change_everything(&world).await;

@@ -1,19 +1,13 @@
 //! Tests users over real connections: the rights of each role, and that a removal takes effect at
 //! once.
 
-use super::World;
-use super::founded;
+use super::{World, founded};
 use crate::fixture;
 use std::sync::Arc;
 use std::time::Duration;
-use tonic::Code;
-use tonic::Status;
 use tonic::transport::Channel;
-use weft_pki::CertificateChain;
-use weft_pki::PrivateKey;
-use weft_pki::UserCredentials;
-use weft_pki::certificate_request;
-use weft_pki::user_channel;
+use tonic::{Code, Status};
+use weft_pki::{CertificateChain, PrivateKey, UserCredentials, certificate_request, user_channel};
 use weft_proto::spec::STACK_LABEL;
 use weft_proto::wire;
 use weft_proto::wire::UserRole;
@@ -61,17 +55,11 @@ fn denied<T: std::fmt::Debug>(answer: Result<T, Status>, part: &str) {
 fn network(n: u8, stack: Option<&str>) -> wire::CreateNetworkRequest {
     let mut spec = wire::NetworkSpec::from(&fixture::network(n).spec);
     spec.labels = labels(stack);
-    wire::CreateNetworkRequest {
-        spec: Some(spec),
-        ..wire::CreateNetworkRequest::default()
-    }
+    wire::CreateNetworkRequest { spec: Some(spec), ..wire::CreateNetworkRequest::default() }
 }
 
 fn labels(stack: Option<&str>) -> Vec<wire::Label> {
-    let label = |value: &str| wire::Label {
-        key: STACK_LABEL.to_owned(),
-        value: value.to_owned(),
-    };
+    let label = |value: &str| wire::Label { key: STACK_LABEL.to_owned(), value: value.to_owned() };
     stack.map(label).into_iter().collect()
 }
 
@@ -89,10 +77,7 @@ fn service(n: u8, stack: Option<&str>, net: &str) -> wire::ServiceSpec {
 }
 
 fn create(spec: wire::ServiceSpec) -> wire::CreateServiceRequest {
-    wire::CreateServiceRequest {
-        spec: Some(spec),
-        ..wire::CreateServiceRequest::default()
-    }
+    wire::CreateServiceRequest { spec: Some(spec), ..wire::CreateServiceRequest::default() }
 }
 
 #[tokio::test]
@@ -126,21 +111,12 @@ async fn each_role_may_do_what_the_table_says_and_the_audit_log_names_who_did() 
     let pause = Some(wire::Availability::Pause.into());
     operator.update_node(node(None, pause)).await.unwrap();
     let worker = Some(wire::NodeRole::Worker.into());
-    denied(
-        operator.update_node(node(worker, None)).await,
-        "only admins",
-    );
+    denied(operator.update_node(node(worker, None)).await, "only admins");
     let audit = wire::ListAuditRequest::default;
     denied(operator.list_audit(audit()).await, "ask an admin");
     let records = admin.list_audit(audit()).await.unwrap().into_inner();
-    let actors: Vec<_> = records
-        .records
-        .into_iter()
-        .filter_map(|one| one.actor)
-        .collect();
-    let otto = actors
-        .iter()
-        .find(|actor| actor.call == "Control/CreateNetwork");
+    let actors: Vec<_> = records.records.into_iter().filter_map(|one| one.actor).collect();
+    let otto = actors.iter().find(|actor| actor.call == "Control/CreateNetwork");
     let otto = otto.unwrap();
     assert!(otto.identity.ends_with("/user/otto"), "{otto:?}");
     assert!(otto.origin.starts_with("127.0.0.1:"), "{otto:?}");
@@ -193,52 +169,25 @@ async fn a_person_of_a_stack_sees_and_changes_nothing_else() {
     let world = founded(&dir.path().join("raft")).await;
     let mut socket = world.socket();
     socket.create_network(network(9, None)).await.unwrap();
-    socket
-        .create_service(create(service(9, None, "")))
-        .await
-        .unwrap();
+    socket.create_service(create(service(9, None, ""))).await.unwrap();
     let mut carol = world.control_of("carol", UserRole::Operator, "shop").await;
-    denied(
-        carol.create_network(network(1, None)).await,
-        "--label weft.stack=shop",
-    );
-    carol
-        .create_network(network(1, Some("shop")))
-        .await
-        .unwrap();
-    denied(
-        carol.create_service(create(service(1, None, ""))).await,
-        "weft.stack=shop",
-    );
-    denied(
-        carol
-            .create_service(create(service(1, Some("other"), "")))
-            .await,
-        "weft.stack=shop",
-    );
+    denied(carol.create_network(network(1, None)).await, "--label weft.stack=shop");
+    carol.create_network(network(1, Some("shop"))).await.unwrap();
+    denied(carol.create_service(create(service(1, None, ""))).await, "weft.stack=shop");
+    denied(carol.create_service(create(service(1, Some("other"), ""))).await, "weft.stack=shop");
     let elsewhere = create(service(1, Some("shop"), "net9"));
     let status = carol.create_service(elsewhere).await.unwrap_err();
     assert_eq!(status.code(), Code::NotFound, "{status}");
     assert!(status.message().contains("net9"), "{status}");
-    carol
-        .create_service(create(service(1, Some("shop"), "net1")))
-        .await
-        .unwrap();
-    let listed = carol
-        .list_services(wire::ListServicesRequest::default())
-        .await;
+    carol.create_service(create(service(1, Some("shop"), "net1"))).await.unwrap();
+    let listed = carol.list_services(wire::ListServicesRequest::default()).await;
     let listed = listed.unwrap().into_inner().services;
     assert_eq!(listed.len(), 1, "{listed:?}");
-    let networks = carol
-        .list_networks(wire::ListNetworksRequest::default())
-        .await;
+    let networks = carol.list_networks(wire::ListNetworksRequest::default()).await;
     assert_eq!(networks.unwrap().into_inner().networks.len(), 1);
     let tasks = carol.list_tasks(wire::ListTasksRequest::default()).await;
     let tasks = tasks.unwrap().into_inner().tasks;
-    assert!(
-        tasks.iter().all(|task| task.service_name == "svc1"),
-        "{tasks:?}"
-    );
+    assert!(tasks.iter().all(|task| task.service_name == "svc1"), "{tasks:?}");
     let update = |target: &str, spec| wire::UpdateServiceRequest {
         target: target.to_owned(),
         spec: Some(spec),
@@ -251,28 +200,13 @@ async fn a_person_of_a_stack_sees_and_changes_nothing_else() {
         assert!(!status.message().contains("stack"), "{status}");
     };
     let theirs = update("svc9", service(9, Some("shop"), ""));
-    missing(
-        Code::NotFound,
-        carol.update_service(theirs).await.unwrap_err(),
-    );
+    missing(Code::NotFound, carol.update_service(theirs).await.unwrap_err());
     let target = "svc9".to_owned();
-    let remove = wire::RemoveServiceRequest {
-        request_id: String::new(),
-        target,
-    };
-    missing(
-        Code::NotFound,
-        carol.remove_service(remove).await.unwrap_err(),
-    );
+    let remove = wire::RemoveServiceRequest { request_id: String::new(), target };
+    missing(Code::NotFound, carol.remove_service(remove).await.unwrap_err());
     let target = "net9".to_owned();
-    let remove = wire::RemoveNetworkRequest {
-        request_id: String::new(),
-        target,
-    };
-    missing(
-        Code::NotFound,
-        carol.remove_network(remove).await.unwrap_err(),
-    );
+    let remove = wire::RemoveNetworkRequest { request_id: String::new(), target };
+    missing(Code::NotFound, carol.remove_network(remove).await.unwrap_err());
     let logs = wire::ServiceLogsRequest {
         target: "svc9".to_owned(),
         ..wire::ServiceLogsRequest::default()
@@ -280,10 +214,7 @@ async fn a_person_of_a_stack_sees_and_changes_nothing_else() {
     missing(Code::NotFound, carol.service_logs(logs).await.unwrap_err());
     watches_her_own(&world, &mut carol).await;
     uses_her_own(&world, &mut carol).await;
-    denied(
-        carol.list_nodes(wire::ListNodesRequest::default()).await,
-        "you are limited to shop",
-    );
+    denied(carol.list_nodes(wire::ListNodesRequest::default()).await, "you are limited to shop");
     world.manager.shutdown().await;
 }
 
@@ -328,9 +259,7 @@ async fn watches_her_own(world: &World, carol: &mut ControlClient<Channel>) {
         world.socket().create_network(change).await.unwrap();
     }
     while !seen.contains("net2") {
-        let event = tokio::time::timeout(CEILING, watch.message())
-            .await
-            .unwrap();
+        let event = tokio::time::timeout(CEILING, watch.message()).await.unwrap();
         seen += &format!("{event:?}");
     }
     assert!(seen.contains("svc1") && seen.contains("net1"), "{seen}");

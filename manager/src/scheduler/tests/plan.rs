@@ -13,10 +13,7 @@ fn placed(objects: Vec<Object>) -> Vec<Task> {
     changes
         .into_iter()
         .map(|change| match change {
-            Change::Put {
-                object: Object::Task(task),
-                ..
-            } => task,
+            Change::Put { object: Object::Task(task), .. } => task,
             other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => {
                 panic!("{other:?}")
             }
@@ -27,10 +24,7 @@ fn placed(objects: Vec<Object>) -> Vec<Task> {
 fn pending(service: &Service, count: u32) -> Vec<Object> {
     (1..=count)
         .map(|slot| {
-            task(u128::from(slot) + 100, service)
-                .slot(slot)
-                .state(TaskState::Pending)
-                .into()
+            task(u128::from(slot) + 100, service).slot(slot).state(TaskState::Pending).into()
         })
         .collect()
 }
@@ -52,10 +46,7 @@ fn replicas_spread_over_nodes() {
 fn each_task_on_a_node_has_an_outside_address_of_its_own_in_the_nodes_slice() {
     let web = service(1, 2);
     let tasks = placed([vec![node(7).into(), web.clone().into()], pending(&web, 2)].concat());
-    let addrs: Vec<String> = tasks
-        .iter()
-        .map(|t| t.ingress_addr.unwrap().to_string())
-        .collect();
+    let addrs: Vec<String> = tasks.iter().map(|t| t.ingress_addr.unwrap().to_string()).collect();
     assert_eq!(addrs, ["10.255.7.10", "10.255.7.11"]);
 }
 
@@ -66,12 +57,7 @@ fn a_task_that_fits_nowhere_says_why() {
     let (mut down, mut drained) = (node(1), node(2));
     down.status.state = NodeState::Down;
     drained.spec.availability = Availability::Drain;
-    let objects = vec![
-        down.into(),
-        drained.into(),
-        node(3).into(),
-        web.clone().into(),
-    ];
+    let objects = vec![down.into(), drained.into(), node(3).into(), web.clone().into()];
     let tasks = placed([objects, pending(&web, 1)].concat());
     assert_eq!(
         tasks[0].status.message,
@@ -118,11 +104,7 @@ fn one_failure_tells_that_an_image_is_not_made_for_a_kind_of_nodes() {
     failed.status.state = TaskState::Failed;
     failed.status.error = format!("image a:1 {WRONG_PROCESSOR}, amd64");
     let place = |web: &Service, arm: &Node| {
-        let nodes = vec![
-            runs_images(1).into(),
-            runs_images(2).into(),
-            arm.clone().into(),
-        ];
+        let nodes = vec![runs_images(1).into(), runs_images(2).into(), arm.clone().into()];
         let tasks = [vec![failed.clone().into()], pending(web, 1)].concat();
         placed([nodes, vec![web.clone().into()], tasks].concat())
     };
@@ -142,16 +124,10 @@ fn one_failure_tells_that_an_image_is_not_made_for_a_kind_of_nodes() {
 #[test]
 fn reservations_are_counted_also_within_one_plan() {
     let mut big = service(1, 2);
-    big.spec.task.reservations = Resources {
-        nano_cpus: 3_000_000_000,
-        memory_bytes: 0,
-    };
+    big.spec.task.reservations = Resources { nano_cpus: 3_000_000_000, memory_bytes: 0 };
     let tasks = placed([vec![node(1).into(), big.clone().into()], pending(&big, 2)].concat());
     assert_eq!(tasks[0].node, Some(node_id(1)));
-    assert_eq!(
-        tasks[1].status.message,
-        "no suitable node: 1 lacks 3 CPU (most free: 1 on n1)"
-    );
+    assert_eq!(tasks[1].status.message, "no suitable node: 1 lacks 3 CPU (most free: 1 on n1)");
 }
 
 #[test]

@@ -22,10 +22,8 @@ fn some_node() -> impl Strategy<Value = Node> {
             some.spec.labels.insert("zone".to_owned(), zone.to_string());
         }
         some.spec.labels.insert("rack".to_owned(), rack.to_string());
-        some.description.resources = Resources {
-            nano_cpus: cpus * 1_000_000_000,
-            memory_bytes: cpus * GIB,
-        };
+        some.description.resources =
+            Resources { nano_cpus: cpus * 1_000_000_000, memory_bytes: cpus * GIB };
         some.description.generic.insert("gpu".to_owned(), cpus % 3);
         match mood {
             0 => some.status.state = NodeState::Down,
@@ -37,15 +35,8 @@ fn some_node() -> impl Strategy<Value = Node> {
 }
 
 fn some_service() -> impl Strategy<Value = Service> {
-    (
-        1..12_u32,
-        0..3_u64,
-        0..3_u64,
-        0..3_u32,
-        0..4_u8,
-        any::<bool>(),
-    )
-        .prop_map(|(replicas, cpu, gpu, most, prefer, constrained)| {
+    (1..12_u32, 0..3_u64, 0..3_u64, 0..3_u32, 0..4_u8, any::<bool>()).prop_map(
+        |(replicas, cpu, gpu, most, prefer, constrained)| {
             let mut some = service(1, replicas);
             let spec = &mut *some.spec.task;
             spec.reservations.nano_cpus = cpu * 500_000_000;
@@ -57,17 +48,14 @@ fn some_service() -> impl Strategy<Value = Service> {
             spec.max_per_node = NonZeroU32::new(most);
             let keys = ["node.labels.zone", "node.labels.rack"];
             let keys = keys.iter().take(usize::from(prefer.min(2)));
-            spec.preferences = keys
-                .map(|key| SpreadPreference {
-                    key: (*key).to_owned(),
-                })
-                .collect();
+            spec.preferences =
+                keys.map(|key| SpreadPreference { key: (*key).to_owned() }).collect();
             if constrained {
-                spec.constraints
-                    .push("node.labels.rack!=1".parse().unwrap());
+                spec.constraints.push("node.labels.rack!=1".parse().unwrap());
             }
             some
-        })
+        },
+    )
 }
 
 fn world() -> impl Strategy<Value = State> {
@@ -83,9 +71,7 @@ fn world() -> impl Strategy<Value = State> {
         for (n, mut some) in services.into_iter().enumerate() {
             let fresh = service(u8::try_from(n + 1).unwrap(), 0);
             (some.id, some.spec.name) = (fresh.id, fresh.spec.name);
-            let Mode::Replicated { replicas } = some.spec.mode else {
-                panic!()
-            };
+            let Mode::Replicated { replicas } = some.spec.mode else { panic!() };
             for slot in 1..=replicas {
                 let id = u128::try_from(n * 100).unwrap() + u128::from(slot);
                 objects.push(task(id, &some).slot(slot).state(TaskState::Pending).into());
@@ -125,15 +111,9 @@ fn naive(state: &State) -> BTreeMap<weft_proto::TaskId, Option<NodeId>> {
             given.cpu + spec.reservations.nano_cpus <= all.nano_cpus
                 && given.memory + spec.reservations.memory_bytes <= all.memory_bytes
                 && given.gpu + gpu <= node.description.generic["gpu"]
-                && spec
-                    .max_per_node
-                    .is_none_or(|most| here < most.get() as usize)
+                && spec.max_per_node.is_none_or(|most| here < most.get() as usize)
         };
-        let mut nodes: Vec<&Node> = state
-            .nodes()
-            .map(AsRef::as_ref)
-            .filter(|n| may(n))
-            .collect();
+        let mut nodes: Vec<&Node> = state.nodes().map(AsRef::as_ref).filter(|n| may(n)).collect();
         for preference in &spec.preferences {
             // The group with the fewest tasks of the service that has room for another.
             let label = preference.key.strip_prefix("node.labels.").unwrap();
@@ -144,37 +124,24 @@ fn naive(state: &State) -> BTreeMap<weft_proto::TaskId, Option<NodeId>> {
             }
             let count = |nodes: &Vec<&Node>| -> usize {
                 let of = |node: &&Node| given.get(&node.id).map_or(&[][..], |g| &g.tasks);
-                nodes
-                    .iter()
-                    .flat_map(of)
-                    .filter(|of| **of == task.service)
-                    .count()
+                nodes.iter().flat_map(of).filter(|of| **of == task.service).count()
             };
             let none = Given::default();
             let room = |nodes: &Vec<&Node>| {
-                nodes
-                    .iter()
-                    .any(|n| fits(n, given.get(&n.id).unwrap_or(&none)))
+                nodes.iter().any(|n| fits(n, given.get(&n.id).unwrap_or(&none)))
             };
             let best = groups.into_values().filter(room).min_by_key(count);
             nodes = best.unwrap_or_default();
         }
         let none = Given::default();
         let of = |node: &Node| given.get(&node.id).unwrap_or(&none);
-        let best = nodes
-            .into_iter()
-            .filter(|n| fits(n, of(n)))
-            .min_by_key(|node| {
-                let here = of(node)
-                    .tasks
-                    .iter()
-                    .filter(|of| **of == task.service)
-                    .count();
-                let all = node.description.resources;
-                let cpu = of(node).cpu * 1000 / all.nano_cpus;
-                let memory = of(node).memory * 1000 / all.memory_bytes;
-                (here, cpu.max(memory), of(node).tasks.len(), node.number)
-            });
+        let best = nodes.into_iter().filter(|n| fits(n, of(n))).min_by_key(|node| {
+            let here = of(node).tasks.iter().filter(|of| **of == task.service).count();
+            let all = node.description.resources;
+            let cpu = of(node).cpu * 1000 / all.nano_cpus;
+            let memory = of(node).memory * 1000 / all.memory_bytes;
+            (here, cpu.max(memory), of(node).tasks.len(), node.number)
+        });
         outcome.insert(task.id, best.map(|node| node.id));
         if let Some(node) = best {
             let given = given.entry(node.id).or_default();

@@ -22,8 +22,7 @@ use std::fmt::Write;
 use weft_proto::command::Change;
 use weft_proto::object::*;
 use weft_proto::spec::*;
-use weft_proto::task_state::TASK_STATES;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{TASK_STATES, TaskState};
 use weft_proto::time::Timestamp;
 
 /// What the plan makes of a script's state, a line for each task.
@@ -33,13 +32,7 @@ pub(super) fn run(script: &str) -> String {
     let hostname = |id| state.node(id).unwrap().description.hostname.clone();
     let mut lines: Vec<((String, u32), String)> = Vec::new();
     for change in plan(&state, minute(10)) {
-        let Change::Put {
-            object: Object::Task(task),
-            ..
-        } = change
-        else {
-            panic!("{change:?}")
-        };
+        let Change::Put { object: Object::Task(task), .. } = change else { panic!("{change:?}") };
         let mut line = task.name();
         if task.status.state == TaskState::Assigned {
             let node = hostname(task.node.unwrap());
@@ -112,9 +105,7 @@ impl World {
             task
         };
         for service in &self.services {
-            let Mode::Replicated { replicas } = service.spec.mode else {
-                panic!()
-            };
+            let Mode::Replicated { replicas } = service.spec.mode else { panic!() };
             let taken: Vec<u32> = self
                 .tasks
                 .iter()
@@ -186,20 +177,10 @@ impl World {
             .find(|service| service.spec.name.to_string() == words[0])
             .unwrap()
             .clone();
-        let state = TASK_STATES
-            .into_iter()
-            .find(|state| state.to_string() == words[2])
-            .unwrap();
-        let on = self
-            .nodes
-            .iter()
-            .find(|node| node.description.hostname == words[3])
-            .unwrap();
+        let state = TASK_STATES.into_iter().find(|state| state.to_string() == words[2]).unwrap();
+        let on = self.nodes.iter().find(|node| node.description.hostname == words[3]).unwrap();
         let id = u128::try_from(self.tasks.len() + 1).unwrap();
-        let mut task = task(id, &service)
-            .slot(words[1].parse().unwrap())
-            .state(state)
-            .on(on);
+        let mut task = task(id, &service).slot(words[1].parse().unwrap()).state(state).on(on);
         task.service_name = service.spec.name.clone();
         let minutes = words.get(4).and_then(|word| word.strip_prefix("minute="));
         task.status.at = minute(minutes.map_or(9, |minutes| minutes.parse().unwrap()));
@@ -212,11 +193,7 @@ fn amount(resources: &mut Resources, generic: &mut GenericResources, pair: &str)
     match key {
         "cpu" => {
             let cpus: f64 = value.parse().unwrap();
-            #[expect(
-                clippy::cast_possible_truncation,
-                clippy::cast_sign_loss,
-                reason = "small"
-            )]
+            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small")]
             let nano = (cpus * 1e9) as u64;
             resources.nano_cpus = nano;
         }

@@ -1,18 +1,15 @@
 //! Compares incremental scheduling with a new scheduler in each round.
 
 use crate::fixture::*;
-use crate::scheduler::Scheduler;
-use crate::scheduler::plan;
+use crate::scheduler::{Scheduler, plan};
 use crate::store::Store;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 use weft_proto::CommandId;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
+use weft_proto::command::{Change, Command};
 use weft_proto::object::*;
 use weft_proto::spec::Availability;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
 /// A state that changes step by step, and a scheduler that follows it.
@@ -24,11 +21,7 @@ struct Rig {
 
 impl Rig {
     fn new(objects: Vec<Object>) -> Rig {
-        let mut rig = Rig {
-            store: Store::default(),
-            scheduler: Scheduler::default(),
-            seen: 0,
-        };
+        let mut rig = Rig { store: Store::default(), scheduler: Scheduler::default(), seen: 0 };
         rig.write(objects.into_iter().map(Change::create).collect());
         rig.scheduler.sync(&rig.store.view(), None);
         rig.seen = rig.store.view().revision();
@@ -52,10 +45,7 @@ impl Rig {
 
     fn sync(&mut self) {
         let sets = self.store.changes_since(self.seen).unwrap();
-        let changed = sets
-            .iter()
-            .flat_map(|set| set.changed.iter().copied())
-            .collect();
+        let changed = sets.iter().flat_map(|set| set.changed.iter().copied()).collect();
         self.scheduler.sync(&self.store.view(), Some(&changed));
         self.seen = self.store.view().revision();
     }
@@ -76,12 +66,8 @@ fn pending(n: u128, service: &Service) -> Task {
 fn a_plan_that_did_not_become_state_holds_nothing() {
     let mut web = service(1, 1);
     web.spec.task.reservations.nano_cpus = 3_000_000_000;
-    let objects: Vec<Object> = vec![
-        cluster().into(),
-        node(1).into(),
-        web.clone().into(),
-        pending(1, &web).into(),
-    ];
+    let objects: Vec<Object> =
+        vec![cluster().into(), node(1).into(), web.clone().into(), pending(1, &web).into()];
     let mut rig = Rig::new(objects);
     assert_eq!(rig.plan().len(), 1);
     assert_eq!(rig.plan(), [], "nothing new, nothing to do");
@@ -143,11 +129,7 @@ fn a_reason_that_waits_for_its_time_is_not_forgotten_when_something_else_happens
     ready.status.state = NodeState::Ready;
     rig.write(vec![Change::update(ready)]);
     rig.sync();
-    assert_eq!(
-        told(&mut rig),
-        "no suitable node: 1 not heard of yet",
-        "too soon"
-    );
+    assert_eq!(told(&mut rig), "no suitable node: 1 not heard of yet", "too soon");
     for n in 1..=10 {
         rig.write(vec![Change::create(network(n))]);
         rig.sync();
@@ -190,13 +172,11 @@ fn changes(rig: &Rig, step: &Step, next: &mut u128) -> Vec<Change> {
         Some(Task::clone(tasks[at]))
     };
     let moved = |n: u8, state: TaskState| {
-        a_task(n)
-            .filter(|task| task.node.is_some() && task.status.state < state)
-            .map(|mut task| {
-                task.status.state = state;
-                task.status.at = rig.now();
-                Change::update(task)
-            })
+        a_task(n).filter(|task| task.node.is_some() && task.status.state < state).map(|mut task| {
+            task.status.state = state;
+            task.status.at = rig.now();
+            Change::update(task)
+        })
     };
     let change = match step {
         Step::Create(n) => {
@@ -214,11 +194,7 @@ fn changes(rig: &Rig, step: &Step, next: &mut u128) -> Vec<Change> {
         Step::Remove(n) => a_task(*n).map(Change::remove),
         Step::Drain(n, drain) => view.node(node_id(u128::from(*n))).map(|node| {
             let mut node = Node::clone(node);
-            let asked = if *drain {
-                Availability::Drain
-            } else {
-                Availability::Active
-            };
+            let asked = if *drain { Availability::Drain } else { Availability::Active };
             node.spec.availability = asked;
             Change::update(node)
         }),

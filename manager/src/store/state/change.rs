@@ -2,13 +2,11 @@
 
 use super::State;
 use crate::store::item::Item;
-use crate::store::unique_claims::Claim;
-use crate::store::unique_claims::claims_of;
+use crate::store::unique_claims::{Claim, claims_of};
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::command::AppliedCommand;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Task;
+use weft_proto::object::{ObjectKey, Task};
 use weft_proto::task_state::DesiredState;
 
 /// Time for which applied commands are remembered to deduplicate retries, by the commands'
@@ -39,9 +37,9 @@ impl State {
             Item::Task(task) => self.put_task(task),
             Item::User(user) => self.users.insert_mut(user.id, user),
             Item::JoinToken(token) => self.join_tokens.insert_mut(token.id, token),
-            Item::SecretOrConfig(secret_or_config) => self
-                .secrets_and_configs
-                .insert_mut(secret_or_config.id, secret_or_config),
+            Item::SecretOrConfig(secret_or_config) => {
+                self.secrets_and_configs.insert_mut(secret_or_config.id, secret_or_config)
+            }
             Item::KeyRing(ring) => self.key_ring = Some(ring),
             Item::Volume(volume) => self.volumes.insert_mut(volume.id, volume),
         }

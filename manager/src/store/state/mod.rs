@@ -7,49 +7,25 @@ mod service_routes;
 mod snapshot;
 mod tombstones;
 
-pub use newer::address_constraint;
-pub use newer::new_name_of_network;
-pub use newer::new_name_of_service;
+pub use newer::{address_constraint, new_name_of_network, new_name_of_service};
 pub use service_routes::ServiceRoutes;
 
 use crate::store::item::Item;
 use crate::store::unique_claims::Claim;
-use rpds::QueueSync;
-use rpds::RedBlackTreeMapSync;
-use rpds::RedBlackTreeSetSync;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use rpds::{QueueSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
-use weft_proto::CommandId;
-use weft_proto::JoinTokenId;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::Role;
-use weft_proto::SecretOrConfigId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::UserId;
-use weft_proto::VolumeId;
 use weft_proto::audit::AuditRecord;
-use weft_proto::command::AppliedCommand;
-use weft_proto::command::CommandResult;
-use weft_proto::object::Cluster;
-use weft_proto::object::DataPorts;
-use weft_proto::object::Feature;
-use weft_proto::object::IssuedToken;
-use weft_proto::object::KeyRing;
-use weft_proto::object::Network;
-use weft_proto::object::Node;
-use weft_proto::object::Object;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::RemovedNode;
-use weft_proto::object::SecretOrConfig;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::object::User;
-use weft_proto::object::Volume;
+use weft_proto::command::{AppliedCommand, CommandResult};
+use weft_proto::object::{
+    Cluster, DataPorts, Feature, IssuedToken, KeyRing, Network, Node, Object, ObjectKey,
+    RemovedNode, SecretOrConfig, Service, Task, User, Volume,
+};
 use weft_proto::spec::Protocol;
+use weft_proto::{
+    CommandId, JoinTokenId, NetworkId, NodeId, Role, SecretOrConfigId, ServiceId, TaskId, UserId,
+    VolumeId,
+};
 
 type Table<K, V> = RedBlackTreeMapSync<K, Arc<V>>;
 
@@ -361,10 +337,7 @@ impl State {
             ObjectKey::User(id) => self.users.get(&id).cloned().map(Item::User),
             ObjectKey::JoinToken(id) => self.join_tokens.get(&id).cloned().map(Item::JoinToken),
             ObjectKey::SecretOrConfig(kind, id) => {
-                let found = self
-                    .secrets_and_configs
-                    .get(&id)
-                    .filter(|found| found.kind == kind);
+                let found = self.secrets_and_configs.get(&id).filter(|found| found.kind == kind);
                 found.cloned().map(Item::SecretOrConfig)
             }
             ObjectKey::KeyRing => self.key_ring.clone().map(Item::KeyRing),
@@ -382,12 +355,7 @@ impl State {
             .chain(self.tasks.values().cloned().map(Item::Task))
             .chain(self.users.values().cloned().map(Item::User))
             .chain(self.join_tokens.values().cloned().map(Item::JoinToken))
-            .chain(
-                self.secrets_and_configs
-                    .values()
-                    .cloned()
-                    .map(Item::SecretOrConfig),
-            )
+            .chain(self.secrets_and_configs.values().cloned().map(Item::SecretOrConfig))
             .chain(self.key_ring.iter().cloned().map(Item::KeyRing))
             .chain(self.volumes.values().cloned().map(Item::Volume))
     }
@@ -440,8 +408,5 @@ impl State {
 /// Returns the bounds of the range of all addresses on a network.
 fn addresses(network: NetworkId) -> (Claim, Claim) {
     let (first, last) = (Ipv4Addr::UNSPECIFIED, Ipv6Addr::from(u128::MAX));
-    (
-        Claim::Address(network, first.into()),
-        Claim::Address(network, last.into()),
-    )
+    (Claim::Address(network, first.into()), Claim::Address(network, last.into()))
 }

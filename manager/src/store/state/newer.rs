@@ -5,13 +5,8 @@ use crate::store::state::State;
 use std::collections::BTreeSet;
 use weft_proto::Role;
 use weft_proto::name::PlainName;
-use weft_proto::object::Feature;
-use weft_proto::object::HttpSettings;
-use weft_proto::spec::Constraint;
-use weft_proto::spec::NODE_IP;
-use weft_proto::spec::NetworkSpec;
-use weft_proto::spec::ServiceSpec;
-use weft_proto::spec::TaskSpec;
+use weft_proto::object::{Feature, HttpSettings};
+use weft_proto::spec::{Constraint, NODE_IP, NetworkSpec, ServiceSpec, TaskSpec};
 
 impl State {
     /// Returns a feature that is in use here, and that a node with only `known` ones must have to take
@@ -67,9 +62,7 @@ impl State {
             Feature::StoppedServices => self.services().any(|service| service.stopped),
             Feature::AddressConstraints => {
                 services().any(|spec| address_constraint(&spec.task).is_some())
-                    || self
-                        .tasks()
-                        .any(|task| address_constraint(&task.spec).is_some())
+                    || self.tasks().any(|task| address_constraint(&task.spec).is_some())
             }
         }
     }
@@ -77,16 +70,12 @@ impl State {
 
 /// Returns the spec of a service, and the one that a rollback would bring back.
 fn service_specs(service: &weft_proto::object::Service) -> impl Iterator<Item = &ServiceSpec> {
-    [&service.spec]
-        .into_iter()
-        .chain(service.previous.as_deref())
+    [&service.spec].into_iter().chain(service.previous.as_deref())
 }
 
 /// Returns a constraint on the address of nodes.
 pub fn address_constraint(spec: &TaskSpec) -> Option<&Constraint> {
-    spec.constraints
-        .iter()
-        .find(|constraint| constraint.key == NODE_IP)
+    spec.constraints.iter().find(|constraint| constraint.key == NODE_IP)
 }
 
 /// Returns a name in the spec of a service that the first release cannot read.
@@ -119,9 +108,7 @@ fn is_new(name: &str) -> bool {
 mod tests {
     use super::*;
     use crate::fixture;
-    use weft_proto::object::AcmeAccount;
-    use weft_proto::object::AcmeRecord;
-    use weft_proto::object::Object;
+    use weft_proto::object::{AcmeAccount, AcmeRecord, Object};
 
     /// What a node of the first release lacks for each role.
     fn lacked(objects: Vec<Object>) -> [Option<Feature>; 2] {
@@ -149,10 +136,7 @@ mod tests {
 
         let mut named = plain.clone();
         named.spec.name = fixture::name("shop_db");
-        assert_eq!(
-            lacked(vec![named.clone().into()]),
-            [Some(Feature::Names); 2]
-        );
+        assert_eq!(lacked(vec![named.clone().into()]), [Some(Feature::Names); 2]);
         // The task outlives its service.
         let task = fixture::task(1, &named);
         assert_eq!(lacked(vec![task.into()]), [Some(Feature::Names); 2]);

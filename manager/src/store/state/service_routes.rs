@@ -1,12 +1,10 @@
 //! Reads the HTTP routes of services, once for each version of their labels.
 
 use super::State;
-use std::sync::Arc;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use weft_proto::ServiceId;
 use weft_proto::object::Service;
-use weft_proto::spec::Labels;
-use weft_proto::spec::ServiceSpec;
+use weft_proto::spec::{Labels, ServiceSpec};
 use weft_routes::Reading;
 
 /// The labels of a service that describe HTTP routes. They are read when somebody asks for the first
@@ -23,9 +21,7 @@ impl ServiceRoutes {
     pub fn of(spec: &ServiceSpec) -> Option<Self> {
         let labels = spec.labels.iter();
         let labels = labels.filter(|(key, _)| weft_routes::is_route_label(key));
-        let labels: Labels = labels
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect();
+        let labels: Labels = labels.map(|(key, value)| (key.clone(), value.clone())).collect();
         (!labels.is_empty()).then(|| ServiceRoutes {
             ports: spec.published_targets(),
             labels,
@@ -45,8 +41,7 @@ impl ServiceRoutes {
 
     /// Returns what the labels say.
     pub fn read(&self) -> &Reading {
-        self.reading
-            .get_or_init(|| weft_routes::read(&self.labels, &self.ports))
+        self.reading.get_or_init(|| weft_routes::read(&self.labels, &self.ports))
     }
 
     /// Checks whether two services have the same routes.
@@ -87,15 +82,12 @@ mod tests {
     use crate::fixture;
     use crate::store::apply;
     use weft_proto::CommandId;
-    use weft_proto::command::Change;
-    use weft_proto::command::Command;
+    use weft_proto::command::{Change, Command};
     use weft_proto::time::Timestamp;
 
     fn routed(state: &State) -> Vec<String> {
         let routed = state.routed_services();
-        routed
-            .map(|(service, _)| service.spec.name.to_string())
-            .collect()
+        routed.map(|(service, _)| service.spec.name.to_string()).collect()
     }
 
     fn changed(state: &State, change: Change) -> State {

@@ -7,8 +7,7 @@ use std::io;
 use std::io::Write;
 use weft_proto::audit::AuditRecord;
 use weft_proto::command::StoreSnapshot;
-use weft_proto::object::Object;
-use weft_proto::object::RemovedNode;
+use weft_proto::object::{Object, RemovedNode};
 
 impl State {
     /// Converts the whole state to a snapshot.
@@ -19,10 +18,7 @@ impl State {
             revision: self.revision,
             objects,
             recent,
-            removed: self
-                .tombstones()
-                .map(|node| RemovedNode::clone(node))
-                .collect(),
+            removed: self.tombstones().map(|node| RemovedNode::clone(node)).collect(),
             audit: self.audit().map(|one| AuditRecord::clone(one)).collect(),
         }
     }
@@ -34,10 +30,7 @@ impl State {
     /// Those of `out`.
     pub fn write_snapshot(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut piece = |piece: StoreSnapshot| out.write_all(&piece.encode());
-        piece(StoreSnapshot {
-            revision: self.revision,
-            ..StoreSnapshot::default()
-        })?;
+        piece(StoreSnapshot { revision: self.revision, ..StoreSnapshot::default() })?;
         for item in self.items() {
             piece(StoreSnapshot {
                 objects: vec![Object::from(&item)],
@@ -45,10 +38,7 @@ impl State {
             })?;
         }
         for applied in self.recent() {
-            piece(StoreSnapshot {
-                recent: vec![applied.clone()],
-                ..StoreSnapshot::default()
-            })?;
+            piece(StoreSnapshot { recent: vec![applied.clone()], ..StoreSnapshot::default() })?;
         }
         for node in self.tombstones() {
             piece(StoreSnapshot {

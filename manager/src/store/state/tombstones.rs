@@ -19,9 +19,7 @@ impl State {
         let Some(node) = self.nodes.get(&id) else {
             return;
         };
-        let live = self
-            .tasks_of_node(id)
-            .filter(|task| !task.status.state.is_terminal());
+        let live = self.tasks_of_node(id).filter(|task| !task.status.state.is_terminal());
         let addresses = live.flat_map(|task| task.addresses.iter());
         self.insert_tombstone(RemovedNode {
             id,
@@ -36,12 +34,8 @@ impl State {
     pub(in crate::store) fn remove_tombstone(&mut self, id: NodeId) {
         self.end_quarantine(id);
         if self.removed.remove_mut(&id) {
-            self.removed_order = self
-                .removed_order
-                .iter()
-                .filter(|other| **other != id)
-                .copied()
-                .collect();
+            self.removed_order =
+                self.removed_order.iter().filter(|other| **other != id).copied().collect();
         }
     }
 
@@ -66,10 +60,7 @@ impl State {
             self.quarantined.insert_mut(*address, node.id);
         }
         self.removed.insert_mut(node.id, Arc::new(node));
-        let long_ago = self
-            .removed_order
-            .len()
-            .checked_sub(MAX_QUARANTINED_NODES + 1);
+        let long_ago = self.removed_order.len().checked_sub(MAX_QUARANTINED_NODES + 1);
         if let Some(id) = long_ago.and_then(|at| self.removed_order.iter().nth(at).copied()) {
             self.end_quarantine(id);
         }

@@ -1,15 +1,12 @@
 //! Which task gets a request, and how many it has open.
 
 use super::rig::*;
-use http::Request;
-use http::StatusCode;
+use http::{Request, StatusCode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::Semaphore;
-use weft_routes::Balance;
-use weft_routes::Forward;
-use weft_routes::StickyCookie;
+use weft_routes::{Balance, Forward, StickyCookie};
 
 /// Starts tasks on the same port that answer with their number.
 async fn numbered(count: u8) -> u16 {
@@ -47,10 +44,7 @@ fn tasks_take_turns() {
 fn a_canary_gets_its_weight_and_else_as_much_as_its_tasks() {
     run(async {
         let port = numbered(3).await;
-        let weighted = |weight| Forward {
-            weight,
-            ..Forward::to(port)
-        };
+        let weighted = |weight| Forward { weight, ..Forward::to(port) };
         let mut services = vec![
             service(route("a.io", weighted(Some(9))), &[task(1), task(2)]),
             service(route("a.io", weighted(Some(1))), &[task(3)]),
@@ -62,9 +56,7 @@ fn a_canary_gets_its_weight_and_else_as_much_as_its_tasks() {
         assert_eq!(counted(&rig, "a.io", 100).await["3"], 10);
         assert_eq!(counted(&rig, "b.io", 99).await["3"], 33);
         let canary = rig.records(199).await;
-        let canary = canary
-            .iter()
-            .filter(|line| line.starts_with("200 canary web.3"));
+        let canary = canary.iter().filter(|line| line.starts_with("200 canary web.3"));
         assert_eq!(canary.count(), 10);
     });
 }
@@ -116,9 +108,8 @@ fn a_session_of_the_application_stays_where_it_began() {
         for _ in 0..10 {
             let login = rig.send(get("a.io", "/login").body(empty()).unwrap()).await;
             let cookies = login.headers().get_all("set-cookie").iter();
-            let cookies: Vec<&str> = cookies
-                .map(|cookie| cookie.to_str().unwrap().split(';').next().unwrap())
-                .collect();
+            let cookies: Vec<&str> =
+                cookies.map(|cookie| cookie.to_str().unwrap().split(';').next().unwrap()).collect();
             assert_eq!(cookies.len(), 2);
             let request = get("a.io", "/").header("cookie", cookies.join("; "));
             let number = body(login).await;

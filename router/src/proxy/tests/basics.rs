@@ -2,24 +2,15 @@
 
 use super::rig::*;
 use bytes::Bytes;
-use http::Method;
-use http::Request;
-use http::Response;
-use http::StatusCode;
-use http::Version;
-use http_body_util::BodyExt;
-use http_body_util::Full;
-use http_body_util::StreamBody;
+use http::{Method, Request, Response, StatusCode, Version};
+use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use std::cell::Cell;
 use std::convert::Infallible;
 use std::rc::Rc;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
-use weft_routes::Forward;
-use weft_routes::Protocol;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use weft_routes::{Forward, Protocol};
 
 async fn echoing() -> Rig {
     let port = start(1, 0, false, echo).await;
@@ -52,10 +43,7 @@ x-request-id: abc
         assert_eq!(body(response).await, format!("{expected}\nNone"));
         let records = rig.records(1).await;
         let sent = expected.len() + 5;
-        assert_eq!(
-            records,
-            [format!("200 web web.1 {sent} GET a.io/x/../y%41?b=1")]
-        );
+        assert_eq!(records, [format!("200 web web.1 {sent} GET a.io/x/../y%41?b=1")]);
     });
 }
 
@@ -106,11 +94,7 @@ fn bodies_pass_in_both_directions_without_waiting_for_their_end() {
                 Some((Ok::<_, Infallible>(Frame::data(part)), parts))
             });
             let request = Request::post(if http2 { "http://a.io/" } else { "/" });
-            let request = if http2 {
-                request
-            } else {
-                request.header("host", "a.io")
-            };
+            let request = if http2 { request } else { request.header("host", "a.io") };
             let request = request.body(StreamBody::new(Box::pin(stream))).unwrap();
             sender.send("one".into()).await.unwrap();
             let response = match http2 {

@@ -3,15 +3,12 @@
 use super::rig::*;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http::Request;
-use http::Response;
-use http::StatusCode;
+use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use std::io::Read;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use weft_proto::object::Data;
 use weft_routes::*;
@@ -51,10 +48,7 @@ fn path_host_and_headers_change_on_the_way() {
 #[test]
 fn redirects_and_refusals_need_no_task() {
     run(async {
-        let with = |host: &str, action| Route {
-            action,
-            ..route(host, Forward::to(1))
-        };
+        let with = |host: &str, action| Route { action, ..route(host, Forward::to(1)) };
         let redirect = Action::Redirect(Redirect {
             status: 302,
             scheme: None,
@@ -62,10 +56,7 @@ fn redirects_and_refusals_need_no_task() {
             path: None,
         });
         let mut secure = route("secure.io", Forward::to(1));
-        secure.tls = Some(Tls {
-            certificate: Certificate::OfHost,
-            redirect: Some(308),
-        });
+        secure.tls = Some(Tls { certificate: Certificate::OfHost, redirect: Some(308) });
         let rig = Rig::new(vec![
             service(with("old.io", redirect), &[]),
             service(with("closed.io", Action::Deny(403)), &[]),
@@ -118,11 +109,8 @@ fn only_users_get_in() {
 fn a_client_that_asks_too_often_waits() {
     run(async {
         let rig = rig(|forward| {
-            forward.rate_limit = Some(RateLimit {
-                average: 1,
-                period: Duration::from_secs(600),
-                burst: 2,
-            });
+            forward.rate_limit =
+                Some(RateLimit { average: 1, period: Duration::from_secs(600), burst: 2 });
         })
         .await;
         for status in [200, 200, 429] {
@@ -140,10 +128,7 @@ fn a_body_that_is_too_large_is_refused_and_the_client_can_read_why() {
         let rig = rig(|forward| forward.max_body = Some(1_000)).await;
         let post = |size: usize| {
             let body = http_body_util::Full::new(bytes::Bytes::from(vec![b'x'; size]));
-            Request::post("/")
-                .header("host", "a.io")
-                .body(body)
-                .unwrap()
+            Request::post("/").header("host", "a.io").body(body).unwrap()
         };
         assert_eq!(rig.send(post(1_000)).await.status(), StatusCode::OK);
         // More than fits into the buffers of the connection: the client is still sending.

@@ -2,8 +2,7 @@
 
 use super::rig::Rig;
 use std::io;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 pub(super) const DATA: u8 = 0;
@@ -50,9 +49,7 @@ pub(super) struct Frames(TcpStream);
 impl Frames {
     pub(super) async fn connect(rig: &Rig) -> Self {
         let mut io = TcpStream::connect(rig.addr).await.unwrap();
-        io.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
-            .await
-            .unwrap();
+        io.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
         io.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
         Self(io)
     }

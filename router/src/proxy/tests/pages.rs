@@ -16,9 +16,7 @@ fn each_failure_has_its_status_and_names_the_service() {
         slow.timeouts.response = Duration::from_millis(100);
         let garbage = start_raw(1, 0, |mut io, _| async move {
             read_head(&mut io).await;
-            tokio::io::AsyncWriteExt::write_all(&mut io, b"SSH-2.0\r\n\r\n")
-                .await
-                .unwrap();
+            tokio::io::AsyncWriteExt::write_all(&mut io, b"SSH-2.0\r\n\r\n").await.unwrap();
         });
         let garbage = Forward::to(garbage.await);
         // Nobody listens there: the port was free a moment ago.
@@ -37,18 +35,11 @@ fn each_failure_has_its_status_and_names_the_service() {
             ("garbage.io", 502, "What web sent is not valid HTTP"),
             ("refused.io", 502, "No task of web could be reached"),
             ("none.io", 503, "No task of web takes requests"),
-            (
-                "other.io",
-                404,
-                "No service has a route for this address at other.io",
-            ),
+            ("other.io", 404, "No service has a route for this address at other.io"),
         ] {
             let response = rig.send(get(host, "/").body(empty()).unwrap()).await;
             assert_eq!(response.status(), status, "{host}");
-            assert_eq!(
-                response.headers()["content-type"],
-                "text/plain; charset=utf-8"
-            );
+            assert_eq!(response.headers()["content-type"], "text/plain; charset=utf-8");
             let page = body(response).await;
             assert!(page.contains(text) && !page.contains("127.0.0"), "{page}");
         }
@@ -60,21 +51,9 @@ fn browsers_programs_and_grpc_clients_get_their_own_form() {
     run(async {
         let rig = Rig::new(vec![]).await;
         for (accept, kind, begin) in [
-            (
-                "text/html,*/*",
-                "text/html; charset=utf-8",
-                "<!doctype html>",
-            ),
-            (
-                "application/json",
-                "application/problem+json",
-                "{\"status\":404,",
-            ),
-            (
-                "*/*",
-                "text/plain; charset=utf-8",
-                "404: Nothing is served here\n",
-            ),
+            ("text/html,*/*", "text/html; charset=utf-8", "<!doctype html>"),
+            ("application/json", "application/problem+json", "{\"status\":404,"),
+            ("*/*", "text/plain; charset=utf-8", "404: Nothing is served here\n"),
         ] {
             let request = get("a.io", "/").header("accept", accept);
             let response = rig.send(request.body(empty()).unwrap()).await;
@@ -83,10 +62,7 @@ fn browsers_programs_and_grpc_clients_get_their_own_form() {
         }
         let mut client = rig.http2().await;
         let request = Request::post("http://a.io/x/Y").header("content-type", "application/grpc");
-        let response = client
-            .send_request(request.body(empty()).unwrap())
-            .await
-            .unwrap();
+        let response = client.send_request(request.body(empty()).unwrap()).await.unwrap();
         assert_eq!(response.status(), 200);
         assert_eq!(response.headers()["grpc-status"], "12");
     });

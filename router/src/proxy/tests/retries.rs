@@ -1,8 +1,7 @@
 //! What is sent again when a task breaks off, and what is not.
 
 use super::rig::*;
-use http::Request;
-use http::StatusCode;
+use http::{Request, StatusCode};
 use std::cell::RefCell;
 use std::rc::Rc;
 use tokio::io::AsyncWriteExt;
@@ -40,11 +39,7 @@ fn a_request_that_changes_nothing_is_sent_again() {
             let response = rig.send(get("a.io", "/").body(empty()).unwrap()).await;
             assert_eq!(body(response).await, "ok");
         }
-        let expected = [
-            "0: GET / HTTP/1.1",
-            "0: GET / HTTP/1.1",
-            "1: GET / HTTP/1.1",
-        ];
+        let expected = ["0: GET / HTTP/1.1", "0: GET / HTTP/1.1", "1: GET / HTTP/1.1"];
         assert_eq!(*seen.borrow(), expected);
     });
 }
@@ -53,12 +48,7 @@ fn a_request_that_changes_nothing_is_sent_again() {
 fn an_order_is_never_sent_twice() {
     run(async {
         let (rig, seen) = forgetful().await;
-        let post = || {
-            Request::post("/")
-                .header("host", "a.io")
-                .body(empty())
-                .unwrap()
-        };
+        let post = || Request::post("/").header("host", "a.io").body(empty()).unwrap();
         assert_eq!(rig.send(post()).await.status(), StatusCode::OK);
         let lost = rig.send(post()).await;
         assert_eq!(lost.status(), StatusCode::BAD_GATEWAY);

@@ -1,47 +1,34 @@
 //! Makes a router with tasks, and clients for it.
 
-use crate::exchange::Exchange;
-use crate::exchange::Recorder;
+use crate::exchange::{Exchange, Recorder};
 use crate::filter::Clients;
 use crate::outbox::Outbox;
-use crate::proxy::Connection;
-use crate::proxy::Spawn;
-use crate::proxy::Worker;
 use crate::proxy::limits::Limits;
-use crate::proxy::serve;
-use crate::state::Backend;
-use crate::state::RoutedService;
-use crate::state::State;
+use crate::proxy::{Connection, Spawn, Worker, serve};
+use crate::state::{Backend, RoutedService, State};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use http::Request;
-use http::Response;
-use http_body_util::BodyExt;
-use http_body_util::Full;
+use http::{Request, Response};
 use http_body_util::combinators::BoxBody;
+use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper::client::conn::http2;
+use hyper::client::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::LocalOptions;
 use tokio_util::sync::CancellationToken;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
 use weft_proto::assignment::HttpRouterRecord;
 use weft_proto::object::Data;
+use weft_proto::{ServiceId, TaskId};
 use weft_routes::*;
 
 pub(super) type Reply = Response<BoxBody<Bytes, Infallible>>;
@@ -63,17 +50,7 @@ pub(super) struct Records(pub(super) Rc<RefCell<Vec<String>>>);
 
 impl Recorder for Records {
     fn record(&self, exchange: &Exchange<'_>) {
-        let Exchange {
-            status,
-            service,
-            task,
-            error,
-            method,
-            host,
-            target,
-            sent,
-            ..
-        } = exchange;
+        let Exchange { status, service, task, error, method, host, target, sent, .. } = exchange;
         let service = service.unwrap_or("-");
         let task = task.unwrap_or("-");
         let line = format!("{status} {service} {task} {sent} {method} {host}{target} {error}");
@@ -105,37 +82,26 @@ pub(super) fn route(host: &str, forward: Forward) -> Route {
         name: String::new(),
         dialect: Dialect::Weft,
         service_cluster: None,
-        matches: Matches {
-            hosts: vec![HostPattern::Exact(host.into())],
-            ..Matches::default()
-        },
+        matches: Matches { hosts: vec![HostPattern::Exact(host.into())], ..Matches::default() },
         tls: None,
         action: Action::Forward(Box::new(forward)),
     }
 }
 
 pub(super) fn service(route: Route, tasks: &[Arc<Backend>]) -> Service {
-    Service {
-        route,
-        name: "web",
-        tasks: tasks.to_vec(),
-        secrets: BTreeMap::new(),
-    }
+    Service { route, name: "web", tasks: tasks.to_vec(), secrets: BTreeMap::new() }
 }
 
 pub(super) fn state(services: Vec<Service>, trusted: &[&str]) -> State {
-    let entries = services
-        .into_iter()
-        .enumerate()
-        .map(|(number, service)| Entry {
-            service: Arc::new(RoutedService {
-                id: ServiceId::from_entropy(number as u128),
-                name: service.name.into(),
-                backends: service.tasks,
-                secrets: service.secrets,
-            }),
-            route: service.route.into(),
-        });
+    let entries = services.into_iter().enumerate().map(|(number, service)| Entry {
+        service: Arc::new(RoutedService {
+            id: ServiceId::from_entropy(number as u128),
+            name: service.name.into(),
+            backends: service.tasks,
+            secrets: service.secrets,
+        }),
+        route: service.route.into(),
+    });
     State {
         revision: 1,
         settings: HttpRouterRecord {
@@ -197,11 +163,7 @@ impl Rig {
                 tokio::task::spawn_local(serve(io, connection, worker.clone()));
             }
         });
-        Self {
-            addr,
-            state,
-            records,
-        }
+        Self { addr, state, records }
     }
 
     /// Sends a request by a connection of its own.
@@ -307,10 +269,7 @@ pub(super) async fn echo(request: Request<Incoming>) -> Reply {
     let trailers = format!("{:?}", body.trailers());
     let body = String::from_utf8(body.to_bytes().to_vec()).unwrap();
     let line = format!("{} {} {:?}", head.method, head.uri, head.version);
-    text(format!(
-        "{line}\n{}\n\n{body}\n{trailers}",
-        lines.join("\n")
-    ))
+    text(format!("{line}\n{}\n\n{body}\n{trailers}", lines.join("\n")))
 }
 
 pub(super) async fn body(response: Response<Incoming>) -> String {

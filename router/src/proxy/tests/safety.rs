@@ -5,8 +5,7 @@ use super::rig::*;
 use crate::proxy::limits::Limits;
 use http::Request;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use weft_routes::Forward;
 
@@ -32,26 +31,17 @@ fn requests_that_can_be_read_in_two_ways_are_refused() {
             ("GET / HTTP/1.1\r\nhost: a.io\r\nx: a\rb\r\n\r\n", 400),
             ("GET /../x HTTP/1.1\r\nhost: a.io\r\n\r\n", 400),
             ("GET /a%2f..%2fb HTTP/1.1\r\nhost: a.io\r\n\r\n", 400),
-            (
-                "POST / HTTP/1.1\r\nhost: a.io\r\ncontent-length: +1\r\n\r\nx",
-                400,
-            ),
+            ("POST / HTTP/1.1\r\nhost: a.io\r\ncontent-length: +1\r\n\r\nx", 400),
             (
                 "POST / HTTP/1.1\r\nhost: a.io\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\nxx",
                 400,
             ),
-            (
-                "POST / HTTP/1.1\r\nhost: a.io\r\ntransfer-encoding: xchunked\r\n\r\n0\r\n\r\n",
-                400,
-            ),
+            ("POST / HTTP/1.1\r\nhost: a.io\r\ntransfer-encoding: xchunked\r\n\r\n0\r\n\r\n", 400),
             (
                 "POST / HTTP/1.1\r\nhost: a.io\r\ntransfer-encoding: gzip, chunked\r\n\r\n0\r\n\r\n",
                 400,
             ),
-            (
-                "POST / HTTP/1.0\r\nhost: a.io\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n",
-                400,
-            ),
+            ("POST / HTTP/1.0\r\nhost: a.io\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n", 400),
             ("TRACE / HTTP/1.1\r\nhost: a.io\r\n\r\n", 405),
             ("CONNECT b.io:443 HTTP/1.1\r\nhost: b.io:443\r\n\r\n", 405),
         ] {
@@ -59,10 +49,7 @@ fn requests_that_can_be_read_in_two_ways_are_refused() {
             let answer = rig.raw(closing.as_bytes()).await;
             let expected = format!("HTTP/1.1 {status} ");
             let old = format!("HTTP/1.0 {status} ");
-            assert!(
-                answer.starts_with(&expected) || answer.starts_with(&old),
-                "{request}{answer}"
-            );
+            assert!(answer.starts_with(&expected) || answer.starts_with(&old), "{request}{answer}");
         }
     });
 }
@@ -73,23 +60,14 @@ fn no_second_request_hides_in_a_body() {
         let rig = echoing().await;
         let hidden = "GET /hidden HTTP/1.1\r\nhost: a.io\r\n\r\n";
         for lengths in [
-            format!(
-                "content-length: {}\r\ntransfer-encoding: chunked",
-                hidden.len() + 5
-            ),
-            format!(
-                "transfer-encoding: chunked\r\ncontent-length: {}",
-                hidden.len() + 5
-            ),
+            format!("content-length: {}\r\ntransfer-encoding: chunked", hidden.len() + 5),
+            format!("transfer-encoding: chunked\r\ncontent-length: {}", hidden.len() + 5),
         ] {
             let request =
                 format!("POST / HTTP/1.1\r\nhost: a.io\r\n{lengths}\r\n\r\n0\r\n\r\n{hidden}");
             // Ends, although nobody has asked for that: what follows cannot be trusted.
             let answer = rig.raw(request.as_bytes()).await;
-            assert!(
-                answer.contains("POST / HTTP/1.1") && !answer.contains("hidden"),
-                "{answer}"
-            );
+            assert!(answer.contains("POST / HTTP/1.1") && !answer.contains("hidden"), "{answer}");
             assert!(!answer.contains("content-length: 4"), "{answer}");
         }
         assert_eq!(rig.records(2).await.len(), 2);
@@ -119,18 +97,9 @@ fn slow_clients_are_cut_off() {
         let port = start(1, 0, false, echo).await;
         let services = vec![service(route("a.io", Forward::to(port)), &[task(1)])];
         let short = Duration::from_millis(200);
-        let limits = Limits {
-            head: short,
-            silence: short,
-            stall: short,
-            body: short,
-        };
+        let limits = Limits { head: short, silence: short, stall: short, body: short };
         let rig = Rig::with(state(services, &[]), limits, None).await;
-        for begin in [
-            "",
-            "GET / HTTP/1.1\r\nhost: a",
-            "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
-        ] {
+        for begin in ["", "GET / HTTP/1.1\r\nhost: a", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"] {
             rig.raw(begin.as_bytes()).await;
         }
         let idle = rig.raw(b"GET / HTTP/1.1\r\nhost: a.io\r\n\r\n").await;
@@ -196,16 +165,11 @@ fn an_http2_client_that_takes_nothing_is_cut_off() {
         let answer = |_| async { text(vec![b'x'; 10_000_000]) };
         let port = start(1, 0, false, answer).await;
         let services = vec![service(route("a.io", Forward::to(port)), &[task(1)])];
-        let limits = Limits {
-            stall: Duration::from_millis(200),
-            ..Limits::default()
-        };
+        let limits = Limits { stall: Duration::from_millis(200), ..Limits::default() };
         let rig = Rig::with(state(services, &[]), limits, None).await;
         let mut frames = Frames::connect(&rig).await;
         let headers = get_headers("a.io", "/");
-        frames
-            .send(&frame(HEADERS, END_STREAM | END_HEADERS, 1, &headers))
-            .await;
+        frames.send(&frame(HEADERS, END_STREAM | END_HEADERS, 1, &headers)).await;
         // Takes what its first window allows, and never opens it again.
         while frames.next().await.is_ok() {}
         let records = rig.records(1).await;
@@ -219,10 +183,7 @@ fn two_names_for_one_http2_request_are_refused() {
         let rig = echoing().await;
         let mut client = rig.http2().await;
         let request = Request::get("http://a.io/").header("host", "b.io");
-        let response = client
-            .send_request(request.body(empty()).unwrap())
-            .await
-            .unwrap();
+        let response = client.send_request(request.body(empty()).unwrap()).await.unwrap();
         assert_eq!(response.status(), 400);
     });
 }

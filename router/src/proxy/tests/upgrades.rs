@@ -1,22 +1,15 @@
 //! Websockets, and other ways to reach a task.
 
 use super::rig::*;
-use http::Method;
-use http::Request;
-use http::Response;
-use http::StatusCode;
+use http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
-use weft_routes::Forward;
-use weft_routes::PathPattern;
-use weft_routes::Protocol;
-use weft_routes::ProxyVersion;
+use weft_routes::{Forward, PathPattern, Protocol, ProxyVersion};
 
 /// A task that upgrades connections, and then says everything twice.
 async fn twice(mut request: Request<Incoming>) -> Reply {
@@ -78,10 +71,7 @@ fn a_websocket_passes_by_both_protocols_and_is_no_open_request() {
         let request = Request::connect("http://a.io/chat");
         let request = request.extension(hyper::ext::Protocol::from_static("websocket"));
         let request = request.header("sec-websocket-version", "13");
-        let response = client
-            .send_request(request.body(empty()).unwrap())
-            .await
-            .unwrap();
+        let response = client.send_request(request.body(empty()).unwrap()).await.unwrap();
         assert_eq!(response.status(), StatusCode::OK);
         says_twice(response).await;
         assert_eq!(rig.records(2).await[1], "200 web web.1 8 CONNECT a.io/chat");
@@ -120,10 +110,7 @@ fn a_route_can_allow_websockets_for_some_paths() {
         forward.upgrades = Some(vec![PathPattern::Prefix("/ws".into())]);
         let rig = Rig::new(vec![service(route("a.io", forward), &[task(1)])]).await;
         says_twice(rig.send(websocket("/ws/1")).await).await;
-        assert_eq!(
-            body(rig.send(websocket("/other")).await).await,
-            "no upgrade"
-        );
+        assert_eq!(body(rig.send(websocket("/other")).await).await, "no upgrade");
     });
 }
 
@@ -177,10 +164,8 @@ fn tasks_may_speak_https_with_any_certificate_or_only_a_known_one() {
                     });
                 }
             });
-            let with = |verify| Forward {
-                protocol: Protocol::Https { verify },
-                ..Forward::to(port)
-            };
+            let with =
+                |verify| Forward { protocol: Protocol::Https { verify }, ..Forward::to(port) };
             let rig = Rig::new(vec![
                 service(route("a.io", with(false)), &[task(1)]),
                 service(route("strict.io", with(true)), &[task(1)]),
@@ -189,10 +174,7 @@ fn tasks_may_speak_https_with_any_certificate_or_only_a_known_one() {
             for _ in 0..2 {
                 let answer = rig.send(get("a.io", "/").body(empty()).unwrap()).await;
                 let answer = body(answer).await;
-                assert!(
-                    answer.lines().next().unwrap().ends_with(version),
-                    "{answer}"
-                );
+                assert!(answer.lines().next().unwrap().ends_with(version), "{answer}");
             }
             let answer = rig.send(get("strict.io", "/").body(empty()).unwrap()).await;
             assert_eq!(answer.status(), StatusCode::BAD_GATEWAY);
@@ -223,16 +205,10 @@ fn a_connection_can_begin_with_the_clients_address() {
             body(client.send_request(request).await.unwrap()).await
         };
         let first = ask(&mut one).await;
-        assert!(
-            first.starts_with("PROXY TCP4 127.0.0.1 127.0.0.1 "),
-            "{first}"
-        );
+        assert!(first.starts_with("PROXY TCP4 127.0.0.1 127.0.0.1 "), "{first}");
         // The connection is used again, but for this client only.
         assert_eq!(ask(&mut one).await, "GET / HTTP/1.1");
         let second = ask(&mut other).await;
-        assert!(
-            second.starts_with("PROXY TCP4 ") && second != first,
-            "{second}"
-        );
+        assert!(second.starts_with("PROXY TCP4 ") && second != first, "{second}");
     });
 }

@@ -3,23 +3,14 @@
 use crate::labels::keys::Keys;
 use crate::labels::values;
 use crate::labels::values::Parsed;
-use crate::route::Balance;
-use crate::route::Forward;
-use crate::route::HeaderChange;
-use crate::route::Protocol;
-use crate::route::Rewrite;
-use crate::route::Route;
-use crate::route::StickyCookie;
-use crate::route::Timeouts;
-use crate::route::Users;
+use crate::route::{
+    Balance, Forward, HeaderChange, Protocol, Rewrite, Route, StickyCookie, Timeouts, Users,
+};
 
 pub(crate) fn read(keys: &Keys<'_>, ports: &[u16], route: &Route) -> Forward {
     let secure = route.tls.as_ref().is_some_and(|tls| tls.redirect.is_some());
     let sticky = keys.read("sessionType", |text| match text {
-        "sticky-server" => Ok(Balance::RouterCookie(StickyCookie::of(
-            &route.matches,
-            secure,
-        ))),
+        "sticky-server" => Ok(Balance::RouterCookie(StickyCookie::of(&route.matches, secure))),
         _ => Err("expected sticky-server".to_owned()),
     });
     let default = Timeouts::default();
@@ -54,32 +45,22 @@ fn rewrites(keys: &Keys<'_>) -> Vec<Rewrite> {
         pairs.collect::<Parsed<Vec<_>>>()
     });
     let to = keys.get("reqPathReplace").map(|label| label.value);
-    let single = keys.read("reqPathSearch", |from| {
-        replace(from, to.unwrap_or_default())
-    });
-    pairs
-        .unwrap_or_default()
-        .into_iter()
-        .chain(single)
-        .collect()
+    let single = keys.read("reqPathSearch", |from| replace(from, to.unwrap_or_default()));
+    pairs.unwrap_or_default().into_iter().chain(single).collect()
 }
 
 fn replace(from: &str, to: &str) -> Parsed<Rewrite> {
     if from.is_empty() || format!("{from}{to}").contains(|c| r"^$*+?()[]{}|\".contains(c)) {
         return Err("expected plain text, no regular expression, as in /old/,/new/".to_owned());
     }
-    Ok(Rewrite::ReplaceText {
-        from: from.to_owned(),
-        to: to.to_owned(),
-    })
+    Ok(Rewrite::ReplaceText { from: from.to_owned(), to: to.to_owned() })
 }
 
 /// Headers as HAProxy takes them: `NAME VALUE`, with commas between them.
 fn changes(keys: &Keys<'_>, add: &str, set: &str, remove: &str) -> Vec<HeaderChange> {
     let one = |text: &str| {
-        let (name, value) = text
-            .split_once(' ')
-            .ok_or("expected NAME VALUE, as in X-Source web")?;
+        let (name, value) =
+            text.split_once(' ').ok_or("expected NAME VALUE, as in X-Source web")?;
         let value = value.trim().trim_matches('"').replace("\\ ", " ");
         let sample = value.contains('%') || value.contains(" if ") || value.contains(" unless ");
         match sample {
@@ -94,19 +75,12 @@ fn changes(keys: &Keys<'_>, add: &str, set: &str, remove: &str) -> Vec<HeaderCha
         keys.read(key, all).unwrap_or_default().into_iter()
     };
     let removed = keys.read(remove, |text| {
-        values::list(text)
-            .map(values::changed_header)
-            .collect::<Parsed<Vec<_>>>()
+        values::list(text).map(values::changed_header).collect::<Parsed<Vec<_>>>()
     });
     read(add)
         .map(|(name, value)| HeaderChange::Add(name, value))
         .chain(read(set).map(|(name, value)| HeaderChange::Set(name, value)))
-        .chain(
-            removed
-                .unwrap_or_default()
-                .into_iter()
-                .map(HeaderChange::Remove),
-        )
+        .chain(removed.unwrap_or_default().into_iter().map(HeaderChange::Remove))
         .collect()
 }
 
@@ -119,9 +93,7 @@ fn users(keys: &Keys<'_>) -> Option<Users> {
             false => Err("expected USER:PASSWORD,...".to_owned()),
         }
     });
-    let secret = keys.read("usersSecret", |text| {
-        values::secret(&format!("dfp_users_{text}"))
-    });
+    let secret = keys.read("usersSecret", |text| values::secret(&format!("dfp_users_{text}")));
     let encrypted = keys.flag("usersPassEncrypted");
     if keys.flag("ignoreAuthorization") || (entries.is_none() && secret.is_none()) {
         return None;

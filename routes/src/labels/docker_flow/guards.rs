@@ -4,27 +4,17 @@
 
 use crate::labels::keys::Keys;
 use crate::labels::values;
-use crate::route::Action;
-use crate::route::HeaderPattern;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::Redirect;
-use crate::route::Route;
-use crate::route::Scheme;
+use crate::route::{Action, HeaderPattern, HostPattern, Matches, Redirect, Route, Scheme};
 
 /// What HAProxy answers when it denies a request.
 const DENIED: u16 = 403;
 
 pub(crate) fn add(routes: Vec<Route>, keys: &Keys<'_>) -> Vec<Route> {
-    let mut routes: Vec<Route> = routes
-        .into_iter()
-        .flat_map(|route| limited(route, keys))
-        .collect();
+    let mut routes: Vec<Route> =
+        routes.into_iter().flat_map(|route| limited(route, keys)).collect();
     if keys.flag("redirectWhenHttpProto") {
-        let redirects: Vec<Route> = routes
-            .iter()
-            .map(|route| with_proto(route.instead(secure()), "http"))
-            .collect();
+        let redirects: Vec<Route> =
+            routes.iter().map(|route| with_proto(route.instead(secure()), "http")).collect();
         routes.extend(redirects);
     }
     if keys.flag("redirectUnlessHttpsProto") {
@@ -34,10 +24,7 @@ pub(crate) fn add(routes: Vec<Route>, keys: &Keys<'_>) -> Vec<Route> {
     let first = routes.first().cloned();
     if let (Some(hosts), Some(first)) = (moved, first) {
         let Some(HostPattern::Exact(target)) = first.matches.hosts.first() else {
-            keys.refuse(
-                "redirectFromDomain",
-                "write com.df.serviceDomain too: it says where to",
-            );
+            keys.refuse("redirectFromDomain", "write com.df.serviceDomain too: it says where to");
             return routes;
         };
         let mut route = first.instead(Action::Redirect(Redirect {
@@ -46,10 +33,7 @@ pub(crate) fn add(routes: Vec<Route>, keys: &Keys<'_>) -> Vec<Route> {
             host: Some(target.clone()),
             path: None,
         }));
-        route.matches = Matches {
-            hosts,
-            ..Matches::default()
-        };
+        route.matches = Matches { hosts, ..Matches::default() };
         routes.push(route);
     }
     routes
@@ -57,9 +41,7 @@ pub(crate) fn add(routes: Vec<Route>, keys: &Keys<'_>) -> Vec<Route> {
 
 /// Refuses methods, and plain HTTP.
 fn limited(mut route: Route, keys: &Keys<'_>) -> Vec<Route> {
-    let denied = keys
-        .read("deniedMethods", values::methods)
-        .unwrap_or_default();
+    let denied = keys.read("deniedMethods", values::methods).unwrap_or_default();
     let allowed = keys.read("allowedMethods", values::methods);
     let plain = keys.flag("denyHttp");
     let deny = |route: &Route| route.instead(Action::Deny(DENIED));
@@ -94,12 +76,7 @@ fn limited(mut route: Route, keys: &Keys<'_>) -> Vec<Route> {
 
 /// To HTTPS, at the same name and path.
 fn secure() -> Action {
-    Action::Redirect(Redirect {
-        status: 302,
-        scheme: Some(Scheme::Https),
-        host: None,
-        path: None,
-    })
+    Action::Redirect(Redirect { status: 302, scheme: Some(Scheme::Https), host: None, path: None })
 }
 
 /// A proxy in front says what the client spoke.

@@ -3,33 +3,16 @@
 use crate::labels::keys::Keys;
 use crate::labels::values;
 use crate::labels::values::Parsed;
-use crate::route::HeaderPattern;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::PathPattern;
-use crate::route::Route;
-use crate::route::Scheme;
+use crate::route::{HeaderPattern, HostPattern, Matches, PathPattern, Route, Scheme};
 
 pub(crate) fn read(keys: &Keys<'_>) -> Matches {
-    let kind = keys
-        .read("pathType", path_type)
-        .unwrap_or(PathPattern::Text);
-    let paths = |text: &str| {
-        values::list(text)
-            .map(|path| Ok(kind(path_text(path)?)))
-            .collect()
-    };
+    let kind = keys.read("pathType", path_type).unwrap_or(PathPattern::Text);
+    let paths = |text: &str| values::list(text).map(|path| Ok(kind(path_text(path)?))).collect();
     let subdomains = keys.flag("serviceDomainMatchAll")
-        || keys
-            .read("serviceDomainAlgo", subdomains)
-            .unwrap_or_default();
+        || keys.read("serviceDomainAlgo", subdomains).unwrap_or_default();
     let hosts = |text: &str| {
         let hosts = values::list(text).map(|text| domain(text, subdomains));
-        Ok(hosts
-            .collect::<Parsed<Vec<_>>>()?
-            .into_iter()
-            .flatten()
-            .collect())
+        Ok(hosts.collect::<Parsed<Vec<_>>>()?.into_iter().flatten().collect())
     };
     let secure_port = |text: &str| match source(text)? {
         Scheme::Https => Ok(()),
@@ -105,9 +88,8 @@ fn headers(text: &str) -> Parsed<Vec<HeaderPattern>> {
 
 /// Makes a route for each part of a browser's name that is asked for: one of them is enough.
 pub(crate) fn by_user_agent(routes: Vec<Route>, keys: &Keys<'_>) -> Vec<Route> {
-    let agents = keys.read("userAgent", |text| {
-        Ok(values::list(text).map(str::to_owned).collect::<Vec<_>>())
-    });
+    let agents = keys
+        .read("userAgent", |text| Ok(values::list(text).map(str::to_owned).collect::<Vec<_>>()));
     let Some(agents) = agents else {
         return routes;
     };

@@ -4,19 +4,9 @@ mod forward;
 mod guards;
 mod matches;
 
-use super::Labels;
-use super::Reading;
-use super::keys::Keys;
-use super::keys::Label;
-use super::keys::Report;
-use super::values;
-use crate::route::Action;
-use crate::route::Balance;
-use crate::route::Dialect;
-use crate::route::Passthrough;
-use crate::route::Route;
-use crate::route::Scheme;
-use crate::route::Tls;
+use super::keys::{Keys, Label, Report};
+use super::{Labels, Reading, values};
+use crate::route::{Action, Balance, Dialect, Passthrough, Route, Scheme, Tls};
 use std::collections::BTreeMap;
 
 pub(crate) const PREFIX: &str = "com.df.";
@@ -95,36 +85,18 @@ const KEYS: &[&str] = &[
 ];
 
 /// Keys that belong to one destination, and are not meant for the others.
-const OF_DESTINATION: &[&str] = &[
-    "port",
-    "httpsPort",
-    "servicePath",
-    "srcPort",
-    "srcHttpsPort",
-];
+const OF_DESTINATION: &[&str] = &["port", "httpsPort", "servicePath", "srcPort", "srcHttpsPort"];
 
 /// Keys without which a service only talks to other parts of Docker Flow.
-const OF_ROUTES: &[&str] = &[
-    "port",
-    "servicePath",
-    "serviceDomain",
-    "isDefaultBackend",
-    "reqMode",
-];
+const OF_ROUTES: &[&str] = &["port", "servicePath", "serviceDomain", "isDefaultBackend", "reqMode"];
 
 pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
-    let notify = labels
-        .get("com.df.notify")
-        .map(|value| values::flag(value.trim()));
+    let notify = labels.get("com.df.notify").map(|value| values::flag(value.trim()));
     if notify != Some(Ok(true)) {
         return;
     }
     for (index, labels) in destinations(labels) {
-        let there = |key: &&str| {
-            labels
-                .iter()
-                .any(|(name, _)| name.eq_ignore_ascii_case(key))
-        };
+        let there = |key: &&str| labels.iter().any(|(name, _)| name.eq_ignore_ascii_case(key));
         if !OF_ROUTES.iter().any(there) {
             continue;
         }
@@ -150,10 +122,7 @@ fn destinations(labels: &Labels) -> BTreeMap<&str, Vec<(&str, Label<'_>)>> {
     }
     let common = destinations.get("").cloned().unwrap_or_default();
     let mut numbered = false;
-    for (_, labels) in destinations
-        .iter_mut()
-        .filter(|(index, _)| !index.is_empty())
-    {
+    for (_, labels) in destinations.iter_mut().filter(|(index, _)| !index.is_empty()) {
         numbered = true;
         for (key, label) in &common {
             let own = OF_DESTINATION.contains(key) || labels.iter().any(|(name, _)| name == key);
@@ -193,31 +162,17 @@ fn routes(index: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
             proxy_protocol: None,
         });
         let text = "does not go with reqMode=sni: the proxy sees nothing but the host name then";
-        let unfit = [
-            "servicePath",
-            "serviceHeader",
-            "userAgent",
-            "users",
-            "usersSecret",
-            "denyHttp",
-        ];
+        let unfit =
+            ["servicePath", "serviceHeader", "userAgent", "users", "usersSecret", "denyHttp"];
         keys.refuse_all(&unfit, text);
         keys.refuse_all(&["allowedMethods", "deniedMethods"], text);
         return vec![route];
     }
     let only = keys.flag("httpsOnly");
-    let status = keys
-        .read("httpsRedirectCode", values::status)
-        .unwrap_or(302);
-    route.tls = Some(Tls {
-        redirect: only.then_some(status),
-        ..Tls::of_host()
-    });
+    let status = keys.read("httpsRedirectCode", values::status).unwrap_or(302);
+    route.tls = Some(Tls { redirect: only.then_some(status), ..Tls::of_host() });
     let forward = forward::read(keys, ports, &route);
-    let mut routes = vec![Route {
-        action: Action::Forward(Box::new(forward.clone())),
-        ..route
-    }];
+    let mut routes = vec![Route { action: Action::Forward(Box::new(forward.clone())), ..route }];
     if let Some(port) = keys.read("httpsPort", values::port) {
         secure_port(&mut routes, port, keys);
     }
@@ -232,10 +187,7 @@ fn routes(index: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
 /// Sends what came by HTTPS to another port of the tasks.
 fn secure_port(routes: &mut Vec<Route>, port: u16, keys: &Keys<'_>) {
     if keys.has("srcPort") {
-        keys.refuse(
-            "httpsPort",
-            "does not go with srcPort: write one destination for each port",
-        );
+        keys.refuse("httpsPort", "does not go with srcPort: write one destination for each port");
         return;
     }
     let secure = routes.iter().cloned().map(|mut route| {
@@ -251,12 +203,7 @@ fn secure_port(routes: &mut Vec<Route>, port: u16, keys: &Keys<'_>) {
 
 /// Refuses what only HAProxy can read, and what would open a protected route if it were left out.
 fn refuse_unportable(keys: &Keys<'_>) {
-    let haproxy = [
-        "backendExtra",
-        "templateBePath",
-        "templateFePath",
-        "userDef",
-    ];
+    let haproxy = ["backendExtra", "templateBePath", "templateFePath", "userDef"];
     keys.refuse_all(
         &haproxy,
         "is a part of a HAProxy file: write what it does as weft.http.* labels",
@@ -266,10 +213,7 @@ fn refuse_unportable(keys: &Keys<'_>) {
         "groups of services cannot be written so: give them the same weft.http.host, and a weight each",
     );
     let checked = [
-        (
-            "outboundHostname",
-            "requests go to tasks of the service only: run a proxy as a service",
-        ),
+        ("outboundHostname", "requests go to tasks of the service only: run a proxy as a service"),
         (
             "serviceCert",
             "a private key does not belong in a label: make a secret of it, and write \

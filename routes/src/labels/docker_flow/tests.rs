@@ -1,5 +1,4 @@
-use crate::fixture::routes;
-use crate::fixture::*;
+use crate::fixture::{routes, *};
 use crate::route::*;
 use http::HeaderMap;
 use std::time::Duration;
@@ -29,20 +28,10 @@ fn matches_of(key: &str, value: &str) -> Matches {
 
 /// What happens to a request at `/demo`: a port of the tasks, or a status.
 fn answer(labels: &[(&str, &str)], scheme: Scheme, method: &str, headers: &HeaderMap) -> u16 {
-    let entries = routes(labels)
-        .into_iter()
-        .map(|route| crate::Entry::new(route, ()));
+    let entries = routes(labels).into_iter().map(|route| crate::Entry::new(route, ()));
     let table = crate::Table::new(entries);
-    let request = crate::Request {
-        scheme,
-        method,
-        ..get("a.example", "/demo", headers)
-    };
-    match table
-        .find(&request)
-        .first()
-        .map(|entry| &entry.route.action)
-    {
+    let request = crate::Request { scheme, method, ..get("a.example", "/demo", headers) };
+    match table.find(&request).first().map(|entry| &entry.route.action) {
         Some(Action::Forward(forward)) => forward.port,
         Some(Action::Redirect(redirect)) => redirect.status,
         Some(Action::Deny(status)) => *status,
@@ -55,46 +44,21 @@ fn only_services_that_notify_have_routes() {
     assert_eq!(routes(&[PORT, PATH]), []);
     assert_eq!(routes(&[("com.df.notify", "false"), PORT, PATH]), []);
     // Docker Flow Monitor has labels of the same family.
-    assert_eq!(
-        routes(&[
-            NOTIFY,
-            ("com.df.scrapePort", "9090"),
-            ("com.df.alertName", "mem")
-        ]),
-        []
-    );
-    let steering = [
-        ("com.df.distribute", "true"),
-        ("com.df.reschedule", "true"),
-        ("com.df.aclName", "05-a"),
-    ];
+    assert_eq!(routes(&[NOTIFY, ("com.df.scrapePort", "9090"), ("com.df.alertName", "mem")]), []);
+    let steering =
+        [("com.df.distribute", "true"), ("com.df.reschedule", "true"), ("com.df.aclName", "05-a")];
     assert_eq!(lines(&labels(&steering)), ["http://*/demo* -> web:8080"]);
 }
 
 #[test]
 fn service_path_is_the_beginning_of_a_text() {
-    assert_eq!(
-        matches_of("servicePath", "/a,/b").paths,
-        [path("/a*"), path("/b*")]
-    );
-    assert_eq!(
-        matches_of("servicePathExclude", "/demo/x").except_paths,
-        [path("/demo/x*")]
-    );
-    let kinds = [
-        ("path", "=/demo"),
-        ("path_end", "*/demo"),
-        ("path_beg", "/demo*"),
-    ];
+    assert_eq!(matches_of("servicePath", "/a,/b").paths, [path("/a*"), path("/b*")]);
+    assert_eq!(matches_of("servicePathExclude", "/demo/x").except_paths, [path("/demo/x*")]);
+    let kinds = [("path", "=/demo"), ("path_end", "*/demo"), ("path_beg", "/demo*")];
     for (kind, expected) in kinds {
         assert_eq!(matches_of("pathType", kind).paths, [path(expected)]);
     }
-    let files = [
-        NOTIFY,
-        PORT,
-        ("com.df.servicePath", ".php"),
-        ("com.df.pathType", "path_end"),
-    ];
+    let files = [NOTIFY, PORT, ("com.df.servicePath", ".php"), ("com.df.pathType", "path_end")];
     assert_eq!(only(&files).matches.paths, [path("*.php")]);
     refused(
         &labels(&[("com.df.pathType", "path_reg")]),
@@ -111,23 +75,11 @@ fn service_domain_may_have_subdomains() {
     let wild = ("com.df.serviceDomain", "*a.example");
     let both = [host("a.example"), host("*.a.example")];
     assert_eq!(hosts(&[wild]), both);
-    assert_eq!(
-        hosts(&[("com.df.serviceDomain", "*.a.example")]),
-        [host("*.a.example")]
-    );
+    assert_eq!(hosts(&[("com.df.serviceDomain", "*.a.example")]), [host("*.a.example")]);
     let name = ("com.df.serviceDomain", "a.example");
-    assert_eq!(
-        hosts(&[name, ("com.df.serviceDomainAlgo", "hdr_dom(host)")]),
-        both
-    );
-    assert_eq!(
-        hosts(&[name, ("com.df.serviceDomainMatchAll", "true")]),
-        both
-    );
-    assert_eq!(
-        hosts(&[name, ("com.df.serviceDomainAlgo", "hdr_beg(host)")]),
-        [host("a.example")]
-    );
+    assert_eq!(hosts(&[name, ("com.df.serviceDomainAlgo", "hdr_dom(host)")]), both);
+    assert_eq!(hosts(&[name, ("com.df.serviceDomainMatchAll", "true")]), both);
+    assert_eq!(hosts(&[name, ("com.df.serviceDomainAlgo", "hdr_beg(host)")]), [host("a.example")]);
 }
 
 #[test]
@@ -165,13 +117,7 @@ fn methods_and_plain_http_are_denied_whatever_else_a_route_asks_for() {
 fn a_default_backend_takes_unknown_names() {
     let domain = ("com.df.serviceDomain", "a.example");
     let both = lines(&labels(&[domain, ("com.df.isDefaultBackend", "true")]));
-    assert_eq!(
-        both,
-        [
-            "http://a.example/demo* -> web:8080",
-            "http://*/demo* -> web:8080"
-        ]
-    );
+    assert_eq!(both, ["http://a.example/demo* -> web:8080", "http://*/demo* -> web:8080"]);
 }
 
 #[test]
@@ -189,13 +135,7 @@ fn numbered_destinations_are_routes_of_their_own() {
         ("com.df.ignoreAuthorization.2", "true"),
     ]);
     let lines: Vec<String> = routes.iter().map(|route| route.line("foo")).collect();
-    assert_eq!(
-        lines,
-        [
-            "http://*/ -> foo:8080, with password",
-            "https://*/ -> foo:8081"
-        ]
-    );
+    assert_eq!(lines, ["http://*/ -> foo:8080, with password", "https://*/ -> foo:8081"]);
     let other = labels(&[("com.df.srcPort", "6379")]);
     refused(&other, "com.df.srcPort", "publish other ports instead");
 }
@@ -210,58 +150,26 @@ fn https_port_gets_what_came_by_https() {
 
 #[test]
 fn req_mode_sni_passes_tls_through() {
-    let sni = [
-        NOTIFY,
-        PORT,
-        ("com.df.serviceDomain", "a.example"),
-        ("com.df.reqMode", "sni"),
-    ];
-    assert_eq!(
-        lines(&sni),
-        ["https://a.example -> web:8080, TLS passed through"]
-    );
-    refused(
-        &labels(&[("com.df.reqMode", "tcp")]),
-        "com.df.reqMode",
-        "publish the port",
-    );
+    let sni = [NOTIFY, PORT, ("com.df.serviceDomain", "a.example"), ("com.df.reqMode", "sni")];
+    assert_eq!(lines(&sni), ["https://a.example -> web:8080, TLS passed through"]);
+    refused(&labels(&[("com.df.reqMode", "tcp")]), "com.df.reqMode", "publish the port");
 }
 
 #[test]
 fn paths_and_headers_are_changed() {
-    let text = |from: &str, to: &str| Rewrite::ReplaceText {
-        from: from.to_owned(),
-        to: to.to_owned(),
-    };
+    let text =
+        |from: &str, to: &str| Rewrite::ReplaceText { from: from.to_owned(), to: to.to_owned() };
     let rewrites = with("reqPathSearchReplace", "/a/,/b/:/c,/d").rewrites;
     assert_eq!(rewrites, [text("/a/", "/b/"), text("/c", "/d")]);
-    let old = [
-        ("com.df.reqPathSearch", "/a/"),
-        ("com.df.reqPathReplace", "/b/"),
-    ];
+    let old = [("com.df.reqPathSearch", "/a/"), ("com.df.reqPathReplace", "/b/")];
     assert_eq!(forward(&labels(&old)).rewrites, [text("/a/", "/b/")]);
     let change =
         |kind: fn(String, String) -> HeaderChange| kind("x-a".to_owned(), "1 2".to_owned());
-    assert_eq!(
-        with("addReqHeader", "X-A 1\\ 2").request_headers,
-        [change(HeaderChange::Add)]
-    );
-    assert_eq!(
-        with("setReqHeader", "X-A \"1 2\"").request_headers,
-        [change(HeaderChange::Set)]
-    );
-    assert_eq!(
-        with("addResHeader", "X-A 1 2").response_headers,
-        [change(HeaderChange::Add)]
-    );
-    assert_eq!(
-        with("setResHeader", "X-A 1 2").response_headers,
-        [change(HeaderChange::Set)]
-    );
-    let gone = [
-        HeaderChange::Remove("x-a".to_owned()),
-        HeaderChange::Remove("x-b".to_owned()),
-    ];
+    assert_eq!(with("addReqHeader", "X-A 1\\ 2").request_headers, [change(HeaderChange::Add)]);
+    assert_eq!(with("setReqHeader", "X-A \"1 2\"").request_headers, [change(HeaderChange::Set)]);
+    assert_eq!(with("addResHeader", "X-A 1 2").response_headers, [change(HeaderChange::Add)]);
+    assert_eq!(with("setResHeader", "X-A 1 2").response_headers, [change(HeaderChange::Set)]);
+    let gone = [HeaderChange::Remove("x-a".to_owned()), HeaderChange::Remove("x-b".to_owned())];
     assert_eq!(with("delReqHeader", "X-A,X-B").request_headers, gone);
     assert_eq!(with("delResHeader", "X-A,X-B").response_headers, gone);
     assert!(with("compressionAlgo", "gzip").compress);
@@ -272,10 +180,7 @@ fn https_only_redirects_with_the_code_that_is_asked_for() {
     let redirect = |more: &[(&str, &str)]| only(&labels(more)).tls.unwrap().redirect;
     let only = ("com.df.httpsOnly", "true");
     assert_eq!(redirect(&[only]), Some(302));
-    assert_eq!(
-        redirect(&[only, ("com.df.httpsRedirectCode", "301")]),
-        Some(301)
-    );
+    assert_eq!(redirect(&[only, ("com.df.httpsRedirectCode", "301")]), Some(301));
     assert_eq!(redirect(&[]), None);
 }
 
@@ -288,21 +193,10 @@ fn a_proxy_in_front_may_say_what_the_client_spoke() {
     );
     let told = labels(&[("com.df.redirectWhenHttpProto", "true")]);
     let plain = |labels: &[(&str, &str)], headers| answer(labels, Scheme::Http, "GET", headers);
-    assert_eq!(
-        [
-            plain(&told, &none),
-            plain(&told, &http),
-            plain(&told, &https)
-        ],
-        [8080, 302, 8080]
-    );
+    assert_eq!([plain(&told, &none), plain(&told, &http), plain(&told, &https)], [8080, 302, 8080]);
     let unless = labels(&[("com.df.redirectUnlessHttpsProto", "true")]);
     assert_eq!(
-        [
-            plain(&unless, &none),
-            plain(&unless, &http),
-            plain(&unless, &https)
-        ],
+        [plain(&unless, &none), plain(&unless, &http), plain(&unless, &https)],
         [302, 302, 8080]
     );
     assert_eq!(answer(&unless, Scheme::Https, "GET", &none), 8080);
@@ -310,51 +204,27 @@ fn a_proxy_in_front_may_say_what_the_client_spoke() {
 
 #[test]
 fn old_domains_redirect_to_the_first_one() {
-    let moved = [
-        ("com.df.serviceDomain", "new.example"),
-        ("com.df.redirectFromDomain", "old.example"),
-    ];
+    let moved =
+        [("com.df.serviceDomain", "new.example"), ("com.df.redirectFromDomain", "old.example")];
     assert!(
         lines(&labels(&moved))
             .contains(&"http://old.example -> redirect to new.example".to_owned())
     );
     let nowhere = labels(&[("com.df.redirectFromDomain", "old.example")]);
-    refused(
-        &nowhere,
-        "com.df.redirectFromDomain",
-        "com.df.serviceDomain",
-    );
+    refused(&nowhere, "com.df.redirectFromDomain", "com.df.serviceDomain");
 }
 
 #[test]
 fn sessions_users_and_timeouts_are_kept() {
-    assert!(matches!(
-        with("sessionType", "sticky-server").balance,
-        Balance::RouterCookie(_)
-    ));
+    assert!(matches!(with("sessionType", "sticky-server").balance, Balance::RouterCookie(_)));
     let users = with("users", "usr1:pwd1, usr2:pwd2").users.unwrap();
     assert_eq!((users.entries.len(), users.plain), (2, true));
-    let encrypted = [
-        ("com.df.usersSecret", "monitoring"),
-        ("com.df.usersPassEncrypted", "true"),
-    ];
+    let encrypted = [("com.df.usersSecret", "monitoring"), ("com.df.usersPassEncrypted", "true")];
     let users = forward(&labels(&encrypted)).users.unwrap();
-    assert_eq!(
-        (users.secret.as_deref(), users.plain),
-        (Some("dfp_users_monitoring"), false)
-    );
-    assert_eq!(
-        with("timeoutServer", "20").timeouts.response,
-        Duration::from_secs(20)
-    );
-    assert_eq!(
-        with("timeoutTunnel", "1800").timeouts.idle,
-        Duration::from_secs(1800)
-    );
-    assert_eq!(
-        with("sslVerifyNone", "true").protocol,
-        Protocol::Https { verify: false }
-    );
+    assert_eq!((users.secret.as_deref(), users.plain), (Some("dfp_users_monitoring"), false));
+    assert_eq!(with("timeoutServer", "20").timeouts.response, Duration::from_secs(20));
+    assert_eq!(with("timeoutTunnel", "1800").timeouts.idle, Duration::from_secs(1800));
+    assert_eq!(with("sslVerifyNone", "true").protocol, Protocol::Https { verify: false });
     let route = only(&labels(&[("com.df.proxyInstanceName", "inner")]));
     assert_eq!(route.service_cluster.as_deref(), Some("inner"));
 }
@@ -369,11 +239,7 @@ fn what_only_haproxy_can_read_is_a_warning_with_a_remedy() {
         ("addReqHeader", "X-Port %[dst_port]", "HAProxy's own"),
         ("setResHeader", "X-Ssl on if { ssl_fc }", "HAProxy's own"),
         ("addReqHeader", "X-A", "expected NAME VALUE"),
-        (
-            "reqPathSearchReplace",
-            "^/a(.*),/b",
-            "no regular expression",
-        ),
+        ("reqPathSearchReplace", "^/a(.*),/b", "no regular expression"),
         ("serviceGroup", "a", "weft.http.host"),
         ("balanceGroup", "a", "weft.http.host"),
         ("outboundHostname", "acme.com", "tasks of the service only"),

@@ -2,13 +2,9 @@
 
 use super::grammar;
 use super::grammar::Rule;
-use crate::labels::limits;
-use crate::labels::values;
 use crate::labels::values::Parsed;
-use crate::route::HeaderPattern;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::PathPattern;
+use crate::labels::{limits, values};
+use crate::route::{HeaderPattern, HostPattern, Matches, PathPattern};
 
 /// Reads a rule.
 pub(crate) fn read(text: &str) -> Parsed<Vec<Matches>> {
@@ -55,19 +51,13 @@ fn join(all: &mut Vec<Matches>, new: Matches) -> Parsed<()> {
     }
     for old in all.iter_mut() {
         let given = !old.hosts.is_empty() && !new.hosts.is_empty();
-        let hosts = Matches {
-            hosts: old.hosts.clone(),
-            ..new.clone()
-        };
+        let hosts = Matches { hosts: old.hosts.clone(), ..new.clone() };
         if given && hosts == *old {
             add(&mut old.hosts, new.hosts);
             return Ok(());
         }
         let given = !old.paths.is_empty() && !new.paths.is_empty();
-        let paths = Matches {
-            paths: old.paths.clone(),
-            ..new.clone()
-        };
+        let paths = Matches { paths: old.paths.clone(), ..new.clone() };
         if given && paths == *old {
             add(&mut old.paths, new.paths);
             return Ok(());
@@ -117,26 +107,19 @@ fn either<T: Clone + PartialEq>(one: &[T], other: &[T], name: &str) -> Parsed<Ve
     match (one, other) {
         ([], other) => Ok(other.to_vec()),
         (one, other) if other.is_empty() || one == other => Ok(one.to_vec()),
-        _ => Err(format!(
-            "expected one {name} between two ||: all others would have to hold too"
-        )),
+        _ => Err(format!("expected one {name} between two ||: all others would have to hold too")),
     }
 }
 
 pub(crate) fn condition(name: &str, values: &[String]) -> Parsed<Matches> {
     let none = Matches::default();
     if values.is_empty() {
-        return Err(format!(
-            "expected a value for {name}, as in Host(`app.example.com`)"
-        ));
+        return Err(format!("expected a value for {name}, as in Host(`app.example.com`)"));
     }
     let text = values.join(",");
     Ok(match name {
         "host" | "hostheader" | "hostsni" => Matches {
-            hosts: values
-                .iter()
-                .map(|value| exact_host(value))
-                .collect::<Parsed<_>>()?,
+            hosts: values.iter().map(|value| exact_host(value)).collect::<Parsed<_>>()?,
             ..none
         },
         "hostregexp" => {
@@ -148,18 +131,9 @@ pub(crate) fn condition(name: &str, values: &[String]) -> Parsed<Matches> {
                 ..none
             }
         }
-        "path" | "pathprefix" => Matches {
-            paths: paths(name, values)?,
-            ..none
-        },
-        "method" => Matches {
-            methods: values::methods(&text)?,
-            ..none
-        },
-        "clientip" => Matches {
-            clients: values::networks(&text)?,
-            ..none
-        },
+        "path" | "pathprefix" => Matches { paths: paths(name, values)?, ..none },
+        "method" => Matches { methods: values::methods(&text)?, ..none },
+        "clientip" => Matches { clients: values::networks(&text)?, ..none },
         "header" | "headers" => match values {
             [name, value] => Matches {
                 headers: vec![HeaderPattern {
@@ -171,7 +145,7 @@ pub(crate) fn condition(name: &str, values: &[String]) -> Parsed<Matches> {
             },
             _ => {
                 return Err(
-                    "expected a name and a value, as in Header(`X-Version`, `2`)".to_owned(),
+                    "expected a name and a value, as in Header(`X-Version`, `2`)".to_owned()
                 );
             }
         },
@@ -180,7 +154,7 @@ pub(crate) fn condition(name: &str, values: &[String]) -> Parsed<Matches> {
         }
         "pathregexp" | "headerregexp" | "headersregexp" => {
             return Err(
-                "regular expressions choose no route: use PathPrefix, Path or Header".to_owned(),
+                "regular expressions choose no route: use PathPrefix, Path or Header".to_owned()
             );
         }
         _ => {
@@ -197,10 +171,9 @@ fn only_paths() -> String {
 
 fn except(name: &str, values: &[String]) -> Parsed<Matches> {
     match name {
-        "path" | "pathprefix" => Ok(Matches {
-            except_paths: paths(name, values)?,
-            ..Matches::default()
-        }),
+        "path" | "pathprefix" => {
+            Ok(Matches { except_paths: paths(name, values)?, ..Matches::default() })
+        }
         _ => Err(only_paths()),
     }
 }
@@ -208,9 +181,10 @@ fn except(name: &str, values: &[String]) -> Parsed<Matches> {
 fn exact_host(text: &str) -> Parsed<HostPattern> {
     match values::host(text)? {
         host @ HostPattern::Exact(_) => Ok(host),
-        HostPattern::Suffix(_) | HostPattern::Prefix(_) => Err(
-            r"expected HostRegexp for wildcards, as in HostRegexp(`^.+\.example\.com$`)".to_owned(),
-        ),
+        HostPattern::Suffix(_) | HostPattern::Prefix(_) => {
+            Err(r"expected HostRegexp for wildcards, as in HostRegexp(`^.+\.example\.com$`)"
+                .to_owned())
+        }
     }
 }
 
@@ -231,24 +205,15 @@ fn paths(name: &str, values: &[String]) -> Parsed<Vec<PathPattern>> {
 /// Reads a regular expression that is a simple wildcard: `{any:.+}.example.com` in version 2,
 /// `^.+\.example\.com$` in version 3. `None`: all names.
 pub(crate) fn host_pattern(text: &str) -> Parsed<Option<HostPattern>> {
-    const ANYTHING: [&str; 7] = [
-        ".+",
-        ".*",
-        "[^.]+",
-        "[a-z]+",
-        "[a-z0-9]+",
-        "[a-z0-9-]+",
-        "[a-zA-Z0-9-]+",
-    ];
+    const ANYTHING: [&str; 7] =
+        [".+", ".*", "[^.]+", "[a-z]+", "[a-z0-9]+", "[a-z0-9-]+", "[a-zA-Z0-9-]+"];
     let refused = || r"expected a simple wildcard, as in ^.+\.example\.com$".to_owned();
     let text = text.trim_start_matches('^').trim_end_matches('$');
     // Version 2 puts expressions into braces, with a name, and the rest is plain.
     let (text, plain) = match (text.find('{'), text.find('}')) {
         (Some(from), Some(to)) if from < to => {
             let inner = text.get(from + 1..to).unwrap_or_default();
-            let inner = inner
-                .split_once(':')
-                .map_or(".+", |(_, expression)| expression);
+            let inner = inner.split_once(':').map_or(".+", |(_, expression)| expression);
             let around = (text.get(..from), text.get(to + 1..));
             let (Some(before), Some(after)) = around else {
                 return Err(refused());
@@ -264,12 +229,7 @@ pub(crate) fn host_pattern(text: &str) -> Parsed<Option<HostPattern>> {
         true => part.to_owned(),
         false => part.replace("\\.", "."),
     };
-    let wild = |part: &str| {
-        ANYTHING
-            .iter()
-            .chain(&["(.+)", "(.*)"])
-            .any(|known| *known == part)
-    };
+    let wild = |part: &str| ANYTHING.iter().chain(&["(.+)", "(.*)"]).any(|known| *known == part);
     let dot = if plain { "." } else { "\\." };
     let cut = |from: usize| (text.get(..from), text.get(from + dot.len()..));
     let places: Vec<usize> = text.match_indices(dot).map(|(at, _)| at).collect();

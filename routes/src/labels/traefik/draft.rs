@@ -1,12 +1,7 @@
 //! Collects what middlewares do to the requests of a router, and makes its routes.
 
 use super::redirects::Move;
-use crate::route::Action;
-use crate::route::Forward;
-use crate::route::HostPattern;
-use crate::route::Redirect;
-use crate::route::Route;
-use crate::route::Scheme;
+use crate::route::{Action, Forward, HostPattern, Redirect, Route, Scheme};
 use ipnet::IpNet;
 
 /// What happens to requests.
@@ -26,13 +21,7 @@ pub(crate) struct Draft {
 
 impl Draft {
     pub(crate) fn new(forward: Forward) -> Self {
-        Self {
-            forward,
-            clients: None,
-            scheme: None,
-            moves: Vec::new(),
-            steps: 0,
-        }
+        Self { forward, clients: None, scheme: None, moves: Vec::new(), steps: 0 }
     }
 
     /// Makes the routes of a router from one that says which requests they take.
@@ -61,12 +50,8 @@ impl Draft {
             }
         }
         if let Some((to, status)) = self.scheme {
-            let answer = Action::Redirect(Redirect {
-                status,
-                scheme: Some(to),
-                host: None,
-                path: None,
-            });
+            let answer =
+                Action::Redirect(Redirect { status, scheme: Some(to), host: None, path: None });
             let plain = route.tls.is_none().then_some(Scheme::Http);
             match route.matches.scheme.or(plain) {
                 Some(from) if from == to => {}

@@ -27,10 +27,7 @@ pub(crate) fn parse(text: &str) -> Parsed<Rule> {
     if text.len() > LENGTH {
         return Err(format!("expected a rule of at most {LENGTH} bytes"));
     }
-    let mut parser = Parser {
-        text,
-        rest: text.char_indices().peekable(),
-    };
+    let mut parser = Parser { text, rest: text.char_indices().peekable() };
     let rule = parser.any(0)?;
     match parser.next() {
         None => Ok(rule),
@@ -95,9 +92,7 @@ impl Parser<'_> {
 
     fn one(&mut self, depth: usize) -> Parsed<Rule> {
         if depth > DEPTH {
-            return Err(format!(
-                "expected at most {DEPTH} parentheses inside each other"
-            ));
+            return Err(format!("expected at most {DEPTH} parentheses inside each other"));
         }
         if self.take('!') {
             return Ok(Rule::Not(Box::new(self.one(depth + 1)?)));

@@ -2,8 +2,7 @@
 
 use crate::labels::keys::Keys;
 use crate::labels::values;
-use crate::route::Forward;
-use crate::route::HeaderChange;
+use crate::route::{Forward, HeaderChange};
 
 /// Switches and the header that each sets.
 const SWITCHES: &[(&str, &str, &str)] = &[
@@ -17,22 +16,15 @@ const VALUES: &[(&str, &str)] = &[
     ("customframeoptionsvalue", "x-frame-options"),
     ("custombrowserxssvalue", "x-xss-protection"),
     ("contentsecuritypolicy", "content-security-policy"),
-    (
-        "contentsecuritypolicyreportonly",
-        "content-security-policy-report-only",
-    ),
+    ("contentsecuritypolicyreportonly", "content-security-policy-report-only"),
     ("referrerpolicy", "referrer-policy"),
     ("permissionspolicy", "permissions-policy"),
     ("featurepolicy", "feature-policy"),
 ];
 
 /// What needs nothing to be done: the router knows whether a request came by HTTPS.
-const NEEDLESS: &[&str] = &[
-    "sslproxyheaders",
-    "isdevelopment",
-    "forcestsheader",
-    "hostsproxyheaders",
-];
+const NEEDLESS: &[&str] =
+    &["sslproxyheaders", "isdevelopment", "forcestsheader", "hostsproxyheaders"];
 /// What is read from here, but not one by one.
 const TOGETHER: &[&str] = &[
     "stsseconds",

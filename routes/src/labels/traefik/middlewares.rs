@@ -1,20 +1,12 @@
 //! Reads middlewares: what routers do to requests on the way.
 
-use super::Definitions;
 use super::draft::Draft;
-use super::headers;
-use super::local;
 use super::redirects::Move;
-use crate::labels::keys::Keys;
-use crate::labels::keys::Label;
-use crate::labels::keys::Report;
+use super::{Definitions, headers, local};
+use crate::labels::keys::{Keys, Label, Report};
 use crate::labels::values;
 use crate::labels::values::Parsed;
-use crate::route::HeaderChange;
-use crate::route::RateLimit;
-use crate::route::Rewrite;
-use crate::route::Scheme;
-use crate::route::Users;
+use crate::route::{HeaderChange, RateLimit, Rewrite, Scheme, Users};
 use std::time::Duration;
 
 const KEYS: &[&str] = &[
@@ -69,50 +61,20 @@ const KEYS: &[&str] = &[
 /// Middlewares that Weft has not, and what to do.
 const MISSING: &[(&str, &str)] = &[
     ("digestauth", "not supported: use basicauth, and HTTPS"),
-    (
-        "forwardauth",
-        "not supported: let the service ask, or run a proxy before it as a service",
-    ),
+    ("forwardauth", "not supported: let the service ask, or run a proxy before it as a service"),
     ("stripprefixregex", "not supported: use stripprefix"),
-    (
-        "circuitbreaker",
-        "not supported: tasks that fail get no requests anyway",
-    ),
+    ("circuitbreaker", "not supported: tasks that fail get no requests anyway"),
     ("inflightreq", "not supported: use ratelimit"),
-    (
-        "errors",
-        "not supported: let the service send its own pages",
-    ),
-    (
-        "passtlsclientcert",
-        "not supported: certificates of clients are not checked",
-    ),
+    ("errors", "not supported: let the service send its own pages"),
+    ("passtlsclientcert", "not supported: certificates of clients are not checked"),
     ("grpcweb", "not supported: run a proxy for it as a service"),
     ("plugin", "not supported: plugins belong to Traefik"),
-    (
-        "basicauth.usersfile",
-        "not supported: write the users here, or a secret in weft.http.users",
-    ),
-    (
-        "basicauth.headerfield",
-        "not supported: tasks find the user in the header Authorization",
-    ),
-    (
-        "ratelimit.sourcecriterion",
-        "not supported: limits are for each client address",
-    ),
-    (
-        "ipallowlist.ipstrategy",
-        "not supported: name the proxies in front with weft cluster update",
-    ),
-    (
-        "ipwhitelist.ipstrategy",
-        "not supported: name the proxies in front with weft cluster update",
-    ),
-    (
-        "buffering.maxresponsebodybytes",
-        "not supported: only the bodies of requests are limited",
-    ),
+    ("basicauth.usersfile", "not supported: write the users here, or a secret in weft.http.users"),
+    ("basicauth.headerfield", "not supported: tasks find the user in the header Authorization"),
+    ("ratelimit.sourcecriterion", "not supported: limits are for each client address"),
+    ("ipallowlist.ipstrategy", "not supported: name the proxies in front with weft cluster update"),
+    ("ipwhitelist.ipstrategy", "not supported: name the proxies in front with weft cluster update"),
+    ("buffering.maxresponsebodybytes", "not supported: only the bodies of requests are limited"),
 ];
 
 /// Middlewares of one router, those of chains included.
@@ -163,9 +125,7 @@ fn one(keys: &Keys<'_>, draft: &mut Draft) {
     let forward = &mut draft.forward;
     headers::read(keys, "headers", forward);
     if let Some(entries) = keys.read_hidden("basicauth.users", users) {
-        let realm = keys
-            .get("basicauth.realm")
-            .map(|label| label.value.to_owned());
+        let realm = keys.get("basicauth.realm").map(|label| label.value.to_owned());
         forward.users = Some(Users {
             realm: realm.unwrap_or_else(|| Users::REALM.to_owned()),
             entries,
@@ -188,11 +148,7 @@ fn one(keys: &Keys<'_>, draft: &mut Draft) {
         let Some(clients) = keys.read(key, values::networks) else {
             continue;
         };
-        if draft
-            .clients
-            .as_ref()
-            .is_some_and(|others| *others != clients)
-        {
+        if draft.clients.as_ref().is_some_and(|others| *others != clients) {
             keys.refuse(
                 key,
                 "expected one list of networks for a router: write those that may call",
@@ -215,30 +171,20 @@ fn rate_limit(keys: &Keys<'_>) -> Option<RateLimit> {
     let average = keys.read("ratelimit.average", values::number::<u32>);
     let period = keys.read("ratelimit.period", values::time_limit);
     let burst = keys.read("ratelimit.burst", values::number::<u32>);
-    average
-        .filter(|average| *average > 0)
-        .map(|average| RateLimit {
-            average,
-            period: period.unwrap_or(Duration::from_secs(1)),
-            burst: burst.unwrap_or(1).max(1),
-        })
+    average.filter(|average| *average > 0).map(|average| RateLimit {
+        average,
+        period: period.unwrap_or(Duration::from_secs(1)),
+        burst: burst.unwrap_or(1).max(1),
+    })
 }
 
 fn paths(keys: &Keys<'_>, draft: &mut Draft) {
-    let prefixes = |text: &str| {
-        values::list(text)
-            .map(values::path)
-            .collect::<Parsed<Vec<_>>>()
-    };
+    let prefixes = |text: &str| values::list(text).map(values::path).collect::<Parsed<Vec<_>>>();
     let strip = keys.read("stripprefix.prefixes", prefixes);
     let add = keys.read("addprefix.prefix", values::path);
     let replace = keys.read("replacepath.path", values::path);
-    let to = keys
-        .get("replacepathregex.replacement")
-        .map(|label| label.value);
-    let regex = keys.read("replacepathregex.regex", |text| {
-        replaced(text, to.unwrap_or_default())
-    });
+    let to = keys.get("replacepathregex.replacement").map(|label| label.value);
+    let regex = keys.read("replacepathregex.regex", |text| replaced(text, to.unwrap_or_default()));
     let rewrites = &mut draft.forward.rewrites;
     rewrites.extend(strip.map(Rewrite::StripPrefix));
     rewrites.extend(add.map(|path| Rewrite::AddPrefix(path.trim_end_matches('/').to_owned())));
@@ -251,16 +197,12 @@ fn replaced(regex: &str, replacement: &str) -> Parsed<Vec<Rewrite>> {
     let expected = || {
         "expected an expression that only exchanges a prefix, as in ^/app/(.*) with /$1; use stripprefix".to_owned()
     };
-    let regex = regex
-        .strip_prefix('^')
-        .map(|text| text.trim_end_matches('$'));
+    let regex = regex.strip_prefix('^').map(|text| text.trim_end_matches('$'));
     let from = ["/?(.*)", "/(.*)", "/(.+)"]
         .iter()
         .find_map(|tail| regex?.strip_suffix(tail))
         .ok_or_else(expected)?;
-    let to = ["/$1", "/${1}"]
-        .iter()
-        .find_map(|tail| replacement.strip_suffix(tail));
+    let to = ["/$1", "/${1}"].iter().find_map(|tail| replacement.strip_suffix(tail));
     let to = to.ok_or_else(expected)?;
     let plain = |text: &str| !text.contains(|c| r"\^$*+?()[]{}|".contains(c));
     if !plain(from) || !plain(to) || from.is_empty() {
@@ -288,18 +230,13 @@ fn redirects(keys: &Keys<'_>, draft: &mut Draft) {
     if let Some(scheme) = scheme {
         draft.scheme = Some((scheme, status(keys.flag("redirectscheme.permanent"))));
     }
-    if keys
-        .get("redirectscheme.port")
-        .is_some_and(|label| !["80", "443"].contains(&label.value))
-    {
+    if keys.get("redirectscheme.port").is_some_and(|label| !["80", "443"].contains(&label.value)) {
         keys.refuse(
             "redirectscheme.port",
             "expected 80 or 443: redirects go to the router's own ports",
         );
     }
-    let to = keys
-        .get("redirectregex.replacement")
-        .map(|label| label.value);
+    let to = keys.get("redirectregex.replacement").map(|label| label.value);
     let status = status(keys.flag("redirectregex.permanent"));
     let parse = |text: &str| Move::parse(text, to.unwrap_or_default(), status);
     if let Some(step) = keys.read("redirectregex.regex", parse) {

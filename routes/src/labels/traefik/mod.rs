@@ -11,12 +11,8 @@ mod services;
 mod tcp;
 mod version1;
 
-use super::Labels;
-use super::Reading;
-use super::keys::Label;
-use super::keys::Report;
-use super::keys::nearest;
-use super::values;
+use super::keys::{Label, Report, nearest};
+use super::{Labels, Reading, values};
 use crate::route::Dialect;
 use std::collections::BTreeMap;
 
@@ -45,17 +41,13 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
         .iter()
         .filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?, Label { name, value })))
         .collect();
-    let enabled = own
-        .iter()
-        .find(|(key, _)| key.eq_ignore_ascii_case("enable"));
+    let enabled = own.iter().find(|(key, _)| key.eq_ignore_ascii_case("enable"));
     let enabled = enabled.map(|(_, label)| values::flag(label.value.trim()));
     // Other values than these are false for Traefik too.
     if own.is_empty() || enabled.is_some_and(|enabled| enabled != Ok(true)) {
         return;
     }
-    let modern = own
-        .iter()
-        .any(|(key, _)| PARTS.contains(&first(key).as_str()));
+    let modern = own.iter().any(|(key, _)| PARTS.contains(&first(key).as_str()));
     if !modern {
         version1::read(&own, ports, reading);
         return;
@@ -71,10 +63,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
 }
 
 fn first(key: &str) -> String {
-    key.split('.')
-        .next()
-        .unwrap_or_default()
-        .to_ascii_lowercase()
+    key.split('.').next().unwrap_or_default().to_ascii_lowercase()
 }
 
 /// Sorts labels like `http.routers.NAME.KEY`. Unknown ones are told of, and take nothing away.
@@ -95,10 +84,7 @@ fn definitions<'a>(
             let known: Vec<&str> = known.copied().collect();
             let near =
                 nearest(&first(key), &known).map(|near| format!(": did you mean {PREFIX}{near}?"));
-            report.refuse(
-                label.name,
-                format!("unknown label{}", near.unwrap_or_default()),
-            );
+            report.refuse(label.name, format!("unknown label{}", near.unwrap_or_default()));
         }
         let Some(rest) = lower.strip_prefix(family) else {
             continue;
@@ -120,9 +106,7 @@ fn definitions<'a>(
         // The rest as it was written: header names and the like.
         let from = key.len() - tail.map_or(0, str::len);
         let tail = key.get(from..).unwrap_or_default();
-        let part = group
-            .entry(name.unwrap_or_default().to_owned())
-            .or_default();
+        let part = group.entry(name.unwrap_or_default().to_owned()).or_default();
         part.push((tail, *label));
     }
     report.finish(Vec::new(), reading);

@@ -2,8 +2,7 @@
 
 use crate::labels::values::Parsed;
 use crate::normalize;
-use crate::route::Redirect;
-use crate::route::Scheme;
+use crate::route::{Redirect, Scheme};
 
 /// Sends host names that begin with a text to others.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,27 +39,20 @@ impl Move {
             .find_map(|(text, scheme)| Some((regex.strip_prefix(text)?, scheme)))
             .ok_or_else(expected)?;
         // What was matched in parentheses before counts too.
-        let number = 1 + regex.len().checked_sub(rest.len()).map_or(0, |end| {
-            regex.get(..end).unwrap_or_default().matches('(').count()
-        });
-        let rest = rest
-            .replace("\\.", ".")
-            .replace("\\/", "/")
-            .replace("\\-", "-");
+        let number = 1 + regex
+            .len()
+            .checked_sub(rest.len())
+            .map_or(0, |end| regex.get(..end).unwrap_or_default().matches('(').count());
+        let rest = rest.replace("\\.", ".").replace("\\/", "/").replace("\\-", "-");
         let tails = ["?(.*)", "(.*)", "(.+)"];
-        let begins = tails
-            .iter()
-            .find_map(|tail| rest.strip_suffix(tail))
-            .ok_or_else(expected)?;
+        let begins = tails.iter().find_map(|tail| rest.strip_suffix(tail)).ok_or_else(expected)?;
         let (to, target) = match replacement.split_once("://") {
             Some(("http", target)) => (Scheme::Http, target),
             Some(("https", target)) => (Scheme::Https, target),
             _ => return Err(expected()),
         };
         let groups = [format!("${{{number}}}"), format!("${number}")];
-        let becomes = groups
-            .iter()
-            .find_map(|group| target.strip_suffix(group.as_str()));
+        let becomes = groups.iter().find_map(|group| target.strip_suffix(group.as_str()));
         let becomes = becomes.ok_or_else(expected)?;
         let plain = |text: &str| {
             let name = text.strip_suffix('/').unwrap_or(text);

@@ -1,24 +1,13 @@
 //! Reads routers: which requests go where.
 
-use super::Definitions;
-use super::conditions;
 use super::draft::Draft;
-use super::middlewares;
-use super::services;
-use crate::labels::Reading;
-use crate::labels::keys::Keys;
-use crate::labels::keys::Report;
-use crate::labels::values;
+use super::{Definitions, conditions, middlewares, services};
+use crate::labels::keys::{Keys, Report};
 use crate::labels::values::Parsed;
-use crate::route::Action;
-use crate::route::Certificate;
-use crate::route::Dialect;
-use crate::route::Forward;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::Route;
-use crate::route::Scheme;
-use crate::route::Tls;
+use crate::labels::{Reading, values};
+use crate::route::{
+    Action, Certificate, Dialect, Forward, HostPattern, Matches, Route, Scheme, Tls,
+};
 
 const KEYS: &[&str] = &[
     "rule",
@@ -35,10 +24,9 @@ const KEYS: &[&str] = &[
 ];
 
 pub(crate) fn read(definitions: &Definitions<'_>, ports: &[u16], reading: &mut Reading) {
-    if let (true, Some(part)) = (
-        definitions.routers.is_empty(),
-        definitions.services.values().next(),
-    ) {
+    if let (true, Some(part)) =
+        (definitions.routers.is_empty(), definitions.services.values().next())
+    {
         let report = Report::new(Dialect::Traefik);
         let label = part.first().map_or("traefik.http", |(_, label)| label.name);
         let text = "no router: host names are not made up from service names, so write \
@@ -63,16 +51,11 @@ fn router(
     report: &Report,
 ) -> Vec<Route> {
     if !keys.has("rule") {
-        keys.refuse(
-            "rule",
-            "missing: write a rule, as in Host(`app.example.com`)",
-        );
+        keys.refuse("rule", "missing: write a rule, as in Host(`app.example.com`)");
     }
     let alternatives = keys.read("rule", conditions::read).unwrap_or_default();
     let first = alternatives.first().cloned().unwrap_or_default();
-    let nowhere = keys
-        .get("service")
-        .is_some_and(|label| label.value == "noop@internal");
+    let nowhere = keys.get("service").is_some_and(|label| label.value == "noop@internal");
     let forward = match nowhere {
         true => Forward::to(0),
         false => {
@@ -80,10 +63,7 @@ fn router(
             services::forward(&service, ports, &first)
         }
     };
-    let mut draft = Draft::new(Forward {
-        per_service: definitions.per_service,
-        ..forward
-    });
+    let mut draft = Draft::new(Forward { per_service: definitions.per_service, ..forward });
     if let Some(list) = keys.get("middlewares") {
         middlewares::apply(list, definitions, &mut draft, report);
     }
@@ -105,10 +85,7 @@ fn router(
     let routes: Vec<Route> = routes.collect();
     let forwards = |route: &Route| matches!(route.action, Action::Forward(_));
     if nowhere && routes.iter().any(forwards) {
-        keys.refuse(
-            "service",
-            "noop@internal answers nothing: add a middleware that redirects",
-        );
+        keys.refuse("service", "noop@internal answers nothing: add a middleware that redirects");
     }
     routes
 }
@@ -116,17 +93,11 @@ fn router(
 /// Refuses what two parts of a router say in ways that do not go together.
 pub(crate) fn check(keys: &Keys<'_>, matches: &Matches, draft: &Draft) {
     if draft.clients.is_some() && !matches.clients.is_empty() {
-        keys.refuse(
-            "rule",
-            "expected ClientIP or a list of allowed networks, not both",
-        );
+        keys.refuse("rule", "expected ClientIP or a list of allowed networks, not both");
     }
     let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
     if !draft.moves.is_empty() && !matches.hosts.iter().all(named) {
-        keys.refuse(
-            "rule",
-            "expected full host names where a redirect changes them",
-        );
+        keys.refuse("rule", "expected full host names where a redirect changes them");
     }
 }
 
@@ -153,10 +124,8 @@ pub(crate) fn entry_points(text: &str) -> Parsed<Option<Scheme>> {
         } else if has(&["web", "http", "80"]) {
             Ok(Scheme::Http)
         } else {
-            Err(
-                "expected web (port 80) or websecure (port 443); publish other ports instead"
-                    .to_owned(),
-            )
+            Err("expected web (port 80) or websecure (port 443); publish other ports instead"
+                .to_owned())
         }
     };
     let schemes = values::list(text).map(one).collect::<Parsed<Vec<_>>>()?;
@@ -179,10 +148,7 @@ fn tls(
     let below = keys.below("tls").next().is_some();
     if on == Some(true) || (on.is_none() && below) {
         if scheme == Some(Scheme::Http) {
-            keys.refuse(
-                "entrypoints",
-                "expected websecure: there is no TLS on port 80",
-            );
+            keys.refuse("entrypoints", "expected websecure: there is no TLS on port 80");
         }
         let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
         let ordered = resolver && !matches.hosts.is_empty() && matches.hosts.iter().all(named);
@@ -190,10 +156,7 @@ fn tls(
             true => Certificate::Automatic,
             false => Certificate::OfHost,
         };
-        let tls = Tls {
-            certificate,
-            redirect: None,
-        };
+        let tls = Tls { certificate, redirect: None };
         return (Some(tls), Some(Scheme::Https));
     }
     match scheme {

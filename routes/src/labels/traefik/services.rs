@@ -1,18 +1,10 @@
 //! Reads services: how routers reach the tasks.
 
-use super::Definitions;
-use super::local;
-use crate::labels::keys::Keys;
-use crate::labels::keys::Label;
-use crate::labels::keys::Report;
+use super::{Definitions, local};
+use crate::labels::keys::{Keys, Label, Report};
 use crate::labels::values;
 use crate::labels::values::Parsed;
-use crate::route::Balance;
-use crate::route::Forward;
-use crate::route::Matches;
-use crate::route::Protocol;
-use crate::route::ProxyVersion;
-use crate::route::StickyCookie;
+use crate::route::{Balance, Forward, Matches, Protocol, ProxyVersion, StickyCookie};
 
 pub(crate) const KEYS: &[&str] = &[
     "loadbalancer.server.port",
@@ -60,10 +52,8 @@ pub(crate) fn find<'a>(
         let text = "missing: the labels describe several services, so say which one";
         router.refuse("service", text);
     }
-    let prefix = format!(
-        "traefik.{family}.services.{}.",
-        if name.is_empty() { "NAME" } else { &name }
-    );
+    let prefix =
+        format!("traefik.{family}.services.{}.", if name.is_empty() { "NAME" } else { &name });
     let labels: Vec<(&str, Label<'a>)> = part.into_iter().flatten().copied().collect();
     Keys::new(prefix, labels, KEYS, report)
 }
@@ -73,10 +63,7 @@ pub(crate) fn forward(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Forw
     let missing = [
         ("weighted", "not supported: write weft.http.weight"),
         ("mirroring", "not supported: each request goes to one task"),
-        (
-            "failover",
-            "not supported: tasks that fail get no requests anyway",
-        ),
+        ("failover", "not supported: tasks that fail get no requests anyway"),
     ];
     for (key, text) in missing {
         for (_, label) in keys.below(key) {
@@ -133,14 +120,13 @@ fn sticky(keys: &Keys<'_>, matches: &Matches) -> Option<Balance> {
         sticky.name = name;
     }
     sticky.http_only = flag("httponly");
-    sticky.same_site = keys.read(&format!("{cookie}.samesite"), |text| {
-        match text.to_ascii_lowercase().as_str() {
+    sticky.same_site =
+        keys.read(&format!("{cookie}.samesite"), |text| match text.to_ascii_lowercase().as_str() {
             "none" => Ok("None".to_owned()),
             "lax" => Ok("Lax".to_owned()),
             "strict" => Ok("Strict".to_owned()),
             _ => Err("expected none, lax or strict".to_owned()),
-        }
-    });
+        });
     Some(Balance::RouterCookie(sticky))
 }
 

@@ -1,20 +1,10 @@
 //! Reads routers of whole TLS connections, `traefik.tcp.*`.
 
-use super::Definitions;
-use super::conditions;
 use super::routers::entry_points;
-use super::services;
-use crate::labels::Reading;
-use crate::labels::keys::Keys;
-use crate::labels::keys::Report;
-use crate::labels::values;
-use crate::route::Action;
-use crate::route::Balance;
-use crate::route::Dialect;
-use crate::route::Matches;
-use crate::route::Passthrough;
-use crate::route::Route;
-use crate::route::Scheme;
+use super::{Definitions, conditions, services};
+use crate::labels::keys::{Keys, Report};
+use crate::labels::{Reading, values};
+use crate::route::{Action, Balance, Dialect, Matches, Passthrough, Route, Scheme};
 
 const KEYS: &[&str] = &[
     "rule",
@@ -50,21 +40,12 @@ fn router(
                     protocols instead";
         keys.refuse("tls.passthrough", text);
     }
-    keys.refuse_all(
-        &["middlewares"],
-        "not supported for whole connections: let the tasks do it",
-    );
+    keys.refuse_all(&["middlewares"], "not supported for whole connections: let the tasks do it");
     if keys.read("entrypoints", entry_points) == Some(Some(Scheme::Http)) {
-        keys.refuse(
-            "entrypoints",
-            "expected websecure: there is no TLS on port 80",
-        );
+        keys.refuse("entrypoints", "expected websecure: there is no TLS on port 80");
     }
     if !keys.has("rule") {
-        keys.refuse(
-            "rule",
-            "missing: write a rule, as in HostSNI(`app.example.com`)",
-        );
+        keys.refuse("rule", "missing: write a rule, as in HostSNI(`app.example.com`)");
     }
     let rule = |text: &str| {
         // All names are written as a star here.
@@ -74,10 +55,7 @@ fn router(
         }
         let alternatives = conditions::read(text)?;
         let names = |matches: &Matches| {
-            let only = Matches {
-                hosts: matches.hosts.clone(),
-                ..Matches::default()
-            };
+            let only = Matches { hosts: matches.hosts.clone(), ..Matches::default() };
             *matches == only && !matches.hosts.is_empty()
         };
         match alternatives.iter().all(names) {
@@ -86,9 +64,7 @@ fn router(
         }
     };
     let alternatives = keys.read("rule", rule).unwrap_or_default();
-    let priority = keys
-        .read("priority", values::number::<i32>)
-        .unwrap_or_default();
+    let priority = keys.read("priority", values::number::<i32>).unwrap_or_default();
     let service = services::find(keys, definitions, "tcp", report);
     let passthrough = Passthrough {
         port: service.port("loadbalancer.server.port", ports),

@@ -1,6 +1,5 @@
 use super::*;
-use crate::fixture::read;
-use crate::fixture::*;
+use crate::fixture::{read, *};
 use crate::route::*;
 use proptest::prelude::*;
 use std::time::Duration;
@@ -27,55 +26,25 @@ fn through(key: &str, value: &str) -> Forward {
 fn rules_become_conditions() {
     let cases: &[(&str, &[&str])] = &[
         ("Host(`a.example`)", &["http://a.example -> web:80"]),
-        (
-            "Host(`a.example`, `b.example`)",
-            &["http://{a.example,b.example} -> web:80"],
-        ),
-        (
-            "Host(`a.example`) || Host(`b.example`)",
-            &["http://{a.example,b.example} -> web:80"],
-        ),
-        (
-            "Host(\"a.example\") && PathPrefix(`/api`)",
-            &["http://a.example/api* -> web:80"],
-        ),
+        ("Host(`a.example`, `b.example`)", &["http://{a.example,b.example} -> web:80"]),
+        ("Host(`a.example`) || Host(`b.example`)", &["http://{a.example,b.example} -> web:80"]),
+        ("Host(\"a.example\") && PathPrefix(`/api`)", &["http://a.example/api* -> web:80"]),
         ("PathPrefix(`/`)", &["http://*/ -> web:80"]),
-        (
-            "Host(`a`) && (Path(`/x`) || PathPrefix(`/y`))",
-            &["http://a{/x (alone),/y*} -> web:80"],
-        ),
+        ("Host(`a`) && (Path(`/x`) || PathPrefix(`/y`))", &["http://a{/x (alone),/y*} -> web:80"]),
         (
             "(Host(`a`) && Path(`/x`)) || Host(`b`)",
             &["http://a/x (alone) -> web:80", "http://b -> web:80"],
         ),
-        (
-            "Host(`a`) && !PathPrefix(`/x`)",
-            &["http://a, not /x* -> web:80"],
-        ),
-        (
-            "Host(`a`) && Method(`GET`, `head`)",
-            &["http://a, only GET or HEAD -> web:80"],
-        ),
-        (
-            "Host(`a`) && Headers(`X-V`, `2`)",
-            &["http://a, with header x-v: 2 -> web:80"],
-        ),
-        (
-            "Host(`a`) && Header(`X-V`, `2`)",
-            &["http://a, with header x-v: 2 -> web:80"],
-        ),
+        ("Host(`a`) && !PathPrefix(`/x`)", &["http://a, not /x* -> web:80"]),
+        ("Host(`a`) && Method(`GET`, `head`)", &["http://a, only GET or HEAD -> web:80"]),
+        ("Host(`a`) && Headers(`X-V`, `2`)", &["http://a, with header x-v: 2 -> web:80"]),
+        ("Host(`a`) && Header(`X-V`, `2`)", &["http://a, with header x-v: 2 -> web:80"]),
         (
             "Host(`a`)&&ClientIP(`10.0.0.0/8`,`::1`)",
             &["http://a, from 10.0.0.0/8 or ::1/128 -> web:80"],
         ),
-        (
-            "HostRegexp(`{any:.+}.a.example`)",
-            &["http://*.a.example -> web:80"],
-        ),
-        (
-            r"HostRegexp(`^.+\.a\.example$`)",
-            &["http://*.a.example -> web:80"],
-        ),
+        ("HostRegexp(`{any:.+}.a.example`)", &["http://*.a.example -> web:80"]),
+        (r"HostRegexp(`^.+\.a\.example$`)", &["http://*.a.example -> web:80"]),
         (r"HostRegexp(`^shop\..+$`)", &["http://shop.* -> web:80"]),
         ("HostRegexp(`.+`)", &["http://* -> web:80"]),
     ];
@@ -87,9 +56,8 @@ fn rules_become_conditions() {
 #[test]
 fn rules_that_cannot_be_honoured_say_what_to_write() {
     let deep = format!("{}Host(`a`){}", "(".repeat(100), ")".repeat(100));
-    let wide: Vec<String> = (0..20)
-        .map(|n| format!("(Path(`/a`) || Header(`X-{n}`, `1`))"))
-        .collect();
+    let wide: Vec<String> =
+        (0..20).map(|n| format!("(Path(`/a`) || Header(`X-{n}`, `1`))")).collect();
     let wide = wide.join(" && ");
     let cases = [
         ("", "expected a condition"),
@@ -104,10 +72,7 @@ fn rules_that_cannot_be_honoured_say_what_to_write() {
         ("HostRegexp(`a|b`)", "simple wildcard"),
         ("HostRegexp(\"rabbitmq{any:.*}\")", "simple wildcard"),
         ("PathRegexp(`^/a`)", "regular expressions choose no route"),
-        (
-            "Path(`/a/{id:[0-9]+}`)",
-            "regular expressions choose no route",
-        ),
+        ("Path(`/a/{id:[0-9]+}`)", "regular expressions choose no route"),
         ("Query(`a`, `b`)", "queries choose no route"),
         ("!Host(`a`)", "only before Path"),
         ("Method(`GET`) && Method(`PUT`)", "never holds"),
@@ -133,10 +98,7 @@ fn entry_points_and_tls_choose_the_port() {
     let points = "traefik.http.routers.app.entrypoints";
     let tls = ("traefik.http.routers.app.tls", "true");
     let plain = route(&[(points, "web")]);
-    assert_eq!(
-        (plain.matches.scheme, plain.tls),
-        (Some(Scheme::Http), None)
-    );
+    assert_eq!((plain.matches.scheme, plain.tls), (Some(Scheme::Http), None));
     let secure = route(&[(points, "websecure"), tls]);
     assert_eq!(secure.matches.scheme, Some(Scheme::Https));
     assert_eq!(secure.tls.unwrap().certificate, Certificate::OfHost);
@@ -147,31 +109,16 @@ fn entry_points_and_tls_choose_the_port() {
     assert_eq!(ordered.tls.unwrap().certificate, Certificate::Automatic);
     let off = route(&[("traefik.http.routers.app.tls", "false")]);
     assert_eq!(off.tls, None);
-    refused(
-        &[HOST, PORT, (points, "metrics")],
-        points,
-        "publish other ports",
-    );
-    refused(
-        &[HOST, PORT, (points, "web"), tls],
-        points,
-        "no TLS on port 80",
-    );
+    refused(&[HOST, PORT, (points, "metrics")], points, "publish other ports");
+    refused(&[HOST, PORT, (points, "web"), tls], points, "no TLS on port 80");
     let mutual = "traefik.http.routers.app.tls.options";
-    refused(
-        &[HOST, PORT, (mutual, "mtls@file")],
-        mutual,
-        "let the tasks check them",
-    );
+    refused(&[HOST, PORT, (mutual, "mtls@file")], mutual, "let the tasks check them");
 }
 
 #[test]
 fn priorities_count_from_the_length_of_the_rule() {
-    let priority = |value| {
-        only(&[HOST, PORT, ("traefik.http.routers.app.priority", value)])
-            .matches
-            .priority
-    };
+    let priority =
+        |value| only(&[HOST, PORT, ("traefik.http.routers.app.priority", value)]).matches.priority;
     assert!(priority("1") < 0, "lower than routers without one");
     assert!(priority("1000") > 0);
     assert_eq!(priority("0"), 0);
@@ -183,29 +130,16 @@ fn services_say_how_tasks_are_called() {
     let service = "traefik.http.services.app.loadbalancer";
     let with = |key: &str, value| forward(&[HOST, PORT, (&format!("{service}.{key}"), value)]);
     assert_eq!(with("server.scheme", "h2c").protocol, Protocol::Http2);
-    assert_eq!(
-        with("server.scheme", "https").protocol,
-        Protocol::Https { verify: true }
-    );
+    assert_eq!(with("server.scheme", "https").protocol, Protocol::Https { verify: true });
     assert_eq!(with("passhostheader", "true"), Forward::to(80));
     assert_eq!(with("healthcheck.path", "/health"), Forward::to(80));
-    assert!(matches!(
-        with("sticky.cookie", "true").balance,
-        Balance::RouterCookie(_)
-    ));
+    assert!(matches!(with("sticky.cookie", "true").balance, Balance::RouterCookie(_)));
     let Balance::RouterCookie(cookie) = with("sticky.cookie.name", "lb").balance else {
         panic!("no cookie");
     };
-    assert_eq!(
-        (cookie.name.as_str(), cookie.secure, cookie.http_only),
-        ("lb", false, false)
-    );
+    assert_eq!((cookie.name.as_str(), cookie.secure, cookie.http_only), ("lb", false, false));
     let off = format!("{service}.passhostheader");
-    refused(
-        &[HOST, PORT, (&off, "false")],
-        &off,
-        "customrequestheaders.Host",
-    );
+    refused(&[HOST, PORT, (&off, "false")], &off, "customrequestheaders.Host");
     let vip = [HOST, PORT, ("traefik.swarm.lbswarm", "true")];
     assert!(forward(&vip).per_service);
     // Without a port, the published one.
@@ -214,18 +148,11 @@ fn services_say_how_tasks_are_called() {
 
 #[test]
 fn routers_find_their_service() {
-    let other = (
-        "traefik.http.services.admin.loadbalancer.server.port",
-        "9000",
-    );
+    let other = ("traefik.http.services.admin.loadbalancer.server.port", "9000");
     let key = "traefik.http.routers.app.service";
     assert_eq!(forward(&[HOST, PORT, other, (key, "admin")]).port, 9000);
     refused(&[HOST, PORT, other], key, "say which one");
-    refused(
-        &[HOST, PORT, (key, "api@internal")],
-        key,
-        "part of Traefik itself",
-    );
+    refused(&[HOST, PORT, (key, "api@internal")], key, "part of Traefik itself");
     refused(&[HOST, PORT, (key, "missing")], key, "not among the labels");
     refused(&[PORT], PORT.0, "write traefik.http.routers.NAME.rule");
 }
@@ -234,28 +161,14 @@ fn routers_find_their_service() {
 fn middlewares_change_paths_headers_and_limits() {
     let strip = Rewrite::StripPrefix(vec!["/a".to_owned(), "/b".to_owned()]);
     assert_eq!(through("stripprefix.prefixes", "/a,/b").rewrites, [strip]);
-    assert_eq!(
-        through("addprefix.prefix", "/a").rewrites,
-        [Rewrite::AddPrefix("/a".to_owned())]
-    );
-    assert_eq!(
-        through("replacepath.path", "/a").rewrites,
-        [Rewrite::Replace("/a".to_owned())]
-    );
-    let users = through("basicauth.users", "test:$apr1$H6uskkkW$x")
-        .users
-        .unwrap();
+    assert_eq!(through("addprefix.prefix", "/a").rewrites, [Rewrite::AddPrefix("/a".to_owned())]);
+    assert_eq!(through("replacepath.path", "/a").rewrites, [Rewrite::Replace("/a".to_owned())]);
+    let users = through("basicauth.users", "test:$apr1$H6uskkkW$x").users.unwrap();
     assert_eq!((users.entries.len(), users.plain), (1, false));
     let limit = through("ratelimit.average", "100").rate_limit.unwrap();
-    assert_eq!(
-        (limit.average, limit.burst, limit.period),
-        (100, 1, Duration::from_secs(1))
-    );
+    assert_eq!((limit.average, limit.burst, limit.period), (100, 1, Duration::from_secs(1)));
     assert!(through("compress", "true").compress);
-    assert_eq!(
-        through("buffering.maxRequestBodyBytes", "2000000").max_body,
-        Some(2_000_000)
-    );
+    assert_eq!(through("buffering.maxRequestBodyBytes", "2000000").max_body, Some(2_000_000));
     let set = |name: &str, value: &str| [HeaderChange::Set(name.to_owned(), value.to_owned())];
     let custom = through("headers.customrequestheaders.X-Script-Name", "test");
     assert_eq!(custom.request_headers, set("x-script-name", "test"));
@@ -265,27 +178,12 @@ fn middlewares_change_paths_headers_and_limits() {
     assert_eq!(host.as_deref(), Some("inner"));
     let careful = [
         ("framedeny", "true", set("x-frame-options", "DENY")),
-        (
-            "contenttypenosniff",
-            "true",
-            set("x-content-type-options", "nosniff"),
-        ),
-        (
-            "referrerpolicy",
-            "same-origin",
-            set("referrer-policy", "same-origin"),
-        ),
-        (
-            "stsseconds",
-            "60",
-            set("strict-transport-security", "max-age=60"),
-        ),
+        ("contenttypenosniff", "true", set("x-content-type-options", "nosniff")),
+        ("referrerpolicy", "same-origin", set("referrer-policy", "same-origin")),
+        ("stsseconds", "60", set("strict-transport-security", "max-age=60")),
     ];
     for (key, value, expected) in careful {
-        assert_eq!(
-            through(&format!("headers.{key}"), value).response_headers,
-            expected
-        );
+        assert_eq!(through(&format!("headers.{key}"), value).response_headers, expected);
     }
 }
 
@@ -300,30 +198,18 @@ fn middlewares_redirect() {
     let plain = ("traefik.http.routers.app.entrypoints", "web");
     let line = "http://a.example -> redirect to https://(same host)";
     assert_eq!(redirected(&[HOST, plain, to_https]), [line]);
-    let www = (
-        "traefik.http.routers.app.rule",
-        "Host(`a.example`, `www.a.example`)",
-    );
+    let www = ("traefik.http.routers.app.rule", "Host(`a.example`, `www.a.example`)");
     let from = "traefik.http.middlewares.m.redirectregex.regex";
     let to = "traefik.http.middlewares.m.redirectregex.replacement";
-    let expected = [
-        "http://www.a.example -> redirect to https://a.example",
-        "http://a.example -> web:80",
-    ];
+    let expected =
+        ["http://www.a.example -> redirect to https://a.example", "http://a.example -> web:80"];
     for (regex, replacement) in [
         (r"^https?://www\.a\.example/(.*)", "https://a.example/${1}"),
         (r"^https?://www\.(.+)$", "https://$1"),
     ] {
-        assert_eq!(
-            redirected(&[www, (from, regex), (to, replacement)]),
-            expected,
-            "{regex}"
-        );
+        assert_eq!(redirected(&[www, (from, regex), (to, replacement)]), expected, "{regex}");
     }
-    assert_eq!(
-        redirected(&[HOST, plain, (from, "^http://(.*)"), (to, "https://$1")]),
-        [line]
-    );
+    assert_eq!(redirected(&[HOST, plain, (from, "^http://(.*)"), (to, "https://$1")]), [line]);
     let labels = [
         HOST,
         PORT,
@@ -358,25 +244,10 @@ fn chains_join_middlewares_and_missing_ones_close_the_route() {
     let chain = "traefik.http.middlewares.all.chain.middlewares";
     let strip = ("traefik.http.middlewares.s.stripprefix.prefixes", "/a");
     let users = ("traefik.http.middlewares.Auth.basicauth.users", "a:b");
-    let joined = forward(&[
-        HOST,
-        PORT,
-        (used, "all"),
-        (chain, "auth,s@swarm"),
-        strip,
-        users,
-    ]);
+    let joined = forward(&[HOST, PORT, (used, "all"), (chain, "auth,s@swarm"), strip, users]);
     assert!(joined.users.is_some() && joined.rewrites.len() == 1);
-    refused(
-        &[HOST, PORT, (used, "all"), (chain, "all")],
-        chain,
-        "without circles",
-    );
-    refused(
-        &[HOST, PORT, (used, "auth@file")],
-        used,
-        "auth@file is not among the labels",
-    );
+    refused(&[HOST, PORT, (used, "all"), (chain, "all")], chain, "without circles");
+    refused(&[HOST, PORT, (used, "auth@file")], used, "auth@file is not among the labels");
     let missing = [
         "forwardauth.address",
         "digestauth.users",
@@ -386,11 +257,7 @@ fn chains_join_middlewares_and_missing_ones_close_the_route() {
     ];
     for key in missing {
         let label = format!("traefik.http.middlewares.m.{key}");
-        refused(
-            &[HOST, PORT, (used, "m"), (&label, "x")],
-            &label,
-            "not supported",
-        );
+        refused(&[HOST, PORT, (used, "m"), (&label, "x")], &label, "not supported");
     }
 }
 
@@ -399,18 +266,11 @@ fn labels_count_unless_traefik_is_switched_off() {
     assert_eq!(routes(&[HOST, PORT, ("traefik.enable", "false")]), []);
     assert_eq!(routes(&[("traefik.enable", "true")]), []);
     assert_eq!(routes(&[HOST, PORT, ("traefik.enable", "true")]).len(), 1);
-    let providers = [
-        ("traefik.docker.network", "proxy"),
-        ("traefik.constraint-label", "public"),
-    ];
+    let providers = [("traefik.docker.network", "proxy"), ("traefik.constraint-label", "public")];
     assert_eq!(routes(&[HOST, PORT, providers[0], providers[1]]).len(), 1);
     let reading = read(&[HOST, PORT, ("traefik.htpt.routers.a.rule", "x")]);
     assert_eq!(reading.routes.len(), 1);
-    assert!(
-        reading.problems[0]
-            .message
-            .contains("did you mean traefik.http?")
-    );
+    assert!(reading.problems[0].message.contains("did you mean traefik.http?"));
     refused(
         &[("traefik.udp.routers.a.service", "x")],
         "traefik.udp.routers.a.service",
@@ -423,10 +283,7 @@ fn tls_connections_pass_through_whole() {
     let rule = ("traefik.tcp.routers.db.rule", "HostSNI(`db.example`)");
     let whole = ("traefik.tcp.routers.db.tls.passthrough", "true");
     let port = ("traefik.tcp.services.db.loadbalancer.server.port", "5432");
-    let proxy = (
-        "traefik.tcp.services.db.loadbalancer.proxyprotocol.version",
-        "2",
-    );
+    let proxy = ("traefik.tcp.services.db.loadbalancer.proxyprotocol.version", "2");
     let line = "https://db.example -> web:5432, TLS passed through";
     assert_eq!(lines(&[rule, whole, port]), [line]);
     let Action::Passthrough(found) = only(&[rule, whole, port, proxy]).action else {
@@ -434,19 +291,9 @@ fn tls_connections_pass_through_whole() {
     };
     assert_eq!(found.proxy_protocol, Some(ProxyVersion::V2));
     let all = ("traefik.tcp.routers.db.rule", "HostSNI(`*`)");
-    assert_eq!(
-        lines(&[all, whole, port]),
-        ["https://* -> web:5432, TLS passed through"]
-    );
-    refused(
-        &[rule, port],
-        whole.0,
-        "publish the port of other protocols",
-    );
-    let client = (
-        "traefik.tcp.routers.db.rule",
-        "HostSNI(`a`) && ClientIP(`10.0.0.1`)",
-    );
+    assert_eq!(lines(&[all, whole, port]), ["https://* -> web:5432, TLS passed through"]);
+    refused(&[rule, port], whole.0, "publish the port of other protocols");
+    let client = ("traefik.tcp.routers.db.rule", "HostSNI(`a`) && ClientIP(`10.0.0.1`)");
     refused(&[client, whole, port], client.0, "expected HostSNI alone");
 }
 
@@ -454,27 +301,14 @@ fn tls_connections_pass_through_whole() {
 fn version_1_has_frontends() {
     let port = ("traefik.port", "80");
     let rule = |text| lines(&[port, ("traefik.frontend.rule", text)]);
-    assert_eq!(
-        rule("Host:a.example,b.example"),
-        ["http://{a.example,b.example} -> web:80"]
-    );
+    assert_eq!(rule("Host:a.example,b.example"), ["http://{a.example,b.example} -> web:80"]);
     let stripped = "http://a.example/x* -> web:80, path rewritten";
     assert_eq!(rule("Host:a.example;PathPrefixStrip:/x"), [stripped]);
-    assert_eq!(
-        rule("Path:/x;Method:GET"),
-        ["http://*/x (alone), only GET -> web:80"]
-    );
-    assert_eq!(
-        rule("Host:a;AddPrefix:/x"),
-        ["http://a -> web:80, path rewritten"]
-    );
+    assert_eq!(rule("Path:/x;Method:GET"), ["http://*/x (alone), only GET -> web:80"]);
+    assert_eq!(rule("Host:a;AddPrefix:/x"), ["http://a -> web:80, path rewritten"]);
     let with = |key: &str, value| {
         let label = format!("traefik.{key}");
-        forward(&[
-            port,
-            ("traefik.frontend.rule", "Host:a.example"),
-            (&label, value),
-        ])
+        forward(&[port, ("traefik.frontend.rule", "Host:a.example"), (&label, value)])
     };
     assert_eq!(with("protocol", "h2c").protocol, Protocol::Http2);
     assert!(with("frontend.auth.basic", "test:$apr1$x").users.is_some());
@@ -484,12 +318,7 @@ fn version_1_has_frontends() {
     ));
     let headers = with("frontend.headers.customResponseHeaders", "X-A:1||X-B:2").response_headers;
     assert_eq!(headers.len(), 2);
-    assert_eq!(
-        with("frontend.headers.frameDeny", "true")
-            .response_headers
-            .len(),
-        1
-    );
+    assert_eq!(with("frontend.headers.frameDeny", "true").response_headers.len(), 1);
     let listed = [
         port,
         ("traefik.frontend.rule", "Host:a"),
@@ -513,10 +342,7 @@ fn version_1_has_segments() {
         ("traefik.tags", "traefik-public"),
         ("traefik.frontend.rule", "Host:swarmpit.example"),
         ("traefik.redirectorservice.frontend.entryPoints", "http"),
-        (
-            "traefik.redirectorservice.frontend.redirect.entryPoint",
-            "https",
-        ),
+        ("traefik.redirectorservice.frontend.redirect.entryPoint", "https"),
         ("traefik.webservice.frontend.entryPoints", "https"),
     ]);
     let expected = [

@@ -1,36 +1,18 @@
 //! Reads the labels of Traefik 1, like `traefik.frontend.rule`.
 
-use super::Part;
-use super::conditions;
 use super::draft::Draft;
-use super::headers;
-use super::middlewares::status;
-use super::middlewares::users;
+use super::middlewares::{status, users};
 use super::redirects::Move;
-use super::routers::check;
-use super::routers::entry_points;
+use super::routers::{check, entry_points};
 use super::services::protocol;
-use crate::labels::Reading;
-use crate::labels::keys::Keys;
-use crate::labels::keys::Label;
-use crate::labels::keys::Report;
-use crate::labels::values;
+use super::{Part, conditions, headers};
+use crate::labels::keys::{Keys, Label, Report};
 use crate::labels::values::Parsed;
-use crate::route::Action;
-use crate::route::Balance;
-use crate::route::Certificate;
-use crate::route::Dialect;
-use crate::route::Forward;
-use crate::route::HeaderChange;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::Protocol;
-use crate::route::Rewrite;
-use crate::route::Route;
-use crate::route::Scheme;
-use crate::route::StickyCookie;
-use crate::route::Tls;
-use crate::route::Users;
+use crate::labels::{Reading, values};
+use crate::route::{
+    Action, Balance, Certificate, Dialect, Forward, HeaderChange, HostPattern, Matches, Protocol,
+    Rewrite, Route, Scheme, StickyCookie, Tls, Users,
+};
 use std::collections::BTreeMap;
 
 const KEYS: &[&str] = &[
@@ -87,14 +69,8 @@ const MISSING: &[(&str, &str)] = &[
         "frontend.auth.forward",
         "not supported: let the service ask, or run a proxy before it as a service",
     ),
-    (
-        "frontend.auth.digest",
-        "not supported: use frontend.auth.basic.users, and HTTPS",
-    ),
-    (
-        "frontend.auth.headerfield",
-        "not supported: tasks find the user in the header Authorization",
-    ),
+    ("frontend.auth.digest", "not supported: use frontend.auth.basic.users, and HTTPS"),
+    ("frontend.auth.headerfield", "not supported: tasks find the user in the header Authorization"),
     (
         "frontend.auth.basic.usersfile",
         "not supported: write the users here, or a secret in weft.http.users",
@@ -107,30 +83,12 @@ const MISSING: &[(&str, &str)] = &[
         "frontend.whitelist.ipstrategy",
         "not supported: name the proxies in front with weft cluster update",
     ),
-    (
-        "frontend.ratelimit",
-        "not supported: write weft.http.rate-limit",
-    ),
-    (
-        "frontend.errors",
-        "not supported: let the service send its own pages",
-    ),
-    (
-        "frontend.passtlscert",
-        "not supported: certificates of clients are not checked",
-    ),
-    (
-        "frontend.passtlsclientcert",
-        "not supported: certificates of clients are not checked",
-    ),
-    (
-        "backend.maxconn",
-        "not supported: write weft.http.rate-limit",
-    ),
-    (
-        "backend.circuitbreaker",
-        "not supported: tasks that fail get no requests anyway",
-    ),
+    ("frontend.ratelimit", "not supported: write weft.http.rate-limit"),
+    ("frontend.errors", "not supported: let the service send its own pages"),
+    ("frontend.passtlscert", "not supported: certificates of clients are not checked"),
+    ("frontend.passtlsclientcert", "not supported: certificates of clients are not checked"),
+    ("backend.maxconn", "not supported: write weft.http.rate-limit"),
+    ("backend.circuitbreaker", "not supported: tasks that fail get no requests anyway"),
 ];
 
 pub(crate) fn read<'a>(own: &[(&'a str, Label<'a>)], ports: &[u16], reading: &mut Reading) {
@@ -154,21 +112,13 @@ pub(crate) fn read<'a>(own: &[(&'a str, Label<'a>)], ports: &[u16], reading: &mu
 /// Sorts labels by segment: `traefik.NAME.frontend.rule`. Labels without one count for all segments, or
 /// are the only route.
 fn segments<'a>(own: &[(&'a str, Label<'a>)]) -> BTreeMap<String, Part<'a>> {
-    let first = |key: &str| {
-        key.split('.')
-            .next()
-            .unwrap_or_default()
-            .to_ascii_lowercase()
-    };
+    let first = |key: &str| key.split('.').next().unwrap_or_default().to_ascii_lowercase();
     let known = |key: &str| KEYS.iter().any(|known| first(known) == first(key));
     let common: Part<'a> = own.iter().filter(|(key, _)| known(key)).copied().collect();
     let mut segments: BTreeMap<String, Part<'a>> = BTreeMap::new();
     for (key, label) in own.iter().filter(|(key, _)| !known(key)) {
         let (name, rest) = key.split_once('.').unwrap_or((key, ""));
-        segments
-            .entry(name.to_owned())
-            .or_default()
-            .push((rest, *label));
+        segments.entry(name.to_owned()).or_default().push((rest, *label));
     }
     for part in segments.values_mut() {
         let missing = common.iter().filter(|(key, _)| {
@@ -207,10 +157,9 @@ fn segment(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
     let tls = match matches.scheme {
         Some(Scheme::Http) => None,
         // Its own way was to order certificates for all host names of rules.
-        Some(Scheme::Https) if ordered => Some(Tls {
-            certificate: Certificate::Automatic,
-            redirect: None,
-        }),
+        Some(Scheme::Https) if ordered => {
+            Some(Tls { certificate: Certificate::Automatic, redirect: None })
+        }
         Some(Scheme::Https) | None => Some(Tls::of_host()),
     };
     draft.routes(Route {
@@ -240,27 +189,17 @@ fn draft(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Draft {
     }
     for key in ["frontend.auth.basic", "frontend.auth.basic.users"] {
         if let Some(entries) = keys.read_hidden(key, users) {
-            forward.users = Some(Users {
-                realm: Users::REALM.to_owned(),
-                entries,
-                secret: None,
-                plain: false,
-            });
+            forward.users =
+                Some(Users { realm: Users::REALM.to_owned(), entries, secret: None, plain: false });
         }
     }
     if keys.flag("frontend.auth.basic.removeheader") {
         let change = HeaderChange::Remove("authorization".to_owned());
         forward.request_headers.push(change);
     }
-    let size = keys.read(
-        "backend.buffering.maxrequestbodybytes",
-        values::number::<u64>,
-    );
+    let size = keys.read("backend.buffering.maxrequestbodybytes", values::number::<u64>);
     forward.max_body = size.filter(|size| *size > 0);
-    for (key, response) in [
-        ("customrequestheaders", false),
-        ("customresponseheaders", true),
-    ] {
+    for (key, response) in [("customrequestheaders", false), ("customresponseheaders", true)] {
         let changes = keys.read(&format!("frontend.headers.{key}"), custom_headers);
         match response {
             true => forward.response_headers.extend(changes.unwrap_or_default()),
@@ -269,20 +208,13 @@ fn draft(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Draft {
     }
     headers::read(keys, "frontend.headers", &mut forward);
     let mut draft = Draft::new(forward);
-    for key in [
-        "frontend.whitelist.sourcerange",
-        "frontend.whitelistsourcerange",
-    ] {
+    for key in ["frontend.whitelist.sourcerange", "frontend.whitelistsourcerange"] {
         draft.clients = draft.clients.or(keys.read(key, values::networks));
     }
     let status = status(keys.flag("frontend.redirect.permanent"));
-    let to = keys
-        .read("frontend.redirect.entrypoint", entry_points)
-        .flatten();
+    let to = keys.read("frontend.redirect.entrypoint", entry_points).flatten();
     draft.scheme = to.map(|scheme| (scheme, status));
-    let replacement = keys
-        .get("frontend.redirect.replacement")
-        .map(|label| label.value);
+    let replacement = keys.get("frontend.redirect.replacement").map(|label| label.value);
     let parse = |text: &str| Move::parse(text, replacement.unwrap_or_default(), status);
     if let Some(step) = keys.read("frontend.redirect.regex", parse) {
         draft.add_move(step, status);
@@ -291,14 +223,8 @@ fn draft(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Draft {
 }
 
 fn balance(keys: &Keys<'_>, matches: &Matches) -> Balance {
-    let name = keys.read(
-        "backend.loadbalancer.stickiness.cookiename",
-        values::cookie_name,
-    );
-    let sticky = [
-        "backend.loadbalancer.sticky",
-        "backend.loadbalancer.stickiness",
-    ];
+    let name = keys.read("backend.loadbalancer.stickiness.cookiename", values::cookie_name);
+    let sticky = ["backend.loadbalancer.sticky", "backend.loadbalancer.stickiness"];
     if name.is_none() && !sticky.iter().any(|key| keys.flag(key)) {
         return Balance::LeastRequests;
     }

@@ -3,18 +3,10 @@
 use crate::labels::keys::Keys;
 use crate::labels::values;
 use crate::labels::values::Parsed;
-use crate::route::Balance;
-use crate::route::Forward;
-use crate::route::HeaderChange;
-use crate::route::Matches;
-use crate::route::PathPattern;
-use crate::route::Protocol;
-use crate::route::ProxyVersion;
-use crate::route::Rewrite;
-use crate::route::StickyCookie;
-use crate::route::Timeouts;
-use crate::route::Tls;
-use crate::route::Users;
+use crate::route::{
+    Balance, Forward, HeaderChange, Matches, PathPattern, Protocol, ProxyVersion, Rewrite,
+    StickyCookie, Timeouts, Tls, Users,
+};
 
 pub(crate) fn read(
     keys: &Keys<'_>,
@@ -52,10 +44,7 @@ pub(crate) fn read(
 fn timeouts(keys: &Keys<'_>) -> Timeouts {
     let default = Timeouts::default();
     let response = keys.read("timeout", values::time_limit);
-    Timeouts {
-        response: response.unwrap_or(default.response),
-        ..default
-    }
+    Timeouts { response: response.unwrap_or(default.response), ..default }
 }
 
 /// The host header says where the request goes, so it is no header like others.
@@ -91,25 +80,19 @@ pub(crate) fn balance(keys: &Keys<'_>) -> Balance {
         "client-address" | "ip-hash" | "source" => Ok(Balance::ClientAddress),
         _ => Err("expected least-requests, round-robin or client-address".to_owned()),
     };
-    keys.read("balance", parse)
-        .unwrap_or(Balance::LeastRequests)
+    keys.read("balance", parse).unwrap_or(Balance::LeastRequests)
 }
 
 /// Reads `sticky`: `true` for a cookie of the router, or the name of the application's.
 fn sticky(keys: &Keys<'_>, matches: &Matches, tls: Option<&Tls>) -> Option<Balance> {
     let secure = tls.is_some_and(|tls| tls.redirect.is_some());
     let parse = |text: &str| match values::flag(text) {
-        Ok(true) => Ok(Some(Balance::RouterCookie(StickyCookie::of(
-            matches, secure,
-        )))),
+        Ok(true) => Ok(Some(Balance::RouterCookie(StickyCookie::of(matches, secure)))),
         Ok(false) => Ok(None),
         Err(_) => Ok(Some(Balance::ApplicationCookie(values::cookie_name(text)?))),
     };
     let sticky = keys.read("sticky", parse).flatten()?;
-    keys.refuse_all(
-        &["balance"],
-        "does not go with sticky: the cookie chooses the task",
-    );
+    keys.refuse_all(&["balance"], "does not go with sticky: the cookie chooses the task");
     Some(sticky)
 }
 
@@ -148,20 +131,13 @@ fn rewrites(keys: &Keys<'_>, matches: &Matches) -> Vec<Rewrite> {
     let strip = Some(strip).filter(|prefixes| !prefixes.is_empty());
     let add = rewrite.filter(|path| path != "/");
     let add = add.map(|path| Rewrite::AddPrefix(path.trim_end_matches('/').to_owned()));
-    strip
-        .map(Rewrite::StripPrefix)
-        .into_iter()
-        .chain(add)
-        .collect()
+    strip.map(Rewrite::StripPrefix).into_iter().chain(add).collect()
 }
 
 /// The texts of paths without the root, the longest first.
 pub(crate) fn prefixes(paths: &[PathPattern]) -> Vec<String> {
     let texts = paths.iter().map(|path| path.text().trim_end_matches('/'));
-    let mut texts: Vec<String> = texts
-        .filter(|text| !text.is_empty())
-        .map(str::to_owned)
-        .collect();
+    let mut texts: Vec<String> = texts.filter(|text| !text.is_empty()).map(str::to_owned).collect();
     texts.sort_by_key(|text| std::cmp::Reverse(text.len()));
     texts
 }
@@ -174,10 +150,7 @@ fn changes(keys: &Keys<'_>, set: &str, add: &str, remove: &str) -> Vec<HeaderCha
     let kinds: [(&str, Kind); 2] = [(set, HeaderChange::Set), (add, HeaderChange::Add)];
     for (key, change) in kinds {
         let one = |name: &str, value: &str| {
-            Ok(change(
-                values::changed_header(name)?,
-                values::header_value(value)?,
-            ))
+            Ok(change(values::changed_header(name)?, values::header_value(value)?))
         };
         let lines = keys.read(key, |text| {
             let line = |line: &str| match values::pair(line) {
@@ -194,9 +167,7 @@ fn changes(keys: &Keys<'_>, set: &str, add: &str, remove: &str) -> Vec<HeaderCha
     }
     let removed = keys.read(remove, |text| {
         let names = values::list(text).map(values::changed_header);
-        names
-            .map(|name| name.map(HeaderChange::Remove))
-            .collect::<Parsed<Vec<_>>>()
+        names.map(|name| name.map(HeaderChange::Remove)).collect::<Parsed<Vec<_>>>()
     });
     changes.extend(removed.unwrap_or_default());
     changes

@@ -3,21 +3,10 @@
 mod forward;
 mod tls;
 
-use super::Address;
-use super::Labels;
-use super::Reading;
-use super::keys::Keys;
-use super::keys::Label;
-use super::keys::Report;
-use super::values;
+use super::keys::{Keys, Label, Report};
 use super::values::Parsed;
-use crate::route::Action;
-use crate::route::Dialect;
-use crate::route::HeaderPattern;
-use crate::route::Matches;
-use crate::route::Passthrough;
-use crate::route::Redirect;
-use crate::route::Route;
+use super::{Address, Labels, Reading, values};
+use crate::route::{Action, Dialect, HeaderPattern, Matches, Passthrough, Redirect, Route};
 use std::collections::BTreeMap;
 
 pub(crate) const PREFIX: &str = "weft.http.";
@@ -172,11 +161,7 @@ fn routes_of(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
         refuse_with_names(keys, OF_REQUESTS, text);
         (None, Action::Passthrough(whole_connections(keys, ports)))
     } else if let Some(redirect) = keys.read("redirect", redirect) {
-        refuse_with_names(
-            keys,
-            OF_TASKS,
-            "does not go with redirect: no task is called then",
-        );
+        refuse_with_names(keys, OF_TASKS, "does not go with redirect: no task is called then");
         (tls::read(keys, &matches), Action::Redirect(redirect))
     } else {
         let tls = tls::read(keys, &matches);
@@ -209,17 +194,11 @@ fn matches(keys: &Keys<'_>) -> Matches {
     let named = keys.below("header").filter_map(|(name, label)| {
         let name = values::header_name(name);
         keys.read_label(label, |value| {
-            Ok(HeaderPattern {
-                name: name?,
-                value: Some(value.to_owned()),
-                part: false,
-            })
+            Ok(HeaderPattern { name: name?, value: Some(value.to_owned()), part: false })
         })
     });
     let mut headers: Vec<HeaderPattern> = keys
-        .read("header", |text| {
-            values::list(text).map(values::header_pattern).collect()
-        })
+        .read("header", |text| values::list(text).map(values::header_pattern).collect())
         .unwrap_or_default();
     headers.extend(named);
     Matches {

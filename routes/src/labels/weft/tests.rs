@@ -1,6 +1,5 @@
 use super::*;
-use crate::fixture::read;
-use crate::fixture::*;
+use crate::fixture::{read, *};
 use crate::route::*;
 use std::time::Duration;
 
@@ -34,10 +33,7 @@ fn several_routes_have_names() {
         ("weft.http.admin.set-header.X-Admin", "1"),
     ]);
     let lines: Vec<String> = routes.iter().map(|route| route.line("s")).collect();
-    let expected = [
-        "http://app.example.com/admin -> s:9000",
-        "http://app.example.com -> s:80",
-    ];
+    let expected = ["http://app.example.com/admin -> s:9000", "http://app.example.com -> s:80"];
     assert_eq!(lines, expected);
     assert_eq!(routes[0].name, "admin");
 }
@@ -45,16 +41,10 @@ fn several_routes_have_names() {
 #[test]
 fn requests_are_chosen_by_what_the_labels_say() {
     let hosts = matches_of("host", "A.example.com, *.b.example,c.*").hosts;
-    assert_eq!(
-        hosts,
-        [host("a.example.com"), host("*.b.example"), host("c.*")]
-    );
+    assert_eq!(hosts, [host("a.example.com"), host("*.b.example"), host("c.*")]);
     let paths = matches_of("path", "/app,=/x,/api/*,/%61").paths;
     assert_eq!(paths, [path("/app"), path("=/x"), path("/api"), path("/a")]);
-    let methods: Vec<String> = matches_of("method", "get,POST")
-        .methods
-        .into_iter()
-        .collect();
+    let methods: Vec<String> = matches_of("method", "get,POST").methods.into_iter().collect();
     assert_eq!(methods, ["GET", "POST"]);
     for (key, value) in [("header", "X-Version=2"), ("header.X-Version", "2")] {
         let headers = matches_of(key, value).headers;
@@ -69,15 +59,9 @@ fn requests_are_chosen_by_what_the_labels_say() {
     let cookies = matches_of("cookie", "canary=1").cookies;
     assert_eq!(cookies, [("canary".to_owned(), "1".to_owned())]);
     let clients = matches_of("from", "10.0.0.0/8,192.0.2.7").clients;
-    let expected = [
-        "10.0.0.0/8".parse().unwrap(),
-        "192.0.2.7/32".parse().unwrap(),
-    ];
+    let expected = ["10.0.0.0/8".parse().unwrap(), "192.0.2.7/32".parse().unwrap()];
     assert_eq!(clients, expected);
-    assert_eq!(
-        only(&[HOST, ("weft.http.priority", "-3")]).matches.priority,
-        -3
-    );
+    assert_eq!(only(&[HOST, ("weft.http.priority", "-3")]).matches.priority, -3);
     assert!(matches_of("host", "*").hosts.is_empty());
 }
 
@@ -85,10 +69,7 @@ fn requests_are_chosen_by_what_the_labels_say() {
 fn the_default_takes_names_without_a_route() {
     assert!(matches_of("default", "true").hosts.is_empty());
     let both = lines(&[HOST, ("weft.http.default", "true")]);
-    assert_eq!(
-        both,
-        ["http://app.example.com -> web:8080", "http://* -> web:8080"]
-    );
+    assert_eq!(both, ["http://app.example.com -> web:8080", "http://* -> web:8080"]);
 }
 
 #[test]
@@ -103,17 +84,10 @@ fn certificates_are_ordered_or_in_secrets() {
     let certificate = |value| tls(value).unwrap().certificate;
     assert_eq!(certificate("auto"), Certificate::Automatic);
     assert_eq!(certificate("shop.pem"), secret("shop.pem", None));
-    assert_eq!(
-        certificate("shop.crt, shop.key"),
-        secret("shop.crt", Some("shop.key"))
-    );
+    assert_eq!(certificate("shop.crt, shop.key"), secret("shop.crt", Some("shop.key")));
     assert_eq!(tls("off"), None);
     for (value, status) in [("true", Some(308)), ("301", Some(301)), ("false", None)] {
-        let route = only(&[
-            HOST,
-            ("weft.http.tls", "auto"),
-            ("weft.http.https-only", value),
-        ]);
+        let route = only(&[HOST, ("weft.http.tls", "auto"), ("weft.http.https-only", value)]);
         assert_eq!(route.tls.unwrap().redirect, status);
     }
 }
@@ -148,14 +122,8 @@ fn a_route_may_only_redirect() {
     };
     let https = Some(Scheme::Https);
     let new = Some("new.example.com");
-    assert_eq!(
-        redirect("https://new.example.com"),
-        expected(302, https, new, None)
-    );
-    assert_eq!(
-        redirect("301 https://new.example.com/"),
-        expected(301, https, new, None)
-    );
+    assert_eq!(redirect("https://new.example.com"), expected(302, https, new, None));
+    assert_eq!(redirect("301 https://new.example.com/"), expected(301, https, new, None));
     assert_eq!(
         redirect("new.example.com:8443"),
         expected(302, None, Some("new.example.com:8443"), None)
@@ -170,14 +138,8 @@ fn paths_are_rewritten_for_the_tasks() {
         forward(&[HOST, path, (key, value)]).rewrites
     };
     let own = Rewrite::StripPrefix(vec!["/app/v1".to_owned(), "/app".to_owned()]);
-    assert_eq!(
-        rewrites("weft.http.strip-prefix", "true"),
-        std::slice::from_ref(&own)
-    );
-    assert_eq!(
-        rewrites("weft.http.rewrite", "/"),
-        std::slice::from_ref(&own)
-    );
+    assert_eq!(rewrites("weft.http.strip-prefix", "true"), std::slice::from_ref(&own));
+    assert_eq!(rewrites("weft.http.rewrite", "/"), std::slice::from_ref(&own));
     let add = Rewrite::AddPrefix("/v2".to_owned());
     assert_eq!(rewrites("weft.http.rewrite", "/v2/"), [own, add.clone()]);
     let other = Rewrite::StripPrefix(vec!["/app".to_owned()]);
@@ -191,19 +153,13 @@ fn clients_stay_with_a_task() {
         panic!("no cookie");
     };
     assert!(cookie.name.starts_with("weft_") && cookie.http_only && !cookie.secure);
-    let other = forward(&[
-        ("weft.http.host", "b.example"),
-        ("weft.http.sticky", "true"),
-    ]);
+    let other = forward(&[("weft.http.host", "b.example"), ("weft.http.sticky", "true")]);
     assert_ne!(other.balance, Balance::RouterCookie(cookie));
     let own = Balance::ApplicationCookie("JSESSIONID".to_owned());
     assert_eq!(with("sticky", "JSESSIONID").balance, own);
     assert_eq!(with("balance", "ip_hash").balance, Balance::ClientAddress);
     assert_eq!(with("balance", "round-robin").balance, Balance::RoundRobin);
-    assert_eq!(
-        with("balance", "least-requests").balance,
-        Balance::LeastRequests
-    );
+    assert_eq!(with("balance", "least-requests").balance, Balance::LeastRequests);
 }
 
 #[test]
@@ -211,27 +167,15 @@ fn tasks_are_called_as_the_labels_say() {
     assert_eq!(with("port", "9000").port, 9000);
     assert_eq!(with("protocol", "h2c").protocol, Protocol::Http2);
     assert_eq!(with("protocol", "grpc").protocol, Protocol::Http2);
-    assert_eq!(
-        with("protocol", "https").protocol,
-        Protocol::Https { verify: true }
-    );
+    assert_eq!(with("protocol", "https").protocol, Protocol::Https { verify: true });
     let insecure = Protocol::Https { verify: false };
     assert_eq!(with("protocol", "https-insecure").protocol, insecure);
     assert_eq!(with("weight", "5").weight, Some(5));
     assert_eq!(with("websocket", "true").upgrades, None);
     assert_eq!(with("websocket", "false").upgrades, Some(Vec::new()));
-    assert_eq!(
-        with("websocket", "/ws,/total").upgrades,
-        Some(vec![path("/ws"), path("/total")])
-    );
-    assert_eq!(
-        with("proxy-protocol", "true").proxy_protocol,
-        Some(ProxyVersion::V1)
-    );
-    assert_eq!(
-        with("timeout", "1m30s").timeouts.response,
-        Duration::from_secs(90)
-    );
+    assert_eq!(with("websocket", "/ws,/total").upgrades, Some(vec![path("/ws"), path("/total")]));
+    assert_eq!(with("proxy-protocol", "true").proxy_protocol, Some(ProxyVersion::V1));
+    assert_eq!(with("timeout", "1m30s").timeouts.response, Duration::from_secs(90));
 }
 
 #[test]
@@ -239,27 +183,12 @@ fn headers_are_set_added_and_removed() {
     let changes = with("set-header", "X-One: 1, 2\nX-Two=3").request_headers;
     let set = |name: &str, value: &str| HeaderChange::Set(name.to_owned(), value.to_owned());
     assert_eq!(changes, [set("x-one", "1, 2"), set("x-two", "3")]);
-    assert_eq!(
-        with("set-header.X-One", "a=b").request_headers,
-        [set("x-one", "a=b")]
-    );
-    assert_eq!(
-        with("set-header", "Host: inner").host.as_deref(),
-        Some("inner")
-    );
+    assert_eq!(with("set-header.X-One", "a=b").request_headers, [set("x-one", "a=b")]);
+    assert_eq!(with("set-header", "Host: inner").host.as_deref(), Some("inner"));
     let added = HeaderChange::Add("x-one".to_owned(), "1".to_owned());
-    assert_eq!(
-        with("add-header", "X-One: 1").request_headers,
-        std::slice::from_ref(&added)
-    );
-    assert_eq!(
-        with("response-add-header.X-One", "1").response_headers,
-        [added]
-    );
-    assert_eq!(
-        with("response-set-header", "X-One: 1").response_headers,
-        [set("x-one", "1")]
-    );
+    assert_eq!(with("add-header", "X-One: 1").request_headers, std::slice::from_ref(&added));
+    assert_eq!(with("response-add-header.X-One", "1").response_headers, [added]);
+    assert_eq!(with("response-set-header", "X-One: 1").response_headers, [set("x-one", "1")]);
     let removed = HeaderChange::Remove("server".to_owned());
     assert_eq!(
         with("response-remove-header", "Server").response_headers,
@@ -271,15 +200,9 @@ fn headers_are_set_added_and_removed() {
 #[test]
 fn access_is_limited() {
     let users = with("users", "admins").users.unwrap();
-    assert_eq!(
-        (users.secret.as_deref(), users.plain),
-        (Some("admins"), false)
-    );
+    assert_eq!((users.secret.as_deref(), users.plain), (Some("admins"), false));
     let limit = with("rate-limit", "100/s").rate_limit.unwrap();
-    assert_eq!(
-        (limit.average, limit.burst, limit.period),
-        (100, 100, Duration::from_secs(1))
-    );
+    assert_eq!((limit.average, limit.burst, limit.period), (100, 100, Duration::from_secs(1)));
     assert!(with("compress", "true").compress);
     assert_eq!(with("max-body", "10M").max_body, Some(10 << 20));
 }
@@ -309,22 +232,10 @@ fn every_key_has_an_effect() {
         let label = format!("{PREFIX}{}", key.replace('*', "x-name"));
         let reading = read(&[("weft.http.a.host", "b.example"), (&label, sample(key))]);
         // In a route of its own, beside one that stays the same.
-        let alone = read(&[
-            ("weft.http.a.host", "b.example"),
-            HOST,
-            (&label, sample(key)),
-        ]);
+        let alone = read(&[("weft.http.a.host", "b.example"), HOST, (&label, sample(key))]);
         let base = read(&[("weft.http.a.host", "b.example"), HOST]);
-        assert!(
-            alone.routes != base.routes,
-            "{key} does nothing: {reading:?}"
-        );
-        assert!(
-            reading
-                .problems
-                .iter()
-                .all(|problem| !problem.message.contains("unknown"))
-        );
+        assert!(alone.routes != base.routes, "{key} does nothing: {reading:?}");
+        assert!(reading.problems.iter().all(|problem| !problem.message.contains("unknown")));
     }
 }
 
@@ -335,153 +246,57 @@ type Refused<'a> = (&'a [(&'a str, &'a str)], &'a str, &'a str);
 #[expect(clippy::too_many_lines, reason = "a table")]
 fn what_cannot_be_honoured_is_refused_with_a_remedy() {
     let cases: &[Refused<'_>] = &[
-        (
-            &[("weft.http.port", "80")],
-            "host",
-            "missing: write weft.http.host=app.example.com",
-        ),
-        (
-            &[HOST, ("weft.http.hots", "a")],
-            "hots",
-            "did you mean weft.http.host?",
-        ),
-        (
-            &[("weft.http.host.web", "a")],
-            "host.web",
-            "write weft.http.web.host",
-        ),
+        (&[("weft.http.port", "80")], "host", "missing: write weft.http.host=app.example.com"),
+        (&[HOST, ("weft.http.hots", "a")], "hots", "did you mean weft.http.host?"),
+        (&[("weft.http.host.web", "a")], "host.web", "write weft.http.web.host"),
         (&[("weft.http.x.y.z", "a")], "x.y.z", "unknown label"),
-        (
-            &[("weft.http.host", "https://a.example/x")],
-            "host",
-            "without http:// and path",
-        ),
-        (
-            &[("weft.http.host", "a.example:80")],
-            "host",
-            "without a port",
-        ),
+        (&[("weft.http.host", "https://a.example/x")], "host", "without http:// and path"),
+        (&[("weft.http.host", "a.example:80")], "host", "without a port"),
         (&[("weft.http.host", "müller.example")], "host", "xn--"),
         (&[("weft.http.host", "")], "host", "expected host names"),
         (&[("weft.http.path", "app")], "path", "begins with /"),
-        (
-            &[("weft.http.path", "/a%2fb")],
-            "path",
-            "without ; and encoded slashes",
-        ),
+        (&[("weft.http.path", "/a%2fb")], "path", "without ; and encoded slashes"),
         (&[("weft.http.path", "/a*")], "path", "without *"),
         (
             &[HOST, ("weft.http.port", "0")],
             "port",
             "invalid value \"0\": expected a port from 1 to 65535",
         ),
+        (&[HOST, ("weft.http.from", "lan")], "from", "expected networks"),
+        (&[HOST, ("weft.http.cookie", "canary")], "cookie", "canary=1"),
+        (&[HOST, ("weft.http.tls", "a,b,c")], "tls", "expected auto, off, SECRET"),
+        (&[("weft.http.host", "*.a.example"), ("weft.http.tls", "auto")], "tls", "full host name"),
+        (&[HOST, ("weft.http.tls", "off"), ("weft.http.https-only", "1")], "https-only", "tls=off"),
+        (&[HOST, ("weft.http.https-only", "200")], "https-only", "as in 301"),
         (
-            &[HOST, ("weft.http.from", "lan")],
-            "from",
-            "expected networks",
-        ),
-        (
-            &[HOST, ("weft.http.cookie", "canary")],
-            "cookie",
-            "canary=1",
-        ),
-        (
-            &[HOST, ("weft.http.tls", "a,b,c")],
-            "tls",
-            "expected auto, off, SECRET",
-        ),
-        (
-            &[("weft.http.host", "*.a.example"), ("weft.http.tls", "auto")],
-            "tls",
-            "full host name",
-        ),
-        (
-            &[
-                HOST,
-                ("weft.http.tls", "off"),
-                ("weft.http.https-only", "1"),
-            ],
-            "https-only",
-            "tls=off",
-        ),
-        (
-            &[HOST, ("weft.http.https-only", "200")],
-            "https-only",
-            "as in 301",
-        ),
-        (
-            &[
-                HOST,
-                ("weft.http.passthrough", "1"),
-                ("weft.http.path", "/a"),
-            ],
+            &[HOST, ("weft.http.passthrough", "1"), ("weft.http.path", "/a")],
             "path",
             "with passthrough",
         ),
         (
-            &[
-                HOST,
-                ("weft.http.passthrough", "1"),
-                ("weft.http.users", "a"),
-            ],
+            &[HOST, ("weft.http.passthrough", "1"), ("weft.http.users", "a")],
             "users",
             "with passthrough",
         ),
+        (&[HOST, ("weft.http.redirect", "/b"), ("weft.http.port", "80")], "port", "with redirect"),
+        (&[HOST, ("weft.http.redirect", "ftp://b")], "redirect", "expected an address"),
+        (&[HOST, ("weft.http.strip-prefix", "true")], "strip-prefix", "the route has none"),
         (
-            &[HOST, ("weft.http.redirect", "/b"), ("weft.http.port", "80")],
-            "port",
-            "with redirect",
-        ),
-        (
-            &[HOST, ("weft.http.redirect", "ftp://b")],
-            "redirect",
-            "expected an address",
-        ),
-        (
-            &[HOST, ("weft.http.strip-prefix", "true")],
-            "strip-prefix",
-            "the route has none",
-        ),
-        (
-            &[
-                HOST,
-                ("weft.http.sticky", "true"),
-                ("weft.http.balance", "rr"),
-            ],
+            &[HOST, ("weft.http.sticky", "true"), ("weft.http.balance", "rr")],
             "balance",
             "with sticky",
         ),
-        (
-            &[HOST, ("weft.http.sticky", "a b")],
-            "sticky",
-            "name of a cookie",
-        ),
+        (&[HOST, ("weft.http.sticky", "a b")], "sticky", "name of a cookie"),
         (
             &[HOST, ("weft.http.set-header", "Content-Length: 1")],
             "set-header",
             "the router itself sets",
         ),
-        (
-            &[HOST, ("weft.http.set-header.a", "1\r\nb: 2")],
-            "set-header.a",
-            "without line breaks",
-        ),
-        (
-            &[HOST, ("weft.http.rate-limit", "fast")],
-            "rate-limit",
-            "100/s",
-        ),
+        (&[HOST, ("weft.http.set-header.a", "1\r\nb: 2")], "set-header.a", "without line breaks"),
+        (&[HOST, ("weft.http.rate-limit", "fast")], "rate-limit", "100/s"),
         (&[HOST, ("weft.http.max-body", "0")], "max-body", "10M"),
-        (
-            &[HOST, ("weft.http.timeout", "0")],
-            "timeout",
-            "from 1ms to 24h",
-        ),
-        (
-            &[HOST, ("weft.http.Host", "b")],
-            "host",
-            "says the same as weft.http.Host",
-        ),
+        (&[HOST, ("weft.http.timeout", "0")], "timeout", "from 1ms to 24h"),
+        (&[HOST, ("weft.http.Host", "b")], "host", "says the same as weft.http.Host"),
     ];
     for (labels, key, text) in cases {
         refused(labels, &format!("weft.http.{key}"), text);
@@ -504,10 +319,6 @@ fn the_port_is_asked_for_where_none_or_several_are_published() {
     ] {
         let reading = read_with(&[HOST], ports);
         assert_eq!(reading.routes, []);
-        assert!(
-            reading.problems[0].message.contains(text),
-            "{:?}",
-            reading.problems
-        );
+        assert!(reading.problems[0].message.contains(text), "{:?}", reading.problems);
     }
 }

@@ -3,10 +3,7 @@
 use crate::labels::keys::Keys;
 use crate::labels::values;
 use crate::labels::values::Parsed;
-use crate::route::Certificate;
-use crate::route::HostPattern;
-use crate::route::Matches;
-use crate::route::Tls;
+use crate::route::{Certificate, HostPattern, Matches, Tls};
 
 /// Keeps method and body, as clients of an API need it.
 const PERMANENT: u16 = 308;
@@ -32,10 +29,7 @@ pub(crate) fn read(keys: &Keys<'_>, matches: &Matches) -> Option<Tls> {
                     with one";
         keys.refuse("tls", text);
     }
-    certificate.map(|certificate| Tls {
-        certificate,
-        redirect,
-    })
+    certificate.map(|certificate| Tls { certificate, redirect })
 }
 
 /// `auto`, `off`, `CERT`, or `CERT,KEY`.

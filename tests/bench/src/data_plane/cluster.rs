@@ -1,8 +1,7 @@
 //! Starts clusters of real daemons for measurements of the data plane.
 
 use crate::comparison::rig;
-use crate::data_plane::Path;
-use crate::data_plane::run;
+use crate::data_plane::{Path, run};
 use crate::options::Options;
 use anyhow::Context;
 use serde_json::Value;
@@ -10,10 +9,8 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use tokio::task::block_in_place;
 use weft_kernel::netns::Netns;
-use weft_rig::Host;
-use weft_rig::contract;
-use weft_tests::Cluster;
-use weft_tests::Machines;
+use weft_rig::{Host, contract};
+use weft_tests::{Cluster, Machines};
 use weft_worker::network::NetnsPaths;
 
 /// A cluster with services to measure. Removed when dropped.
@@ -97,11 +94,7 @@ impl TestCluster {
         };
         let [from, to] = self.pair()?;
         let (from, to) = (on(from)?, on(to)?);
-        Ok(Path {
-            from: from.netns.clone(),
-            to: to.netns.clone(),
-            addr: to.addr.into(),
-        })
+        Ok(Path { from: from.netns.clone(), to: to.netns.clone(), addr: to.addr.into() })
     }
 
     /// The virtual IP of a service, as a task resolves it.
@@ -114,36 +107,21 @@ impl TestCluster {
 
     /// The running tasks of a service.
     pub(crate) fn tasks(&self, service: &str) -> anyhow::Result<Vec<Task>> {
-        let found = self
-            .inner
-            .ask(&["service", "ps", service, "--format", "json"])?;
+        let found = self.inner.ask(&["service", "ps", service, "--format", "json"])?;
         let runs = |task: &&Value| task["state"] == "running" && task["desired_state"] == "running";
         let running = contract::rows(&found).iter().filter(runs);
         running.map(|task| self.task(task)).collect()
     }
 
     fn task(&self, row: &Value) -> anyhow::Result<Task> {
-        let (id, node) = (
-            contract::word(row, &["id"]),
-            contract::word(row, &["node"]).to_owned(),
-        );
+        let (id, node) = (contract::word(row, &["id"]), contract::word(row, &["node"]).to_owned());
         let places = NetnsPaths::below(&self.inner.node(&node)?.run_dir());
         let path = places.task(id.parse()?);
         let netns = Netns::open(&path)?;
-        let found = run(
-            &netns,
-            &["ip", "-4", "-json", "address", "show", "dev", "eth0"],
-        )?;
+        let found = run(&netns, &["ip", "-4", "-json", "address", "show", "dev", "eth0"])?;
         let found: Value = serde_json::from_str(&found)?;
-        let addr = found
-            .pointer("/0/addr_info/0/local")
-            .and_then(Value::as_str);
+        let addr = found.pointer("/0/addr_info/0/local").and_then(Value::as_str);
         let addr = addr.with_context(|| format!("task {id} has no address"))?;
-        Ok(Task {
-            node,
-            netns,
-            path,
-            addr: addr.parse()?,
-        })
+        Ok(Task { node, netns, path, addr: addr.parse()? })
     }
 }

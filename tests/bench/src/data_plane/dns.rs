@@ -1,15 +1,10 @@
 //! Sends DNS queries over UDP, and counts the answers.
 
-use anyhow::Context;
-use anyhow::ensure;
-use std::io;
+use anyhow::{Context, ensure};
 use std::io::ErrorKind;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
-use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::time::{Duration, Instant};
+use std::{io, thread};
 use weft_kernel::netns::Netns;
 
 /// Sockets that ask at the same time, each on a thread of its own.

@@ -2,28 +2,22 @@
 //! optionally over WireGuard.
 
 use crate::data_plane;
-use crate::data_plane::TempNetns;
-use crate::data_plane::run;
 use crate::data_plane::traffic::Ended;
+use crate::data_plane::{TempNetns, run};
 use anyhow::Context;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::fs;
 use std::fs::OpenOptions;
 use std::io::Write;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Command;
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use weft_pki::tunnel::TunnelSecret;
-use weft_rig::Host;
-use weft_rig::Rig;
-use weft_rig::poll;
+use weft_rig::{Host, Rig, poll};
 
 /// Timeout for a device to appear.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -69,9 +63,7 @@ impl ManualOverlay {
             let (local, remote) = (local.to_string(), remote.to_string());
             let path = end.path().display().to_string();
             let own = format!("{}/24", ManualOverlay::addr(at));
-            let tunnel = [
-                "id", plan.id, "dstport", "4790", "local", &local, "remote", &remote,
-            ];
+            let tunnel = ["id", plan.id, "dstport", "4790", "local", &local, "remote", &remote];
             let pair = ["type", "veth", "peer", "name", "eth0", "netns", &path];
             let on_host: [&[&str]; 5] = [
                 &["add", &bridge, "type", "bridge"],
@@ -150,14 +142,7 @@ impl Tunnel {
             let allowed = format!("{}/32", Tunnel::addr(3 - number));
             let private = dir.join(format!("key{number}")).display().to_string();
             let own = ["listen-port", PORT, "private-key", &private];
-            let peer = [
-                "peer",
-                public,
-                "endpoint",
-                &endpoint,
-                "allowed-ips",
-                &allowed,
-            ];
+            let peer = ["peer", public, "endpoint", &endpoint, "allowed-ips", &allowed];
             let set = [&["wg", "set", &device], &own[..], &peer[..]].concat();
             // `wg` removes a socket on which nothing listens yet.
             let listens = || UnixStream::connect(socket(number)).ok();
@@ -173,9 +158,7 @@ impl Tunnel {
         for number in [1, 2] {
             fs::remove_file(dir.join(format!("key{number}")))?;
         }
-        Ok(Tunnel {
-            _processes: processes,
-        })
+        Ok(Tunnel { _processes: processes })
     }
 
     /// The address of one end in the tunnel.
@@ -203,11 +186,7 @@ fn key(dir: &Path, number: u8) -> anyhow::Result<String> {
     let secret = TunnelSecret::generate()?;
     let path = dir.join(format!("key{number}"));
     let mut options = OpenOptions::new();
-    let mut file = options
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file = options.write(true).create_new(true).mode(0o600).open(path)?;
     let text = BASE64_STANDARD.encode(secret.expose().expose());
     file.write_all(text.as_bytes())?;
     Ok(secret.public().to_string())

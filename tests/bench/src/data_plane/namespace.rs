@@ -1,9 +1,7 @@
 //! Creates temporary network namespaces, and runs programs in them.
 
-use anyhow::Context;
-use anyhow::ensure;
-use std::path::Path;
-use std::path::PathBuf;
+use anyhow::{Context, ensure};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use weft_kernel::netns::Netns;
 

@@ -1,12 +1,8 @@
 //! Measures throughput and latency of a network path, in comparison to another one.
 
-use crate::data_plane::round_trips;
-use crate::data_plane::throughput;
+use crate::data_plane::{round_trips, throughput};
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Goal;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Goal, Measurement, Report};
 use crate::stats::interleaved;
 use std::net::IpAddr;
 use tokio::task::block_in_place;
@@ -36,10 +32,7 @@ pub(crate) fn measure(
     let time = options.time();
     let look = |path: &Path| -> anyhow::Result<(f64, f64)> {
         let rate = throughput(&path.from, &path.to, path.addr, time)?;
-        Ok((
-            rate,
-            round_trips(&path.from, &path.to, path.addr, time / 5)?,
-        ))
+        Ok((rate, round_trips(&path.from, &path.to, path.addr, time / 5)?))
     };
     let (mut own, mut other) = (Vec::new(), Vec::new());
     for our_turn in interleaved(options.rounds) {

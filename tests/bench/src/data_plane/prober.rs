@@ -6,17 +6,12 @@ use crate::data_plane::traffic::RESET;
 use anyhow::Context;
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::Linger;
-use std::io;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::thread;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use std::{io, thread};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -60,11 +55,7 @@ impl Prober {
             let (from, aim, stop) = (from.clone(), aim.clone(), Arc::clone(&stop));
             thread::Builder::new().spawn(move || from.run_in(|| work(&aim, &stop))?)
         };
-        Ok(Prober {
-            connects: begin(connect)?,
-            asks: begin(ask)?,
-            stop,
-        })
+        Ok(Prober { connects: begin(connect)?, asks: begin(ask)?, stop })
     }
 
     /// Stops both threads. Returns the start of the last connection that was sent to the failed

@@ -1,17 +1,9 @@
 //! Implements a minimal TCP server for connection benchmarks.
 
 use anyhow::Context;
-use nix::sys::socket::Backlog;
-use nix::sys::socket::Shutdown;
-use nix::sys::socket::listen;
-use nix::sys::socket::shutdown;
-use std::io::ErrorKind;
-use std::io::Read;
-use std::io::Write;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
+use nix::sys::socket::{Backlog, Shutdown, listen, shutdown};
+use std::io::{ErrorKind, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::AsRawFd;
 use std::thread;
 use std::thread::JoinHandle;
@@ -60,10 +52,7 @@ impl Server {
                 }
             }
         })?;
-        Ok(Server {
-            listener,
-            thread: Some(thread),
-        })
+        Ok(Server { listener, thread: Some(thread) })
     }
 }
 

@@ -2,27 +2,18 @@
 //! throughput.
 
 use crate::data_plane::Server;
-use crate::stats::median;
-use crate::stats::to_f64;
-use anyhow::Context;
-use anyhow::bail;
+use crate::stats::{median, to_f64};
+use anyhow::{Context, bail};
 use nix::libc::linger;
-use nix::sys::resource::UsageWho;
-use nix::sys::resource::getrusage;
+use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::Linger;
 use nix::sys::time::TimeValLike;
 use serde_json::Value;
-use std::io::Read;
-use std::io::Write;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use std::time::Duration;
-use std::time::Instant;
+use std::io::{Read, Write};
+use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
 use weft_rig::poll;
 
@@ -32,10 +23,7 @@ const ECHO: u16 = 5202;
 /// Timeout of the first connection.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Closes with RST instead of TIME_WAIT: otherwise the client would run out of ports.
-pub(super) const RESET: linger = linger {
-    l_onoff: 1,
-    l_linger: 0,
-};
+pub(super) const RESET: linger = linger { l_onoff: 1, l_linger: 0 };
 
 /// Result of a connection benchmark.
 #[derive(Clone, Copy, Debug)]
@@ -66,10 +54,7 @@ pub(crate) fn connections(
             }
         }
         let (took, count) = (start.elapsed(), f64::from(count));
-        anyhow::Ok(Connected {
-            rate: count / took.as_secs_f64(),
-            cost: (used()? - before) / count,
-        })
+        anyhow::Ok(Connected { rate: count / took.as_secs_f64(), cost: (used()? - before) / count })
     })?
 }
 
@@ -125,9 +110,7 @@ pub(crate) fn throughput(
         let output = from.run_in(|| command.output()).ok()?.ok()?;
         said = String::from_utf8_lossy(&output.stdout).into_owned();
         let report: Value = serde_json::from_str(&said).ok()?;
-        report
-            .pointer("/end/sum_received/bits_per_second")?
-            .as_f64()
+        report.pointer("/end/sum_received/bits_per_second")?.as_f64()
     });
     let Some(bits) = found else {
         bail!("iperf3 to {addr}: {said}");

@@ -1,22 +1,17 @@
 //! Sets up a client namespace with virtual IPs for many services, by the worker's own code.
 
-use crate::data_plane::TempNetns;
-use crate::data_plane::run;
+use crate::data_plane::{TempNetns, run};
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 use std::sync::Arc;
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 use weft_proto::object::VipBackend;
 use weft_proto::spec::VipScheduler;
-use weft_worker::network::node_networks::ServiceView;
-use weft_worker::network::node_networks::TaskNet;
+use weft_worker::network::node_networks::{ServiceView, TaskNet};
 use weft_worker::network::task::attach;
-use weft_worker::network::task::vip::Vip;
-use weft_worker::network::task::vip::Vips;
+use weft_worker::network::task::vip::{Vip, Vips};
 
 /// Virtual IP of the first service; the others follow.
 const FIRST: Ipv4Addr = Ipv4Addr::new(10, 201, 0, 1);
@@ -126,18 +121,14 @@ impl VipClient {
         let backends: Vec<IpAddr> = { tasks.iter() }
             .flat_map(|task| [IpAddr::V4(*task), IpAddr::V6(derived_ipv6(task))])
             .collect();
-        let vip = Vip {
-            scheduler: VipScheduler::Rr,
-            backends,
-        };
+        let vip = Vip { scheduler: VipScheduler::Rr, backends };
         let mut vips: Vips = { self.addresses() }
             .flat_map(|addr| [IpAddr::V4(addr), IpAddr::V6(derived_ipv6(&addr))])
             .map(|addr| (addr, vip.clone()))
             .collect();
         let changed = less.then(|| self.middle());
-        for addr in changed
-            .into_iter()
-            .flat_map(|addr| [IpAddr::V4(addr), IpAddr::V6(derived_ipv6(&addr))])
+        for addr in
+            changed.into_iter().flat_map(|addr| [IpAddr::V4(addr), IpAddr::V6(derived_ipv6(&addr))])
         {
             if let Some(vip) = vips.get_mut(&addr) {
                 vip.backends.truncate(2);

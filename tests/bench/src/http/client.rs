@@ -1,21 +1,13 @@
 //! Connects to a proxy, with TLS or without, and never waits for it afterwards.
 
-use crate::http::conversation::Conversation;
-use crate::http::conversation::Protocol;
+use crate::http::conversation::{Conversation, Protocol};
 use crate::http::site::HOST;
 use anyhow::ensure;
-use rustls::ClientConfig;
-use rustls::ClientConnection;
-use rustls::RootCertStore;
-use rustls::crypto::CryptoProvider;
-use rustls::crypto::aws_lc_rs;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::CertificateDer;
-use std::io::BufRead;
-use std::io::ErrorKind;
-use std::io::Read;
-use std::io::Write;
-use std::net::Ipv4Addr;
-use std::net::TcpStream;
+use rustls::{ClientConfig, ClientConnection, RootCertStore};
+use std::io::{BufRead, ErrorKind, Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
 use std::sync::Arc;
 use std::time::Instant;
 use weft_tests::CEILING;
@@ -64,11 +56,7 @@ impl Client {
             tls.complete_io(&mut socket)?;
         }
         socket.set_nonblocking(true)?;
-        Ok(Self {
-            socket,
-            tls,
-            conversation: Conversation::new(protocol),
-        })
+        Ok(Self { socket, tls, conversation: Conversation::new(protocol) })
     }
 
     /// Begins a request. It leaves with `send`.

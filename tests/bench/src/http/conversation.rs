@@ -3,11 +3,8 @@
 //! The load generator shares a core with the server. A complete client would take as long for a request as a proxy
 //! does, and its queue would be all that is measured.
 
-use crate::http::site::BODY;
-use crate::http::site::HOST;
-use anyhow::Context;
-use anyhow::bail;
-use anyhow::ensure;
+use crate::http::site::{BODY, HOST};
+use anyhow::{Context, bail, ensure};
 
 /// How clients speak.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,13 +63,7 @@ impl<T> Conversation<T> {
             frame(&mut unsent, SETTINGS, 0, 0, &[]);
             frame(&mut unsent, WINDOW_UPDATE, 0, 0, &[&WINDOW.to_be_bytes()]);
         }
-        Self {
-            protocol,
-            unsent,
-            unread: Vec::new(),
-            open: Vec::new(),
-            next_stream: 1,
-        }
+        Self { protocol, unsent, unread: Vec::new(), open: Vec::new(), next_stream: 1 }
     }
 
     /// Begins a request.
@@ -93,11 +84,7 @@ impl<T> Conversation<T> {
             }
         }
         self.next_stream += 2;
-        self.open.push(Open {
-            stream,
-            body: 0,
-            note,
-        });
+        self.open.push(Open { stream, body: 0, note });
     }
 
     /// Reads what the proxy has sent, and adds the requests that are answered now. Anything but the server's own

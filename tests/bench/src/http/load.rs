@@ -5,26 +5,15 @@
 
 use crate::http::client::Client;
 use crate::http::conversation::Protocol;
-use anyhow::Context;
-use anyhow::ensure;
-use nix::sys::epoll::Epoll;
-use nix::sys::epoll::EpollCreateFlags;
-use nix::sys::epoll::EpollEvent;
-use nix::sys::epoll::EpollFlags;
-use nix::sys::epoll::EpollTimeout;
-use nix::sys::timerfd::ClockId;
-use nix::sys::timerfd::Expiration;
-use nix::sys::timerfd::TimerFd;
-use nix::sys::timerfd::TimerFlags;
-use nix::sys::timerfd::TimerSetTimeFlags;
-use rand::Rng;
-use rand::SeedableRng;
+use anyhow::{Context, ensure};
+use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
+use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
 use rustls::ClientConfig;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use weft_tests::CEILING;
 
 /// How long a proxy gets load at a time.
@@ -134,9 +123,7 @@ impl Load {
             if due >= counted.end && self.free.len() == all {
                 return Ok(seen);
             }
-            let count = self
-                .ready
-                .wait(&mut events, EpollTimeout::try_from(CEILING)?)?;
+            let count = self.ready.wait(&mut events, EpollTimeout::try_from(CEILING)?)?;
             ensure!(count > 0, "the proxy does not answer");
             woken.extend(events.iter().take(count));
         }

@@ -10,12 +10,7 @@ mod soak;
 mod weft_router;
 
 pub(crate) use conversation::Protocol;
-pub(crate) use load::Answers;
-pub(crate) use load::Load;
-pub(crate) use load::Pace;
-pub(crate) use load::TURN;
-pub(crate) use proxy::Log;
-pub(crate) use proxy::Proxy;
-pub(crate) use proxy::Software;
+pub(crate) use load::{Answers, Load, Pace, TURN};
+pub(crate) use proxy::{Log, Proxy, Software};
 pub(crate) use site::Site;
 pub(crate) use soak::soak;

@@ -1,11 +1,8 @@
 //! Starts HTTP proxies with equal settings: one thread, and kept connections to the server.
 
-use crate::http::Load;
-use crate::http::Protocol;
-use crate::http::Site;
-use crate::http::site::HOST;
-use crate::http::site::nginx;
+use crate::http::site::{HOST, nginx};
 use crate::http::weft_router::WeftRouter;
+use crate::http::{Load, Protocol, Site};
 use std::fmt::Write;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -74,11 +71,7 @@ impl Proxy {
                 nginx(site.dir(), &config)
             }
         };
-        let mut proxy = Proxy {
-            ports,
-            process: site.spawn_proxy(&words)?,
-            _router: None,
-        };
+        let mut proxy = Proxy { ports, process: site.spawn_proxy(&words)?, _router: None };
         if let Software::Weft(_) = software {
             let router = WeftRouter::configure(site, &dir, ports, log == Log::On, routes)?;
             proxy._router = Some(router);
@@ -124,10 +117,7 @@ fn haproxy_config(site: &Site, [http, https]: [u16; 2], log: Log) -> String {
     let pem = pem.display();
     let [log, logged] = match log {
         Log::Off => ["", ""],
-        Log::On => [
-            " log stdout format raw local0 info\n",
-            " log global\n option httplog\n",
-        ],
+        Log::On => [" log stdout format raw local0 info\n", " log global\n option httplog\n"],
     };
     format!(
         "global\n nbthread 1\n maxconn 4096\n{log}\

@@ -1,22 +1,15 @@
 //! Sets up a namespace with a server that answers at the address of a task, and a certificate.
 
-use crate::data_plane::TempNetns;
-use crate::data_plane::run;
+use crate::data_plane::{TempNetns, run};
 use crate::http::client::tls_config;
 use anyhow::Context;
-use nix::sched::CpuSet;
-use nix::sched::sched_setaffinity;
+use nix::sched::{CpuSet, sched_setaffinity};
 use nix::unistd::Pid;
 use rustls::ClientConfig;
 use std::fs;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use tempfile::TempDir;
 use weft_rig::poll;
@@ -60,10 +53,7 @@ impl Site {
         };
         let addr = format!("{}/32", SERVER.0);
         run(site.netns.netns(), &["ip", "link", "set", "lo", "up"])?;
-        run(
-            site.netns.netns(),
-            &["ip", "address", "add", &addr, "dev", "lo"],
-        )?;
+        run(site.netns.netns(), &["ip", "address", "add", &addr, "dev", "lo"])?;
         // One file for both: nginx and HAProxy read it so, too.
         let pem = made.cert.pem() + &made.signing_key.serialize_pem();
         fs::write(site.certificate(), pem)?;

@@ -1,25 +1,18 @@
 //! Sends requests to HTTP routes while everything behind them changes, and counts those that fail.
 
-use anyhow::Context;
-use anyhow::ensure;
-use std::fs;
+use anyhow::{Context, ensure};
 use std::process::Command;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
-use std::thread;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Mutex, PoisonError};
 use std::thread::sleep;
 use std::time::Duration;
+use std::{fs, thread};
 use weft_rig::Host;
-use weft_tests::Cluster;
-use weft_tests::ROLLING_UPDATE_STEPS;
-use weft_tests::RequestCounts;
-use weft_tests::SLOW_TO_LISTEN;
-use weft_tests::WEBSOCKET_SERVER;
-use weft_tests::WebSocket;
-use weft_tests::self_signed_certificate;
+use weft_tests::{
+    Cluster, ROLLING_UPDATE_STEPS, RequestCounts, SLOW_TO_LISTEN, WEBSOCKET_SERVER, WebSocket,
+    self_signed_certificate,
+};
 
 /// Connections of each kind to each node.
 const CONNECTIONS: usize = 4;
@@ -147,9 +140,7 @@ fn change(cluster: &Cluster, number: usize) -> anyhow::Result<()> {
     let at = number % CHANGES;
     // The founder may just start again.
     let run = |words: &[&str]| -> anyhow::Result<()> {
-        let done = cluster
-            .leader()?
-            .weft_ok_within(4 * cluster.ceiling(), words);
+        let done = cluster.leader()?.weft_ok_within(4 * cluster.ceiling(), words);
         done.map(drop).with_context(|| format!("{words:?}"))
     };
     if let Some(step) = ROLLING_UPDATE_STEPS.get(at) {
@@ -204,11 +195,7 @@ impl Clients<'_> {
             let said = String::from_utf8_lossy(&output.stdout);
             let counts = RequestCounts::parse(&said);
             let counts = counts.with_context(|| format!("h2load says {said}"))?;
-            ensure!(
-                counts.succeeded > 0,
-                "no answer from {}: {said}",
-                node.name()
-            );
+            ensure!(counts.succeeded > 0, "no answer from {}: {said}", node.name());
             self.answered.fetch_add(counts.succeeded, Relaxed);
             // Those that were never sent are missing in h2load's own count.
             self.failed.fetch_add(count - counts.succeeded, Relaxed);
@@ -244,9 +231,7 @@ fn reasons(cluster: &Cluster) -> Vec<String> {
         let log = node.run_dir().join("http-router/access.log");
         let log = fs::read_to_string(log).unwrap_or_default();
         let lines = log.lines().rev().filter(failed).take(REASONS);
-        lines
-            .map(|line| format!("{}: {line}", node.name()))
-            .collect::<Vec<_>>()
+        lines.map(|line| format!("{}: {line}", node.name())).collect::<Vec<_>>()
     };
     cluster.nodes().flat_map(of_node).take(REASONS).collect()
 }

@@ -3,27 +3,19 @@
 use crate::http::Site;
 use crate::http::proxy::host;
 use crate::http::site::SERVER;
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use prost::Message;
 use std::fs;
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use weft_proto::SecretOrConfigId;
-use weft_proto::ServiceId;
-use weft_proto::TaskId;
-use weft_proto::assignment::Assignment;
-use weft_proto::assignment::Assignments;
-use weft_proto::assignment::HttpBackend;
-use weft_proto::assignment::HttpRouterRecord;
-use weft_proto::assignment::HttpSecret;
-use weft_proto::assignment::HttpServiceRecord;
-use weft_proto::assignment::SecretOrConfigRecord;
+use weft_proto::assignment::{
+    Assignment, Assignments, HttpBackend, HttpRouterRecord, HttpSecret, HttpServiceRecord,
+    SecretOrConfigRecord,
+};
 use weft_proto::object::Data;
 use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::wire;
+use weft_proto::{SecretOrConfigId, ServiceId, TaskId, wire};
 use weft_rig::poll;
 use weft_tests::CEILING;
 
@@ -91,18 +83,13 @@ fn assignments(
         template: false,
         data: Data::new(fs::read(site.certificate())?),
     };
-    let mut upserts = vec![
-        Assignment::HttpRouter(settings),
-        Assignment::SecretOrConfig(secret.clone()),
-    ];
+    let mut upserts =
+        vec![Assignment::HttpRouter(settings), Assignment::SecretOrConfig(secret.clone())];
     for number in 0..routes {
         let id = u128::try_from(number)? + 1;
         let label = |key: &str, value: &str| (format!("weft.http.{key}"), value.to_owned());
         let (addr, port) = SERVER;
-        let mut labels = vec![
-            label("host", &host(number)),
-            label("port", &port.to_string()),
-        ];
+        let mut labels = vec![label("host", &host(number)), label("port", &port.to_string())];
         let mut secrets = Vec::new();
         // The certificate is for the first name only.
         if number == 0 {

@@ -1,20 +1,12 @@
 //! P10: measures the time to update one virtual IP among many, in comparison to reloading the whole
 //! ruleset with `nft -f`.
 
-use crate::data_plane::TempNetns;
-use crate::data_plane::VipClient;
-use crate::data_plane::run as run_in;
+use crate::data_plane::{TempNetns, VipClient, run as run_in};
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
-use crate::stats::Spread;
-use crate::stats::growth;
-use crate::stats::median;
-use crate::stats::quantile_of;
+use crate::report::{Better, Measurement, Report};
+use crate::stats::{Spread, growth, median, quantile_of};
 use std::fs;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 use tokio::time::sleep;
 

@@ -1,13 +1,9 @@
 //! P11: measures an unencrypted network between two nodes, in comparison to a manually configured
 //! VXLAN network.
 
-use crate::data_plane::ManualOverlay;
-use crate::data_plane::Plan;
-use crate::data_plane::TestCluster;
-use crate::data_plane::measure;
+use crate::data_plane::{ManualOverlay, Plan, TestCluster, measure};
 use crate::options::Options;
-use crate::report::Goal;
-use crate::report::Report;
+use crate::report::{Goal, Report};
 use anyhow::Context;
 use tokio::task::block_in_place;
 
@@ -24,22 +20,13 @@ pub(crate) fn run(
     let ours = block_in_place(|| cluster.path("clear", &clear))?;
     let hosts = cluster.pair()?;
     let manual_overlay = (!options.no_peers).then(|| {
-        let plan = Plan {
-            name: "vxlan",
-            id: "98",
-            over: hosts.map(|host| host.addr().into()),
-            mtu: MTU,
-        };
+        let plan =
+            Plan { name: "vxlan", id: "98", over: hosts.map(|host| host.addr().into()), mtu: MTU };
         block_in_place(|| ManualOverlay::new(&cluster.inner.rig, hosts, plan))
     });
-    let manual_overlay = manual_overlay
-        .transpose()
-        .context("a VXLAN network by hand")?;
+    let manual_overlay = manual_overlay.transpose().context("a VXLAN network by hand")?;
     let path = manual_overlay.as_ref().map(ManualOverlay::path);
     let theirs = path.as_ref().map(|path| ("VXLAN by hand", path));
-    let goal = Goal {
-        first: 0.97,
-        moonshot: 1.0,
-    };
+    let goal = Goal { first: 0.97, moonshot: 1.0 };
     measure("P11", options, &ours, theirs, goal, report)
 }

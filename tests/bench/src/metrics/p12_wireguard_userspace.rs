@@ -1,15 +1,9 @@
 //! P12: measures an encrypted network between nodes without WireGuard in the kernel, in comparison
 //! to a manually configured VXLAN network over Debian's wireguard-go.
 
-use crate::data_plane::Cipher;
-use crate::data_plane::ManualOverlay;
-use crate::data_plane::Plan;
-use crate::data_plane::TestCluster;
-use crate::data_plane::Tunnel;
-use crate::data_plane::measure;
+use crate::data_plane::{Cipher, ManualOverlay, Plan, TestCluster, Tunnel, measure};
 use crate::options::Options;
-use crate::report::Goal;
-use crate::report::Report;
+use crate::report::{Goal, Report};
 use anyhow::Context;
 use tokio::task::block_in_place;
 
@@ -19,10 +13,7 @@ pub(crate) fn run(
     cluster: &TestCluster,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let goal = Goal {
-        first: 3.0,
-        moonshot: 10.0,
-    };
+    let goal = Goal { first: 3.0, moonshot: 10.0 };
     let peer = ("wireguard-go", Cipher::Process);
     encrypted("P12", options, cluster, peer, goal, report)
 }

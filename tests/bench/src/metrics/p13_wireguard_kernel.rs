@@ -5,20 +5,16 @@
 //! with a suitable kernel, and adopts its results.
 
 use crate::comparison::rig;
-use crate::data_plane::Cipher;
-use crate::data_plane::TestCluster;
+use crate::data_plane::{Cipher, TestCluster};
 use crate::metrics::p12_wireguard_userspace::encrypted;
 use crate::options::Options;
-use crate::report::Goal;
-use crate::report::Report;
-use anyhow::Context;
-use anyhow::ensure;
+use crate::report::{Goal, Report};
+use anyhow::{Context, ensure};
 use std::process::Command;
 use std::time::Duration;
 use tokio::task::block_in_place;
 use weft_rig::Rig;
-use weft_rig::guest::GuestConfig;
-use weft_rig::guest::INIT;
+use weft_rig::guest::{GuestConfig, INIT};
 
 /// Directory of the guest's results, on its tmpfs.
 const OUT: &str = "/tmp/bench";
@@ -31,10 +27,7 @@ const MEMORY: u32 = 1_536;
 pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     if options.inside {
         let cluster = TestCluster::start(options, 1, 1)?;
-        let goal = Goal {
-            first: 0.95,
-            moonshot: 1.0,
-        };
+        let goal = Goal { first: 0.95, moonshot: 1.0 };
         let peer = ("wg by hand", Cipher::Kernel);
         return encrypted("P13", options, &cluster, peer, goal, report);
     }

@@ -3,25 +3,15 @@
 //! Both are asked over loopback, in a namespace of their own, for a name that they know themselves.
 //! The clients share the processors with them, which pulls the ratio towards 1.
 
-use crate::data_plane::Answers;
-use crate::data_plane::RESOLVER;
-use crate::data_plane::TempNetns;
-use crate::data_plane::TestCluster;
-use crate::data_plane::ask;
-use crate::data_plane::run as run_in;
+use crate::data_plane::{Answers, RESOLVER, TempNetns, TestCluster, ask, run as run_in};
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Measurement, Report};
 use crate::stats::interleaved;
 use anyhow::Context;
 use std::fs;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tokio::task::block_in_place;
 use weft_rig::poll;
@@ -81,10 +71,7 @@ impl Unbound {
         command.arg("-d").arg("-c").arg(&path);
         command.stdin(Stdio::null()).stderr(Stdio::null());
         let process = netns.netns().run_in(|| command.spawn())?;
-        let unbound = Unbound {
-            netns,
-            process: process.context("start unbound")?,
-        };
+        let unbound = Unbound { netns, process: process.context("start unbound")? };
         let answers = || unbound.ask(TRY).ok().filter(|answers| answers.good > 0);
         poll::until(CEILING, answers).context("unbound does not answer")?;
         Ok(unbound)

@@ -7,20 +7,14 @@
 
 use crate::data_plane::TestCluster;
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Measurement, Report};
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 use weft_rig::Netns;
-use weft_tests::CEILING;
-use weft_tests::Load;
-use weft_tests::LoadOptions;
-use weft_tests::ROLLING_UPDATE_STEPS;
-use weft_tests::SLOW_TO_LISTEN;
+use weft_tests::{CEILING, Load, LoadOptions, ROLLING_UPDATE_STEPS, SLOW_TO_LISTEN};
 
 const PORT: u16 = 8000;
 /// Duration of the measurement without changes.
@@ -47,9 +41,8 @@ fn measure(options: &Options, cluster: &TestCluster, report: &mut Report) -> any
     let vip = cluster.address("caller.1", "target")?;
     let caller = cluster.tasks("caller")?;
     let caller = caller.first().context("the caller does not run")?;
-    let nodes: Vec<SocketAddr> = { cluster.inner.nodes() }
-        .map(|node| (node.addr(), PORT).into())
-        .collect();
+    let nodes: Vec<SocketAddr> =
+        { cluster.inner.nodes() }.map(|node| (node.addr(), PORT).into()).collect();
     let manners = LoadOptions::default();
     let mesh = Load::start(cluster.inner.client.netns(), &nodes, manners)?;
     let inside = [SocketAddr::from((vip, PORT)); INSIDE];
@@ -73,9 +66,7 @@ fn measure(options: &Options, cluster: &TestCluster, report: &mut Report) -> any
     for ((load, what), rested) in both.into_iter().zip(rested) {
         let load = load.stop()?;
         let rate = |answered: usize, time: Duration| -> anyhow::Result<Vec<f64>> {
-            Ok(vec![
-                f64::from(u32::try_from(answered)?) / time.as_secs_f64(),
-            ])
+            Ok(vec![f64::from(u32::try_from(answered)?) / time.as_secs_f64()])
         };
         let meanwhile = rate(load.answered - rested, changing)?;
         let answered = format!("requests/s through {what} meanwhile");

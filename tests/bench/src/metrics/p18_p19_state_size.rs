@@ -4,32 +4,19 @@
 //! The state consists of tasks that no node can run, so that nothing but the state grows. etcd has
 //! as many values, each as large as a task's record.
 
-use crate::comparison::ETCD;
-use crate::comparison::rig;
-use crate::load::Client;
-use crate::load::Operation;
-use crate::options::Metric;
-use crate::options::Options;
-use crate::peers::CEILING;
-use crate::peers::Etcd;
-use crate::peers::Group;
-use crate::peers::Weft;
-use crate::peers::memory;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
-use crate::stats::growth;
-use crate::stats::interleaved;
-use crate::stats::to_f64;
+use crate::comparison::{ETCD, rig};
+use crate::load::{Client, Operation};
+use crate::options::{Metric, Options};
+use crate::peers::{CEILING, Etcd, Group, Weft, memory};
+use crate::report::{Better, Measurement, Report};
+use crate::stats::{growth, interleaved, to_f64};
 use anyhow::Context;
 use prost::Message;
 use std::time::Duration;
 use tokio::task::block_in_place;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use weft_proto::wire;
-use weft_rig::Host;
-use weft_rig::Rig;
+use weft_rig::{Host, Rig};
 
 /// Time for memory and snapshots to settle after a burst of changes.
 const SETTLE: Duration = Duration::from_secs(3);
@@ -59,13 +46,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     } else {
         Some(Etcd::start(&rig, 1, size).await.context("start etcd")?)
     };
-    let mut bed = Bed {
-        weft,
-        etcd,
-        tasks: 0,
-        services: 0,
-        _rig: rig,
-    };
+    let mut bed = Bed { weft, etcd, tasks: 0, services: 0, _rig: rig };
     sleep(SETTLE).await;
     let empty = bed.memory()?;
     if options.wants(Metric::P18) {
@@ -86,13 +67,8 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         );
         report.add(finding.beside(ETCD, empty.1.into_iter().collect()));
         let used = mb(Weft::pid(&agent)?)?;
-        let finding = Measurement::new(
-            "P18",
-            "memory of an agent, idle",
-            "MB",
-            Better::Less,
-            vec![used],
-        );
+        let finding =
+            Measurement::new("P18", "memory of an agent, idle", "MB", Better::Less, vec![used]);
         report.add(finding.goal(20.0, 12.0));
     }
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
@@ -138,11 +114,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
 impl Bed {
     /// Current memory usage of both sides, in megabytes.
     fn memory(&self) -> anyhow::Result<(f64, Option<f64>)> {
-        let theirs = self
-            .etcd
-            .as_ref()
-            .map(|etcd| mb(etcd.pid(0)?))
-            .transpose()?;
+        let theirs = self.etcd.as_ref().map(|etcd| mb(etcd.pid(0)?)).transpose()?;
         Ok((mb(Weft::pid(self.weft.manager(0)?)?)?, theirs))
     }
 
@@ -157,24 +129,16 @@ impl Bed {
             let name = spec.name.clone();
             let spec = Some(spec);
             control
-                .create_service(wire::CreateServiceRequest {
-                    spec,
-                    ..Default::default()
-                })
+                .create_service(wire::CreateServiceRequest { spec, ..Default::default() })
                 .await?;
             self.tasks += some;
             self.services += 1;
             loop {
                 let service = name.clone();
-                let request = wire::ListTasksRequest {
-                    service,
-                    ..Default::default()
-                };
+                let request = wire::ListTasksRequest { service, ..Default::default() };
                 let found = control.list_tasks(request).await?.into_inner().tasks;
                 let told = |task: &wire::Task| {
-                    task.status
-                        .as_ref()
-                        .is_some_and(|status| status.message.contains("no"))
+                    task.status.as_ref().is_some_and(|status| status.message.contains("no"))
                 };
                 if found.len() == some && found.iter().all(told) {
                     break;
@@ -261,20 +225,12 @@ fn nowhere(number: usize, replicas: usize) -> wire::ServiceSpec {
 /// Size of a task's record in bytes, measured by creating one.
 async fn task_size(weft: &Weft) -> anyhow::Result<usize> {
     let mut control = weft.control(0).await?;
-    let spec = Some(wire::ServiceSpec {
-        name: "sample".to_owned(),
-        ..nowhere(0, 1)
-    });
-    let request = wire::CreateServiceRequest {
-        spec,
-        ..Default::default()
-    };
+    let spec = Some(wire::ServiceSpec { name: "sample".to_owned(), ..nowhere(0, 1) });
+    let request = wire::CreateServiceRequest { spec, ..Default::default() };
     control.create_service(request).await?;
     let deadline = Instant::now() + CEILING;
     loop {
-        let tasks = control
-            .list_tasks(wire::ListTasksRequest::default())
-            .await?;
+        let tasks = control.list_tasks(wire::ListTasksRequest::default()).await?;
         if let Some(task) = tasks.into_inner().tasks.first() {
             return Ok(task.encoded_len());
         }

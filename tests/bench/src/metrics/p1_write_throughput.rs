@@ -5,20 +5,12 @@
 //! connection, and waits for each answer. etcd's clients put a value of the size of the service's
 //! record.
 
-use crate::comparison::Comparison;
-use crate::comparison::ETCD;
-use crate::comparison::LoadPattern;
-use crate::comparison::SWARM;
-use crate::load::LoadResult;
-use crate::load::Operation;
+use crate::comparison::{Comparison, ETCD, LoadPattern, SWARM};
+use crate::load::{LoadResult, Operation};
 use crate::options::Options;
 use crate::peers::memory;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
-use crate::stats::growth;
-use crate::stats::median;
-use crate::stats::to_f64;
+use crate::report::{Better, Measurement, Report};
+use crate::stats::{growth, median, to_f64};
 
 /// Write rates of both sides.
 #[derive(Clone, Copy, Debug)]
@@ -80,11 +72,7 @@ pub(crate) async fn run(
     }
     curve(options, comparison, report).await?;
     let weft = median(&ours);
-    let etcd = if theirs.is_empty() {
-        weft
-    } else {
-        median(&theirs)
-    };
+    let etcd = if theirs.is_empty() { weft } else { median(&theirs) };
     Ok(Rates { weft, etcd })
 }
 
@@ -123,9 +111,8 @@ async fn curve(
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for &clients in &options.curve {
         let rounds = options.rounds.div_ceil(5);
-        let turns = comparison
-            .turns(rounds, clients, LoadPattern::Closed(Operation::Write))
-            .await?;
+        let turns =
+            comparison.turns(rounds, clients, LoadPattern::Closed(Operation::Write)).await?;
         let (cost, etcd_cost) = turns.each(LoadResult::cost);
         let (weft, etcd) = turns.each(LoadResult::rate);
         let size = to_f64(clients);

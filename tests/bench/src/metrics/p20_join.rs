@@ -4,19 +4,14 @@
 //! A global service is there already. The daemon of the new machine runs, and has the image where
 //! there is one. The task runs when its process does, which both sides show in `/proc`.
 
-use crate::comparison::SWARM;
-use crate::comparison::rig;
+use crate::comparison::{SWARM, rig};
 use crate::data_plane::TestCluster;
 use crate::options::Options;
-use crate::peers::Swarm;
-use crate::peers::SwarmService;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::peers::{Swarm, SwarmService};
+use crate::report::{Better, Measurement, Report};
 use anyhow::Context;
 use std::fs;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 use weft_rig::contract;
 use weft_tests::CEILING;
@@ -59,9 +54,7 @@ fn joins(options: &Options, cluster: &TestCluster) -> anyhow::Result<Vec<f64>> {
         host.start_daemon()?;
         host.wait_ready(CEILING)?;
         let join = contract::join(token.trim(), &manager, &host.addr().to_string());
-        waits.push(until_another_sleeps(OURS, || {
-            Ok(host.weft_ok(&join).map(drop)?)
-        })?);
+        waits.push(until_another_sleeps(OURS, || Ok(host.weft_ok(&join).map(drop)?))?);
     }
     Ok(waits)
 }
@@ -103,7 +96,5 @@ fn sleepers(seconds: &str) -> anyhow::Result<usize> {
     let wanted = format!("sleep\0{seconds}\0");
     let processes = fs::read_dir("/proc").context("list processes")?;
     let commands = processes.filter_map(|one| fs::read(one.ok()?.path().join("cmdline")).ok());
-    Ok(commands
-        .filter(|command| command.ends_with(wanted.as_bytes()))
-        .count())
+    Ok(commands.filter(|command| command.ends_with(wanted.as_bytes())).count())
 }

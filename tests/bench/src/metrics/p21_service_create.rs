@@ -4,23 +4,16 @@
 //! Compared with the same commands of Swarm mode, whose tasks have a name and no published port, since
 //! that would need IPVS.
 
-use crate::comparison::SWARM;
-use crate::comparison::rig;
+use crate::comparison::{SWARM, rig};
 use crate::data_plane::TestCluster;
 use crate::options::Options;
-use crate::peers::Swarm;
-use crate::peers::SwarmService;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::peers::{Swarm, SwarmService};
+use crate::report::{Better, Measurement, Report};
 use anyhow::Context;
-use std::io::Read;
-use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 use weft_tests::CEILING;
 
@@ -75,16 +68,8 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     let finding = Measurement::new("P21", what, "ms", Better::Less, answers);
     report.add(finding.goal(300.0, 200.0));
     for (what, ours, theirs) in [
-        (
-            "`service create`, to its return",
-            ours.create,
-            theirs.create,
-        ),
-        (
-            "`service scale` from 3 to 10, to its return",
-            ours.scale,
-            theirs.scale,
-        ),
+        ("`service create`, to its return", ours.create, theirs.create),
+        ("`service scale` from 3 to 10, to its return", ours.scale, theirs.scale),
     ] {
         let finding = Measurement::new("P21", what, "ms", Better::Less, ours);
         report.add(match theirs.is_empty() {

@@ -5,24 +5,11 @@
 //! an access log, and with it. Weft also tells the server who asks, which the others are spared.
 
 use crate::comparison::weft_binary;
-use crate::http::Answers;
-use crate::http::Load;
-use crate::http::Log;
-use crate::http::Pace;
-use crate::http::Protocol;
-use crate::http::Proxy;
-use crate::http::Site;
-use crate::http::Software;
-use crate::http::TURN;
+use crate::http::{Answers, Load, Log, Pace, Protocol, Proxy, Site, Software, TURN};
 use crate::options::Options;
-use crate::peers::cpu;
-use crate::peers::memory;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
-use crate::stats::median;
-use crate::stats::quantile_of;
-use crate::stats::to_f64;
+use crate::peers::{cpu, memory};
+use crate::report::{Better, Measurement, Report};
+use crate::stats::{median, quantile_of, to_f64};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
@@ -85,10 +72,9 @@ fn programs(options: &Options) -> anyhow::Result<Vec<Software>> {
 fn requests(options: &Options, site: &Site, report: &mut Report) -> anyhow::Result<()> {
     let all = programs(options)?;
     for (log, with) in [(Log::Off, ""), (Log::On, " with access log")] {
-        for (protocol, name) in [
-            (Protocol::Http1, "HTTP/1.1"),
-            (Protocol::Http2Tls, "HTTP/2 with TLS"),
-        ] {
+        for (protocol, name) in
+            [(Protocol::Http1, "HTTP/1.1"), (Protocol::Http2Tls, "HTTP/2 with TLS")]
+        {
             let mut measured = PACES.map(|_| Vec::new());
             for seed in (0..).take(options.rounds) {
                 // Anew for each round: how the memory of a process lies in the caches changes its time by several
@@ -185,13 +171,8 @@ fn sizes(options: &Options, site: &Site, report: &mut Report) -> anyhow::Result<
         anyhow::Ok(vec![megabytes])
     };
     let what = format!("memory with {} routes", options.routes_in_memory);
-    let finding = Measurement::new(
-        "P22",
-        what,
-        "MB",
-        Better::Less,
-        resident(Software::Weft(weft), Log::On)?,
-    );
+    let finding =
+        Measurement::new("P22", what, "MB", Better::Less, resident(Software::Weft(weft), Log::On)?);
     report.add(match options.no_peers {
         true => finding.goal(50.0, 40.0),
         false => {

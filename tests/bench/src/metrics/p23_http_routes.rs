@@ -7,20 +7,14 @@
 use crate::data_plane::TestCluster;
 use crate::options::Options;
 use crate::peers::connect;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Measurement, Report};
 use crate::stats::quantile_of;
 use anyhow::Context;
-use futures::StreamExt;
-use futures::TryStreamExt;
-use std::io::Read;
-use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use futures::{StreamExt, TryStreamExt};
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 use tonic::transport::Channel;
 use weft_proto::wire;
@@ -51,9 +45,8 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         .buffer_unordered(AT_ONCE)
         .try_collect::<()>()
         .await?;
-    let nodes: Vec<SocketAddr> = { cluster.inner.nodes() }
-        .map(|node| (node.addr(), 80).into())
-        .collect();
+    let nodes: Vec<SocketAddr> =
+        { cluster.inner.nodes() }.map(|node| (node.addr(), 80).into()).collect();
     let client = cluster.inner.client.netns();
     // The last of the others has arrived everywhere.
     let last = format!("host{}", options.routes.saturating_sub(1));
@@ -103,19 +96,14 @@ async fn fill(
         replicated: Some(wire::ReplicatedMode { replicas: 0 }),
         ..named(spec, format!("other{number}"), &format!("host{number}"))
     };
-    let request = wire::CreateServiceRequest {
-        spec: Some(spec),
-        ..wire::CreateServiceRequest::default()
-    };
+    let request =
+        wire::CreateServiceRequest { spec: Some(spec), ..wire::CreateServiceRequest::default() };
     control.create_service(request).await?;
     Ok(())
 }
 
 fn named(spec: &wire::ServiceSpec, name: String, host: &str) -> wire::ServiceSpec {
-    let mut spec = wire::ServiceSpec {
-        name,
-        ..spec.clone()
-    };
+    let mut spec = wire::ServiceSpec { name, ..spec.clone() };
     for label in &mut spec.labels {
         if label.key == "weft.http.host" {
             label.value = host.to_owned();
@@ -152,9 +140,8 @@ fn until_served(
         Ok(())
     };
     thread::scope(|scope| {
-        let waits: Vec<_> = { nodes.iter() }
-            .map(|node| scope.spawn(|| client.run(|| wait(*node))?))
-            .collect();
+        let waits: Vec<_> =
+            { nodes.iter() }.map(|node| scope.spawn(|| client.run(|| wait(*node))?)).collect();
         waits.into_iter().try_for_each(|one| {
             let ended = one.join().ok();
             ended.context("a client panicked")?

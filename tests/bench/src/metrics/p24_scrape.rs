@@ -3,17 +3,12 @@
 
 use crate::data_plane::TestCluster;
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Measurement, Report};
 use anyhow::Context;
-use std::io::Read;
-use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 use weft_proto::defaults::HEALTH_PORT;
 use weft_rig::Host;
@@ -35,9 +30,8 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
         cluster.founder().weft_ok(&words)?;
         for (role, node) in [("manager", "n1"), ("worker", "n5")] {
             let node = cluster.inner.node(node)?;
-            let times: anyhow::Result<Vec<f64>> = (0..options.rounds)
-                .map(|_| scrape(&cluster.inner.client, node))
-                .collect();
+            let times: anyhow::Result<Vec<f64>> =
+                (0..options.rounds).map(|_| scrape(&cluster.inner.client, node)).collect();
             let what = format!("metrics of a {role}, {tasks} tasks in the cluster");
             let finding = Measurement::new("P24", what, "ms", Better::Less, times?);
             report.add(finding.goal(50.0, 20.0));

@@ -4,20 +4,15 @@
 //! The image is there already. `docker run` gets the network of the machine, which needs no preparation.
 
 use crate::data_plane::TestCluster;
-use crate::metrics::p21_service_create::first_answer;
-use crate::metrics::p21_service_create::timed;
+use crate::metrics::p21_service_create::{first_answer, timed};
 use crate::options::Options;
 use crate::peers::memory;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Measurement, Report};
 use anyhow::Context;
-use std::fs;
 use std::net::SocketAddr;
-use std::thread;
+use std::{fs, thread};
 use tokio::task::block_in_place;
-use weft_rig::DaemonState;
-use weft_rig::Host;
+use weft_rig::{DaemonState, Host};
 use weft_tests::Docker;
 
 const IMAGE: &str = "site:1";
@@ -65,10 +60,8 @@ impl Engine {
     fn start(cluster: TestCluster) -> anyhow::Result<Engine> {
         let worker = &cluster.inner.workers[0];
         let docker = Docker::start(&cluster.inner.rig, worker)?;
-        let settings = [
-            "ENV PATH=/bin",
-            "CMD [\"httpd\", \"-f\", \"-p\", \"80\", \"-h\", \"/www\"]",
-        ];
+        let settings =
+            ["ENV PATH=/bin", "CMD [\"httpd\", \"-f\", \"-p\", \"80\", \"-h\", \"/www\"]"];
         docker.import(IMAGE, &[("www/index.html", "here\n")], &settings)?;
         worker.stop_daemon()?;
         let socket = docker.socket().display().to_string();
@@ -98,20 +91,9 @@ impl Engine {
 
     fn service_create(&self) -> anyhow::Result<f64> {
         let publish = format!("{OUR_PORT}:80");
-        let create = [
-            "service",
-            "create",
-            "-d",
-            "--name",
-            "new",
-            "--publish",
-            &publish,
-        ];
-        let create = [
-            &create[..],
-            &["--image", IMAGE, "--pull", "never", "--stop-signal", "KILL"],
-        ]
-        .concat();
+        let create = ["service", "create", "-d", "--name", "new", "--publish", &publish];
+        let create =
+            [&create[..], &["--image", IMAGE, "--pull", "never", "--stop-signal", "KILL"]].concat();
         let founder = self.cluster.founder();
         let answered = self.answers(OUR_PORT, || Ok(founder.weft_ok(&create).map(drop)?))?;
         self.remove_service()?;
@@ -120,13 +102,7 @@ impl Engine {
 
     fn remove_service(&self) -> anyhow::Result<()> {
         self.cluster.founder().weft_ok(&["service", "rm", "new"])?;
-        let gone = || {
-            self.docker
-                .run(&["ps", "-aq"])
-                .ok()?
-                .is_empty()
-                .then_some(())
-        };
+        let gone = || self.docker.run(&["ps", "-aq"]).ok()?.is_empty().then_some(());
         self.cluster.inner.wait("the end of all containers", gone)
     }
 
@@ -144,19 +120,9 @@ impl Engine {
     fn memory_per_task(&self, tasks: usize) -> anyhow::Result<f64> {
         let before = self.memory()?;
         let replicas = tasks.to_string();
-        let create = [
-            "service",
-            "create",
-            "--name",
-            "new",
-            "--replicas",
-            &replicas,
-        ];
-        let create = [
-            &create[..],
-            &["--image", IMAGE, "--pull", "never", "--stop-signal", "KILL"],
-        ]
-        .concat();
+        let create = ["service", "create", "--name", "new", "--replicas", &replicas];
+        let create =
+            [&create[..], &["--image", IMAGE, "--pull", "never", "--stop-signal", "KILL"]].concat();
         self.cluster.founder().weft_ok(&create)?;
         self.cluster.inner.wait_running("new", tasks)?;
         let after = self.memory()?;

@@ -3,9 +3,7 @@
 use crate::data_plane::TestCluster;
 use crate::http::soak;
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Measurement, Report};
 use tokio::task::block_in_place;
 
 /// Measures on a cluster of its own, until enough requests were answered.
@@ -16,10 +14,7 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
     let what = format!("failed requests of {all} through HTTP routes, {changes} changes");
     let failed = vec![f64::from(u32::try_from(seen.failed)?)];
     report.add(Measurement::new("P26", what, "", Better::Less, failed).goal(0.0, 0.0));
-    report.note(format!(
-        "P26: {} websockets ended with their tasks",
-        seen.ended
-    ));
+    report.note(format!("P26: {} websockets ended with their tasks", seen.ended));
     for why in seen.reasons {
         report.note(format!("P26: {why}"));
     }

@@ -1,14 +1,9 @@
 //! P2: measures the write latency of a single client, in comparison to the disk's fsync latency.
 
-use crate::comparison::Comparison;
-use crate::comparison::ETCD;
-use crate::comparison::LoadPattern;
-use crate::load::LoadResult;
-use crate::load::Operation;
+use crate::comparison::{Comparison, ETCD, LoadPattern};
+use crate::load::{LoadResult, Operation};
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Measurement, Report};
 
 /// One client, connected to the leader.
 pub(crate) async fn run(
@@ -20,18 +15,9 @@ pub(crate) async fn run(
     let turns = comparison.turns(options.rounds, 1, how).await?;
     let (ours, theirs) = turns.each(|seen| seen.wait(0.5));
     let syncs: Vec<f64> = turns.yardsticks.iter().map(|y| y.sync_p50).collect();
-    let finding = Measurement::new(
-        "P2",
-        "one client, commit p50",
-        "ms",
-        Better::Less,
-        ours.clone(),
-    );
-    report.add(
-        finding
-            .beside("raw fdatasync p50", syncs.clone())
-            .goal(2.0, 1.3),
-    );
+    let finding =
+        Measurement::new("P2", "one client, commit p50", "ms", Better::Less, ours.clone());
+    report.add(finding.beside("raw fdatasync p50", syncs.clone()).goal(2.0, 1.3));
     let finding = Measurement::new("P2", "one client, commit p50", "ms", Better::Less, ours);
     report.add(finding.beside(ETCD, theirs));
     let (ours, theirs) = turns.each(|seen| seen.wait(0.99));

@@ -3,15 +3,11 @@
 //! Clients send requests at a fixed rate, whether or not earlier ones were answered; latency counts
 //! from the scheduled time.
 
-use crate::comparison::Comparison;
-use crate::comparison::ETCD;
-use crate::comparison::LoadPattern;
+use crate::comparison::{Comparison, ETCD, LoadPattern};
 use crate::load::Operation;
 use crate::metrics::p1_write_throughput::Rates;
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Measurement, Report};
 
 /// Load as a ratio to the slower side's maximum: at half of it, queues do not grow.
 const SHARE: f64 = 0.5;
@@ -25,18 +21,12 @@ pub(crate) async fn run(
 ) -> anyhow::Result<()> {
     let rate = (rates.weft.min(rates.etcd) * SHARE).max(1.0);
     let how = LoadPattern::Paced(Operation::Write, rate);
-    let turns = comparison
-        .turns(options.rounds, options.clients, how)
-        .await?;
+    let turns = comparison.turns(options.rounds, options.clients, how).await?;
     for (name, q, goal) in [("p99", 0.99, true), ("p50", 0.5, false)] {
         let (ours, theirs) = turns.each(|seen| seen.wait(q));
         let what = format!("{name} commit at {rate:.0} changes/s on both sides");
         let finding = Measurement::new("P3", what, "ms", Better::Less, ours).beside(ETCD, theirs);
-        report.add(if goal {
-            finding.goal(0.5, 0.25)
-        } else {
-            finding
-        });
+        report.add(if goal { finding.goal(0.5, 0.25) } else { finding });
     }
     Ok(())
 }

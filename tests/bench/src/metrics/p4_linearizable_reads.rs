@@ -3,15 +3,10 @@
 //! Weft serves `ListServices` with the ID of the client's service, etcd a linearizable `Range` of
 //! its key. Clients are spread over all members on both sides.
 
-use crate::comparison::Comparison;
-use crate::comparison::ETCD;
-use crate::comparison::LoadPattern;
-use crate::load::LoadResult;
-use crate::load::Operation;
+use crate::comparison::{Comparison, ETCD, LoadPattern};
+use crate::load::{LoadResult, Operation};
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Measurement, Report};
 
 /// Measures all clients in a closed loop.
 pub(crate) async fn run(

@@ -6,16 +6,9 @@
 //! state, and as running when its node has reported so.
 
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
-use crate::simulated::Managers;
-use crate::simulated::Mark;
-use crate::simulated::Nodes;
-use crate::simulated::Progress;
-use crate::simulated::service;
-use crate::stats::growth;
-use crate::stats::to_f64;
+use crate::report::{Better, Measurement, Report};
+use crate::simulated::{Managers, Mark, Nodes, Progress, service};
+use crate::stats::{growth, to_f64};
 use anyhow::Context;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -47,9 +40,7 @@ struct Run {
 pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     let mut rates = Vec::new();
     for &tasks in &options.tasks {
-        let run = one(options, tasks)
-            .await
-            .with_context(|| format!("{tasks} tasks"))?;
+        let run = one(options, tasks).await.with_context(|| format!("{tasks} tasks"))?;
         let (nodes, managers) = (options.nodes, options.managers);
         let what =
             format!("tasks created and placed, {tasks} tasks, {nodes} nodes, {managers} managers");
@@ -59,12 +50,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         let more = [
             ("created only", "/s", Better::More, run.created),
             ("until they run", "/s", Better::More, run.running),
-            (
-                "second half placed beside the first",
-                "x",
-                Better::More,
-                run.flatness,
-            ),
+            ("second half placed beside the first", "x", Better::More, run.flatness),
             (
                 "one more task, asked for to running",
                 "ms",
@@ -103,9 +89,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
 }
 
 async fn one(options: &Options, tasks: usize) -> anyhow::Result<Run> {
-    let dir = tempfile::Builder::new()
-        .prefix("weft-bench-p5-")
-        .tempdir_in(&options.disk)?;
+    let dir = tempfile::Builder::new().prefix("weft-bench-p5-").tempdir_in(&options.disk)?;
     let managers = Managers::start(dir.path(), options.managers).await?;
     let measured = measure(options, tasks, &managers).await;
     managers.stop().await;
@@ -119,16 +103,12 @@ async fn measure(options: &Options, tasks: usize, managers: &Managers) -> anyhow
     let start = Instant::now();
     order(managers, tasks, options.replicas).await?;
     let mut progress = Progress::default();
-    let all_run = nodes
-        .live(&mut progress, start, ceiling, |mark| mark.running >= tasks)
-        .await?;
+    let all_run = nodes.live(&mut progress, start, ceiling, |mark| mark.running >= tasks).await?;
     let last = progress.mark(start.elapsed());
     let one_more = if all_run {
         let start = Instant::now();
         order(managers, 1, 1).await?;
-        let found = nodes
-            .live(&mut progress, start, ceiling, |mark| mark.running > tasks)
-            .await?;
+        let found = nodes.live(&mut progress, start, ceiling, |mark| mark.running > tasks).await?;
         found.then(|| start.elapsed())
     } else {
         None
@@ -151,16 +131,10 @@ async fn order(managers: &Managers, tasks: usize, replicas: usize) -> anyhow::Re
     while left > 0 {
         let some = left.min(replicas.max(1));
         left -= some;
-        services.push(Change::create(service(
-            rand::random(),
-            u32::try_from(some)?,
-        )?));
+        services.push(Change::create(service(rand::random(), u32::try_from(some)?)?));
     }
     for chunk in services.chunks(SERVICES_AT_ONCE) {
-        managers
-            .propose(chunk.to_vec())
-            .await?
-            .context("services")?;
+        managers.propose(chunk.to_vec()).await?.context("services")?;
     }
     Ok(())
 }

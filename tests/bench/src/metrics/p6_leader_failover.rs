@@ -4,23 +4,16 @@
 //! after a second without an answer, since etcd's members drop requests while there is no leader.
 //! The first answer ends the round.
 
-use crate::comparison::Comparison;
-use crate::comparison::ETCD;
-use crate::load::Client;
-use crate::load::Operation;
+use crate::comparison::{Comparison, ETCD};
+use crate::load::{Client, Operation};
 use crate::options::Options;
 use crate::peers::Group;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
-use crate::stats::interleaved;
-use crate::stats::quantile_of;
+use crate::report::{Better, Measurement, Report};
+use crate::stats::{interleaved, quantile_of};
 use anyhow::Context;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 /// Number of clients of each surviving member.
 const CLIENTS: usize = 32;
@@ -45,19 +38,12 @@ pub(crate) async fn run(
             theirs.push(round(etcd).await.context("failover of etcd")?);
         }
     }
-    let finding = Measurement::new(
-        "P6",
-        "leader killed, to next commit",
-        "ms",
-        Better::Less,
-        ours.clone(),
-    );
+    let finding =
+        Measurement::new("P6", "leader killed, to next commit", "ms", Better::Less, ours.clone());
     report.add(finding.beside(ETCD, theirs.clone()));
-    for (name, q, first, moonshot) in [
-        ("p50", 0.5, 1000.0, 300.0),
-        ("p99", 0.99, 1000.0, 600.0),
-        ("max", 1.0, 1000.0, 600.0),
-    ] {
+    for (name, q, first, moonshot) in
+        [("p50", 0.5, 1000.0, 300.0), ("p99", 0.99, 1000.0, 600.0), ("max", 1.0, 1000.0, 600.0)]
+    {
         let value = |waits: &[f64]| vec![quantile_of(waits, q)];
         let what = format!("the same, {name} of {}", ours.len());
         let finding = Measurement::new("P6", what, "ms", Better::Less, value(&ours));
@@ -87,10 +73,7 @@ async fn round<G: Group>(group: &G) -> anyhow::Result<f64> {
 
 async fn until_written<C: Client>(mut client: C, wait: Duration) {
     sleep(wait).await;
-    while !matches!(
-        timeout(TIMEOUT, client.ask(Operation::Write)).await,
-        Ok(Ok(()))
-    ) {
+    while !matches!(timeout(TIMEOUT, client.ask(Operation::Write)).await, Ok(Ok(()))) {
         sleep(AGAIN).await;
     }
 }

@@ -7,31 +7,19 @@
 //!
 //! Compared with Docker's Swarm mode, by DNS only.
 
-use crate::comparison::SWARM;
-use crate::comparison::rig;
-use crate::data_plane::ProbeTarget;
-use crate::data_plane::Prober;
-use crate::data_plane::Task;
-use crate::data_plane::TestCluster;
-use crate::data_plane::knows;
+use crate::comparison::{SWARM, rig};
+use crate::data_plane::{ProbeTarget, Prober, Task, TestCluster, knows};
 use crate::options::Options;
-use crate::peers::CREW;
-use crate::peers::Swarm;
-use crate::peers::SwarmService;
-use crate::peers::SwarmTask;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::peers::{CREW, Swarm, SwarmService, SwarmTask};
+use crate::report::{Better, Measurement, Report};
 use crate::stats::quantile_of;
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::thread::sleep;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 use weft_kernel::netns::Netns;
-use weft_rig::Host;
-use weft_rig::poll;
+use weft_rig::{Host, poll};
 use weft_tests::CEILING;
 
 const SERVICE: &str = "whoami";
@@ -77,11 +65,8 @@ fn silence_in(crew: &SwarmService) -> anyhow::Result<f64> {
     let known = || {
         let left = left.iter().map(|host| crew.hand(host));
         let left: Vec<SwarmTask> = left.collect::<anyhow::Result<_>>().ok()?;
-        let aim = ProbeTarget {
-            service: CREW.to_owned(),
-            at: None,
-            silent: crew.hand(gone).ok()?.addr,
-        };
+        let aim =
+            ProbeTarget { service: CREW.to_owned(), at: None, silent: crew.hand(gone).ok()?.addr };
         let mut all = left.iter().map(|hand| knows(&hand.netns, &aim));
         let known = all.all(|knows| knows.unwrap_or(false));
         known.then_some((left, aim))
@@ -103,9 +88,7 @@ pub(crate) fn run(
 ) -> anyhow::Result<()> {
     block_in_place(|| {
         let nodes = cluster.inner.nodes().count();
-        cluster
-            .founder()
-            .weft_ok(&["network", "create", "everywhere"])?;
+        cluster.founder().weft_ok(&["network", "create", "everywhere"])?;
         let global = ["--mode", "global"];
         cluster.serve(SERVICE, "everywhere", &global, &["weft", "whoami"], nodes)?;
         let vip = (cluster.address("whoami.1", SERVICE)?, PORT).into();
@@ -171,11 +154,7 @@ fn watched(
 fn meet(cluster: &TestCluster, vip: SocketAddr, tasks: &[Task]) -> anyhow::Result<ProbeTarget> {
     let (gone, left): (Vec<_>, Vec<_>) = tasks.iter().partition(|task| task.node == SILENT);
     let gone = gone.first().context("no task that could fall silent")?;
-    let aim = ProbeTarget {
-        service: SERVICE.to_owned(),
-        at: Some(vip),
-        silent: gone.addr,
-    };
+    let aim = ProbeTarget { service: SERVICE.to_owned(), at: Some(vip), silent: gone.addr };
     cluster.inner.wait("everybody to know everybody", || {
         let mut all = left.iter().map(|task| knows(&task.netns, &aim));
         all.all(|knows| knows.unwrap_or(false)).then_some(())
@@ -186,10 +165,7 @@ fn meet(cluster: &TestCluster, vip: SocketAddr, tasks: &[Task]) -> anyhow::Resul
 fn tell(when: &str, silences: &[[f64; 2]], peer: Vec<f64>, report: &mut Report) {
     let connections: Vec<f64> = silences.iter().map(|[connected, _]| *connected).collect();
     let answers: Vec<f64> = silences.iter().map(|[_, named]| *named).collect();
-    let both = [
-        (connections, "connection", Vec::new()),
-        (answers, "DNS answer", peer),
-    ];
+    let both = [(connections, "connection", Vec::new()), (answers, "DNS answer", peer)];
     for (waits, until, peer) in both {
         let most = vec![quantile_of(&waits, 1.0)];
         let what = format!("a machine silent, to the last {until} that leads there; {when}");

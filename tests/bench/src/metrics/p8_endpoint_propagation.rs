@@ -7,15 +7,12 @@
 use crate::data_plane::TestCluster;
 use crate::options::Options;
 use crate::peers::connect;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
+use crate::report::{Better, Measurement, Report};
 use crate::stats::quantile_of;
 use anyhow::Context;
 use std::time::Duration;
 use tokio::task::block_in_place;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 use weft_proto::wire;
 use weft_proto::wire::control_client::ControlClient;

@@ -4,17 +4,10 @@
 //! one after the other, to the service in the middle, and closed at once; the same two tasks answer
 //! for all services.
 
-use crate::data_plane::Connected;
-use crate::data_plane::Server;
-use crate::data_plane::TempNetns;
-use crate::data_plane::VipClient;
-use crate::data_plane::connections;
+use crate::data_plane::{Connected, Server, TempNetns, VipClient, connections};
 use crate::options::Options;
-use crate::report::Better;
-use crate::report::Measurement;
-use crate::report::Report;
-use crate::stats::growth;
-use crate::stats::median;
+use crate::report::{Better, Measurement, Report};
+use crate::stats::{growth, median};
 use anyhow::Context;
 use std::net::SocketAddr;
 use tokio::task::block_in_place;

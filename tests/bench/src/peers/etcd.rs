@@ -3,30 +3,20 @@
 //! Clients use a socket without TLS, and members use TLS between each other, both as with Weft.
 //! Everything else is etcd's default.
 
-use crate::load::Client;
-use crate::load::Operation;
-use crate::peers::AT_ONCE;
-use crate::peers::CEILING;
-use crate::peers::Group;
+use crate::load::{Client, Operation};
 use crate::peers::socket::connect;
-use anyhow::Context;
-use anyhow::bail;
-use anyhow::ensure;
-use futures::StreamExt;
-use futures::TryStreamExt;
+use crate::peers::{AT_ONCE, CEILING, Group};
+use anyhow::{Context, bail, ensure};
+use futures::{StreamExt, TryStreamExt};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::transport::Channel;
-use weft_rig::Host;
-use weft_rig::Rig;
+use weft_rig::{Host, Rig};
 
 #[allow(
     missing_docs,
@@ -74,14 +64,8 @@ impl Etcd {
     pub(crate) async fn start(rig: &Rig, count: usize, value: usize) -> anyhow::Result<Etcd> {
         let host = |n| rig.host(&format!("etcd{n}"));
         let hosts: Vec<Host> = (1..=count).map(host).collect::<Result<_, _>>()?;
-        let members = hosts.into_iter().map(|host| Member {
-            host,
-            process: Mutex::new(None),
-        });
-        let etcd = Etcd {
-            members: members.collect(),
-            value,
-        };
+        let members = hosts.into_iter().map(|host| Member { host, process: Mutex::new(None) });
+        let etcd = Etcd { members: members.collect(), value };
         for member in 0..count {
             etcd.spawn(member)?;
         }
@@ -101,9 +85,7 @@ impl Etcd {
     pub(crate) fn pid(&self, member: usize) -> anyhow::Result<i32> {
         let process = self.member(member)?.process.lock();
         let process = process.unwrap_or_else(PoisonError::into_inner);
-        let child = process
-            .as_ref()
-            .context("this member of etcd is not running")?;
+        let child = process.as_ref().context("this member of etcd is not running")?;
         Ok(child.id().try_into()?)
     }
 
@@ -134,16 +116,10 @@ impl Etcd {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error.into()),
             Ok(()) | Err(_) => {}
         }
-        let log = fs::File::options()
-            .create(true)
-            .append(true)
-            .open(dir.join("log"))?;
+        let log = fs::File::options().create(true).append(true).open(dir.join("log"))?;
         let url = |host: &Host| format!("https://{}:{PEER_PORT}", host.addr());
-        let all: Vec<String> = self
-            .members
-            .iter()
-            .map(|m| format!("{}={}", m.host.name(), url(&m.host)))
-            .collect();
+        let all: Vec<String> =
+            self.members.iter().map(|m| format!("{}={}", m.host.name(), url(&m.host))).collect();
         let mut command = Command::new("etcd");
         command
             .current_dir(&dir)
@@ -152,10 +128,7 @@ impl Etcd {
             .args(["--initial-advertise-peer-urls", &url(host)])
             .args(["--peer-auto-tls", "--initial-cluster", &all.join(",")])
             .args(["--listen-client-urls", &format!("unix://{SOCKET}")])
-            .args([
-                "--advertise-client-urls",
-                &format!("http://{}:2379", host.addr()),
-            ])
+            .args(["--advertise-client-urls", &format!("http://{}:2379", host.addr())])
             // The default quota of 2 GB would end a long run.
             .args(["--quota-backend-bytes", "8589934592"])
             .stdin(Stdio::null())
@@ -221,22 +194,14 @@ impl Group for Etcd {
         let first = self.leader().await?;
         let members = self.members.len();
         let made = (0..count).map(|number| self.client((first + number) % members, number));
-        futures::stream::iter(made)
-            .buffered(AT_ONCE)
-            .try_collect()
-            .await
+        futures::stream::iter(made).buffered(AT_ONCE).try_collect().await
     }
 
     async fn survivors(&self, dead: usize, each: usize) -> anyhow::Result<Vec<EtcdClient>> {
         let alive: Vec<usize> = (0..self.members.len()).filter(|m| *m != dead).collect();
         let places = alive.iter().copied().cycle().take(alive.len() * each);
-        let made = places
-            .enumerate()
-            .map(|(number, member)| self.client(member, number));
-        futures::stream::iter(made)
-            .buffered(AT_ONCE)
-            .try_collect()
-            .await
+        let made = places.enumerate().map(|(number, member)| self.client(member, number));
+        futures::stream::iter(made).buffered(AT_ONCE).try_collect().await
     }
 
     async fn leader(&self) -> anyhow::Result<usize> {
@@ -258,19 +223,14 @@ impl Group for Etcd {
     }
 
     fn pids(&self) -> anyhow::Result<Vec<i32>> {
-        (0..self.members.len())
-            .map(|member| self.pid(member))
-            .collect()
+        (0..self.members.len()).map(|member| self.pid(member)).collect()
     }
 
     fn kill(&self, member: usize) -> anyhow::Result<()> {
         let process = self.member(member)?.process.lock();
         let child = process.unwrap_or_else(PoisonError::into_inner).take();
         let mut child = child.context("this member of etcd is not running")?;
-        child
-            .kill()
-            .and_then(|()| child.wait())
-            .context("kill etcd")?;
+        child.kill().and_then(|()| child.wait()).context("kill etcd")?;
         Ok(())
     }
 
@@ -290,17 +250,12 @@ impl Client for EtcdClient {
         match ask {
             Operation::Write => {
                 self.turn = self.turn.wrapping_add(1);
-                let request = wire::PutRequest {
-                    key: self.key.clone(),
-                    value: vec![self.turn; self.size],
-                };
+                let request =
+                    wire::PutRequest { key: self.key.clone(), value: vec![self.turn; self.size] };
                 self.kv.put(request).await.map(|_| ())
             }
             Operation::Read => {
-                let request = wire::RangeRequest {
-                    key: self.key.clone(),
-                    ..Default::default()
-                };
+                let request = wire::RangeRequest { key: self.key.clone(), ..Default::default() };
                 let found = self.kv.range(request).await?.into_inner();
                 match found.kvs.as_slice() {
                     [_] => Ok(()),

@@ -1,13 +1,9 @@
 //! Implements a minimal HTTP/1.1 client for the Docker API: one connection, one request at a time.
 
-use anyhow::Context;
-use anyhow::bail;
+use anyhow::{Context, bail};
 use serde_json::Value;
 use std::path::Path;
-use tokio::io::AsyncBufReadExt;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::io::BufReader;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 
 /// Maximum size of a response.
@@ -24,9 +20,7 @@ impl Http {
         let stream = UnixStream::connect(path)
             .await
             .with_context(|| format!("connect to {}", path.display()))?;
-        Ok(Http {
-            stream: BufReader::new(stream),
-        })
+        Ok(Http { stream: BufReader::new(stream) })
     }
 
     /// Sends a request and reads the response; an error status becomes an error with its text.
@@ -36,11 +30,7 @@ impl Http {
         path: &str,
         body: &Value,
     ) -> anyhow::Result<Value> {
-        let body = if body.is_null() {
-            String::new()
-        } else {
-            body.to_string()
-        };
+        let body = if body.is_null() { String::new() } else { body.to_string() };
         let head = format!(
             "{method} {path} HTTP/1.1\r\nHost: docker\r\nContent-Type: application/json\r\n\
              Content-Length: {}\r\n\r\n",
@@ -60,11 +50,7 @@ impl Http {
                 None => bail!("odd header {line:?}"),
             }
         }
-        let text = if chunked {
-            self.chunks().await?
-        } else {
-            self.bytes(length).await?
-        };
+        let text = if chunked { self.chunks().await? } else { self.bytes(length).await? };
         if !code.starts_with('2') {
             bail!("{method} {path}: {code} {}", String::from_utf8_lossy(&text));
         }
@@ -121,12 +107,7 @@ mod tests {
             stream.read_exact(&mut asked).await?;
             anyhow::Ok(())
         };
-        let client = async {
-            Http::connect(&path)
-                .await?
-                .ask("GET", "/x", &Value::Null)
-                .await
-        };
+        let client = async { Http::connect(&path).await?.ask("GET", "/x", &Value::Null).await };
         let (served, answer) = tokio::join!(server, client);
         served?;
         answer
@@ -144,9 +125,6 @@ mod tests {
     async fn a_refusal_is_an_error_with_its_text() {
         let refused = "HTTP/1.1 409 Conflict\r\nContent-Length: 14\r\n\r\n{\"message\":\"\"}";
         let error = answer(refused).await.unwrap_err().to_string();
-        assert!(
-            error.contains("409") && error.contains("message"),
-            "{error}"
-        );
+        assert!(error.contains("409") && error.contains("message"), "{error}");
     }
 }

@@ -10,15 +10,11 @@ mod swarm_service;
 mod weft;
 
 pub(crate) use etcd::Etcd;
-pub(crate) use process::cpu;
-pub(crate) use process::memory;
+pub(crate) use process::{cpu, memory};
 pub(crate) use socket::connect;
 pub(crate) use swarm::Swarm;
-pub(crate) use swarm_service::CREW;
-pub(crate) use swarm_service::SwarmService;
-pub(crate) use swarm_service::SwarmTask;
-pub(crate) use weft::Weft;
-pub(crate) use weft::object_size;
+pub(crate) use swarm_service::{CREW, SwarmService, SwarmTask};
+pub(crate) use weft::{Weft, object_size};
 
 use crate::load::Client;
 use std::future::Future;

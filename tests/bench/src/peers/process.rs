@@ -1,8 +1,7 @@
 //! Reads memory and CPU usage of processes.
 
 use anyhow::Context;
-use nix::time::ClockId;
-use nix::time::clock_getcpuclockid;
+use nix::time::{ClockId, clock_getcpuclockid};
 use nix::unistd::Pid;
 use std::fs;
 use std::time::Duration;
@@ -26,9 +25,7 @@ pub(crate) fn memory(pid: i32) -> anyhow::Result<Memory> {
 /// Reads the CPU time of a process, in user and kernel mode.
 pub(crate) fn cpu(pid: i32) -> anyhow::Result<Duration> {
     let time = clock_getcpuclockid(Pid::from_raw(pid)).and_then(ClockId::now);
-    Ok(time
-        .with_context(|| format!("read the clock of process {pid}"))?
-        .into())
+    Ok(time.with_context(|| format!("read the clock of process {pid}"))?.into())
 }
 
 fn parse(text: &str) -> Option<Memory> {
@@ -37,10 +34,7 @@ fn parse(text: &str) -> Option<Memory> {
         let kilobytes: u64 = line.split_whitespace().next()?.parse().ok()?;
         Some(kilobytes * 1024)
     };
-    Some(Memory {
-        resident: field("Rss:")?,
-        proportional: field("Pss:")?,
-    })
+    Some(Memory { resident: field("Rss:")?, proportional: field("Pss:")? })
 }
 
 #[cfg(test)]

@@ -1,23 +1,16 @@
 //! Runs managers of Docker's Swarm mode.
 
-use crate::load::Client;
-use crate::load::Operation;
+use crate::load::{Client, Operation};
 use crate::peers::CEILING;
 use crate::peers::http::Http;
-use anyhow::Context;
-use anyhow::ensure;
-use serde_json::Value;
-use serde_json::json;
+use anyhow::{Context, ensure};
+use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use std::process::{Child, Command, Stdio};
+use tokio::time::{Instant, sleep};
 use tonic::Status;
-use weft_rig::Host;
-use weft_rig::Rig;
+use weft_rig::{Host, Rig};
 
 /// Directory of cgroups for the daemon, which requires controllers that are missing in cgroup v1 on
 /// some machines.
@@ -42,11 +35,7 @@ impl Swarm {
     pub(crate) async fn start(rig: &Rig, count: usize, size: usize) -> anyhow::Result<Swarm> {
         let host = |n| rig.host(&format!("swarm{n}"));
         let hosts: Vec<Host> = (1..=count).map(host).collect::<Result<_, _>>()?;
-        let mut swarm = Swarm {
-            hosts,
-            daemons: Vec::new(),
-            size,
-        };
+        let mut swarm = Swarm { hosts, daemons: Vec::new(), size };
         for host in &swarm.hosts {
             swarm.daemons.push(spawn(host)?);
         }
@@ -157,10 +146,7 @@ fn spawn(host: &Host) -> anyhow::Result<Child> {
 }
 
 async fn ask(host: &Host, method: &str, path: &str, body: &Value) -> anyhow::Result<Value> {
-    Http::connect(&Swarm::socket(host))
-        .await?
-        .ask(method, path, body)
-        .await
+    Http::connect(&Swarm::socket(host)).await?.ask(method, path, body).await
 }
 
 async fn wait_ready(host: &Host) -> anyhow::Result<()> {
@@ -192,8 +178,6 @@ impl Client for SwarmClient {
             }
             Operation::Read => self.http.ask("GET", "/swarm", &Value::Null).await,
         };
-        answer
-            .map(|_| ())
-            .map_err(|error| Status::unknown(format!("{error:#}")))
+        answer.map(|_| ()).map_err(|error| Status::unknown(format!("{error:#}")))
     }
 }

@@ -2,17 +2,14 @@
 //! need IPVS, and not every kernel has that.
 
 use crate::peers::Swarm;
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use tokio::task::block_in_place;
 use weft_kernel::netns::Netns;
-use weft_rig::Host;
-use weft_rig::Rig;
+use weft_rig::{Host, Rig};
 
 /// The only program of the image: statically linked, so it needs no other files.
 const PROGRAM: &str = "/bin/busybox";

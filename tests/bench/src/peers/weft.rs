@@ -1,29 +1,21 @@
 //! Runs a cluster of Weft: real daemons, created by the CLI.
 
-use crate::load::Client;
-use crate::load::Operation;
-use crate::peers::AT_ONCE;
-use crate::peers::CEILING;
-use crate::peers::Group;
+use crate::load::{Client, Operation};
 use crate::peers::socket::connect;
+use crate::peers::{AT_ONCE, CEILING, Group};
 use anyhow::Context;
-use futures::StreamExt;
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt};
 use nix::sys::signal::Signal;
 use prost::Message;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
-use tonic::Code;
-use tonic::Status;
 use tonic::transport::Channel;
+use tonic::{Code, Status};
 use weft_proto::wire;
 use weft_proto::wire::control_client::ControlClient;
-use weft_rig::DaemonState;
-use weft_rig::Host;
-use weft_rig::Rig;
-use weft_rig::contract;
+use weft_rig::{DaemonState, Host, Rig, contract};
 
 /// A cluster of managers.
 pub(crate) struct Weft {
@@ -54,9 +46,7 @@ impl Weft {
         for host in others {
             weft.join(host, "manager")?;
         }
-        rig.wait_for("all managers vote", CEILING, || {
-            (weft.voters()? == count).then_some(())
-        })?;
+        rig.wait_for("all managers vote", CEILING, || (weft.voters()? == count).then_some(()))?;
         Ok(weft)
     }
 
@@ -76,9 +66,7 @@ impl Weft {
 
     fn voters(&self) -> Option<usize> {
         let info = self.managers.first()?;
-        let info = info
-            .weft_json(&["cluster", "info", "--format", "json"])
-            .ok()?;
+        let info = info.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
         let members = info.pointer("/cluster/members")?.as_array()?;
         let voter = |member: &&Value| member["voter"] == true;
         Some(members.iter().filter(voter).count())
@@ -117,11 +105,7 @@ impl Weft {
         loop {
             let answer = async {
                 let mut control = self.control(member).await?;
-                anyhow::Ok(
-                    control
-                        .get_cluster(wire::GetClusterRequest::default())
-                        .await?,
-                )
+                anyhow::Ok(control.get_cluster(wire::GetClusterRequest::default()).await?)
             };
             match answer.await {
                 Ok(_) => return Ok(()),
@@ -154,10 +138,7 @@ pub(crate) fn object_size() -> usize {
 fn spec(number: usize) -> wire::ServiceSpec {
     wire::ServiceSpec {
         name: format!("bench-{number}"),
-        labels: vec![wire::Label {
-            key: "turn".to_owned(),
-            value: "0000000000".to_owned(),
-        }],
+        labels: vec![wire::Label { key: "turn".to_owned(), value: "0000000000".to_owned() }],
         task: Some(wire::TaskSpec {
             runtime: wire::Runtime::Process.into(),
             command: vec!["sleep".to_owned(), "infinity".to_owned()],
@@ -176,22 +157,14 @@ impl Group for Weft {
         let first = self.leader().await?;
         let members = self.managers.len();
         let made = (0..count).map(|number| self.client((first + number) % members, number));
-        futures::stream::iter(made)
-            .buffered(AT_ONCE)
-            .try_collect()
-            .await
+        futures::stream::iter(made).buffered(AT_ONCE).try_collect().await
     }
 
     async fn survivors(&self, dead: usize, each: usize) -> anyhow::Result<Vec<WeftClient>> {
         let alive: Vec<usize> = (0..self.managers.len()).filter(|m| *m != dead).collect();
         let places = alive.iter().copied().cycle().take(alive.len() * each);
-        let made = places
-            .enumerate()
-            .map(|(number, member)| self.client(member, number));
-        futures::stream::iter(made)
-            .buffered(AT_ONCE)
-            .try_collect()
-            .await
+        let made = places.enumerate().map(|(number, member)| self.client(member, number));
+        futures::stream::iter(made).buffered(AT_ONCE).try_collect().await
     }
 
     async fn leader(&self) -> anyhow::Result<usize> {
@@ -233,11 +206,7 @@ impl Group for Weft {
     }
 
     fn wait_exited(&self, member: usize) -> anyhow::Result<()> {
-        block_in_place(|| {
-            self.manager(member)?
-                .kill_daemon()
-                .map_err(anyhow::Error::from)
-        })
+        block_in_place(|| self.manager(member)?.kill_daemon().map_err(anyhow::Error::from))
     }
 
     async fn restart(&self, member: usize) -> anyhow::Result<()> {

@@ -2,52 +2,30 @@
 //! communicate through Unix sockets.
 
 use crate::simulated::objects;
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use hyper_util::rt::TokioIo;
 use std::net::IpAddr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::UnixListener;
-use tokio::net::UnixStream;
+use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_stream::wrappers::UnixListenerStream;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Channel;
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 use weft_manager::acme::NoAuthorities;
-use weft_manager::ca::BootstrapParams;
-use weft_manager::ca::bootstrap;
+use weft_manager::ca::{BootstrapParams, bootstrap};
 use weft_manager::consensus::StoreMachine;
-use weft_manager::leader::ControlLoops;
-use weft_manager::leader::Liveness;
-use weft_manager::leader::LoopCounts;
-use weft_manager::leader::NoMachines;
+use weft_manager::leader::{ControlLoops, Liveness, LoopCounts, NoMachines};
 use weft_manager::store::Store;
-use weft_proto::ClusterId;
-use weft_proto::CommandId;
-use weft_proto::NodeId;
-use weft_proto::command::Change;
-use weft_proto::command::Command;
-use weft_proto::command::CommandResult;
+use weft_proto::command::{Change, Command, CommandResult};
 use weft_proto::convert::decode_result;
-use weft_proto::defaults;
-use weft_proto::object::Node;
-use weft_proto::object::NodeDescription;
-use weft_proto::object::Object;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
-use weft_proto::wire;
-use weft_raft::Dialer;
-use weft_raft::Member;
-use weft_raft::ProposeError;
-use weft_raft::RaftConfig;
-use weft_raft::RaftId;
-use weft_raft::RaftNode;
+use weft_proto::object::{Node, NodeDescription, Object};
+use weft_proto::time::{Clock, SystemClock};
+use weft_proto::{ClusterId, CommandId, NodeId, defaults, wire};
+use weft_raft::{Dialer, Member, ProposeError, RaftConfig, RaftId, RaftNode};
 
 /// Timeout for forming the cluster.
 const FOUNDING: Duration = Duration::from_secs(60);
@@ -118,10 +96,7 @@ impl Managers {
         })?;
         let cluster = founding.credentials.identity().cluster;
         let founder = founding.changes.iter().find_map(|change| match change {
-            Change::Put {
-                object: Object::Node(node),
-                ..
-            } => Some(node.clone()),
+            Change::Put { object: Object::Node(node), .. } => Some(node.clone()),
             Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
         });
         let founder = founder.context("a cluster begins with a node")?;
@@ -136,10 +111,7 @@ impl Managers {
         }
         managers.member(0)?.raft.bootstrap().await?;
         // The first manager's record is replaced at once by a drained one.
-        managers
-            .propose(founding.changes)
-            .await?
-            .context("the first entry")?;
+        managers.propose(founding.changes).await?.context("the first entry")?;
         let raft_ids = (1..=count).map(|n| (n, Some(u64::from(n))));
         let nodes = raft_ids.map(|(number, id)| objects::worker(&managers.founder, number, id));
         let put = |node: Node| Change::Put {
@@ -185,11 +157,7 @@ impl Managers {
             counts: LoopCounts::default(),
         };
         self.tasks.spawn(loops.run(self.stop.clone()));
-        self.members.push(One {
-            raft,
-            store,
-            liveness,
-        });
+        self.members.push(One { raft, store, liveness });
         Ok(())
     }
 
@@ -200,10 +168,7 @@ impl Managers {
             Some(leader.raft.status().borrow().voters.len())
         };
         while voting() != Some(count.into()) {
-            ensure!(
-                Instant::now() < deadline,
-                "the managers did not become one group"
-            );
+            ensure!(Instant::now() < deadline, "the managers did not become one group");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(())
@@ -257,9 +222,7 @@ impl Managers {
     }
 
     fn leader(&self) -> Option<&One> {
-        self.members
-            .iter()
-            .find(|member| member.raft.status().borrow().is_leader)
+        self.members.iter().find(|member| member.raft.status().borrow().is_leader)
     }
 
     fn member(&self, index: usize) -> anyhow::Result<&One> {

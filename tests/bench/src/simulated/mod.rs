@@ -8,7 +8,5 @@ mod progress;
 
 pub(crate) use managers::Managers;
 pub(crate) use nodes::Nodes;
-pub(crate) use objects::service;
-pub(crate) use objects::worker;
-pub(crate) use progress::Mark;
-pub(crate) use progress::Progress;
+pub(crate) use objects::{service, worker};
+pub(crate) use progress::{Mark, Progress};

@@ -1,27 +1,17 @@
 //! Simulates nodes that report their tasks as running immediately.
 
-use crate::simulated::Managers;
-use crate::simulated::Mark;
-use crate::simulated::Progress;
-use crate::simulated::worker;
+use crate::simulated::{Managers, Mark, Progress, worker};
 use anyhow::Context;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::timeout;
-use weft_manager::store::Store;
-use weft_manager::store::View;
-use weft_proto::TaskId;
+use tokio::time::{Instant, timeout};
+use weft_manager::store::{Store, View};
 use weft_proto::command::Change;
-use weft_proto::object::Object;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Task;
-use weft_proto::task_state::DesiredState;
-use weft_proto::task_state::TaskState;
-use weft_proto::time::Clock;
-use weft_proto::time::SystemClock;
-use weft_proto::wire;
+use weft_proto::object::{Object, ObjectKey, Task};
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::time::{Clock, SystemClock};
+use weft_proto::{TaskId, wire};
 
 /// Reports per proposal, the same as in a real manager's batches.
 const BATCH: usize = 256;
@@ -51,17 +41,13 @@ impl<'a> Nodes<'a> {
             let nodes = chunk.iter().map(|number| worker(founder, *number, None));
             let changes = nodes.map(|node| Ok(Change::create(node?)));
             let changes: Vec<Change> = changes.collect::<anyhow::Result<_>>()?;
-            managers
-                .propose(changes)
-                .await?
-                .context("simulated nodes")?;
+            managers.propose(changes).await?.context("simulated nodes")?;
         }
         let store = managers.store()?;
         let view = store.view();
-        let heard = view.nodes().map(|node| wire::Heard {
-            node_id: node.id.to_string(),
-            ..Default::default()
-        });
+        let heard = view
+            .nodes()
+            .map(|node| wire::Heard { node_id: node.id.to_string(), ..Default::default() });
         Ok(Nodes {
             managers,
             heard: heard.collect(),
@@ -163,11 +149,7 @@ impl<'a> Nodes<'a> {
 }
 
 fn task_of(change: &Change) -> Option<TaskId> {
-    let Change::Put {
-        object: Object::Task(task),
-        ..
-    } = change
-    else {
+    let Change::Put { object: Object::Task(task), .. } = change else {
         return None;
     };
     Some(task.id)

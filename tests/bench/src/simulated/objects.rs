@@ -4,11 +4,8 @@
 
 use anyhow::Context;
 use std::net::Ipv4Addr;
-use weft_proto::NodeId;
-use weft_proto::ServiceId;
-use weft_proto::object::Node;
-use weft_proto::object::Service;
-use weft_proto::wire;
+use weft_proto::object::{Node, Service};
+use weft_proto::{NodeId, ServiceId, wire};
 
 /// Address of a simulated machine, in the range reserved for benchmarks (RFC 2544). Nothing is ever
 /// sent to it.
@@ -24,10 +21,8 @@ pub(crate) fn worker(first: &Node, number: u16, raft_id: Option<u64>) -> anyhow:
     node.id = NodeId::from_entropy(u128::from(number)).to_string();
     node.number = number.into();
     node.data_addr = addr.to_string();
-    node.manager = raft_id.map(|raft_id| wire::ManagerStatus {
-        raft_id,
-        addr: format!("{addr}:2377"),
-    });
+    node.manager =
+        raft_id.map(|raft_id| wire::ManagerStatus { raft_id, addr: format!("{addr}:2377") });
     let description = node.description.get_or_insert_default();
     description.hostname = format!("sim-{number}");
     let spec = node.spec.get_or_insert_default();

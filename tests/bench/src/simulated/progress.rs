@@ -74,8 +74,7 @@ fn stage(task: &Task) -> Stage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::NodeId;
-    use weft_proto::wire;
+    use weft_proto::{NodeId, wire};
 
     fn task(n: u128, state: TaskState, on: Option<u128>) -> Task {
         let wire = wire::Task {
@@ -89,10 +88,7 @@ mod tests {
                 command: vec!["x".to_owned()],
                 ..Default::default()
             }),
-            status: Some(wire::TaskStatus {
-                state: u32::from(state as u16),
-                ..Default::default()
-            }),
+            status: Some(wire::TaskStatus { state: u32::from(state as u16), ..Default::default() }),
             desired_state: u32::from(weft_proto::task_state::DesiredState::Running as u16),
             ..Default::default()
         };

@@ -5,8 +5,7 @@ use std::time::Duration;
 use weft_chaos::load::LoadOptions;
 use weft_chaos::plan::Family;
 use weft_chaos::report::Report;
-use weft_chaos::run::Options;
-use weft_chaos::run::run;
+use weft_chaos::run::{Options, run};
 
 fn soak(name: &str, managers: usize, faults: u64, families: &[Family]) -> anyhow::Result<Report> {
     run(&Options {
@@ -17,12 +16,7 @@ fn soak(name: &str, managers: usize, faults: u64, families: &[Family]) -> anyhow
         // A busy machine injects fewer faults; a run without any fails below.
         limit: Some(Duration::from_secs(75)),
         families: families.to_vec(),
-        load: LoadOptions {
-            clients: 3,
-            keys: 8,
-            pause: 20,
-            reads: 40,
-        },
+        load: LoadOptions { clients: 3, keys: 8, pause: 20, reads: 40 },
         progress: None,
     })
 }

@@ -1,17 +1,10 @@
 //! Tests the linearizability checker with valid and invalid histories.
 
 use proptest::prelude::*;
-use weft_history::Action;
-use weft_history::ClientId;
-use weft_history::DEFAULT_BUDGET;
-use weft_history::History;
-use weft_history::OpId;
-use weft_history::Operation;
-use weft_history::Outcome;
-use weft_history::Problem;
-use weft_history::Recording;
-use weft_history::Value;
-use weft_history::linearizable;
+use weft_history::{
+    Action, ClientId, DEFAULT_BUDGET, History, OpId, Operation, Outcome, Problem, Recording, Value,
+    linearizable,
+};
 
 fn some(value: &str) -> Value {
     Some(value.to_owned())
@@ -77,22 +70,13 @@ fn operations_one_after_the_other_read_what_was_written() {
 
 #[test]
 fn a_stale_read_is_found() {
-    illegal(vec![
-        (1, 2, write("x")),
-        (3, 4, write("y")),
-        (5, 6, read("x")),
-    ]);
+    illegal(vec![(1, 2, write("x")), (3, 4, write("y")), (5, 6, read("x"))]);
     illegal(vec![(1, 2, write("x")), (3, 4, read_nothing())]);
 }
 
 #[test]
 fn a_lost_acknowledged_write_is_found() {
-    illegal(vec![
-        (1, 2, write("x")),
-        (3, 4, write("y")),
-        (5, 6, read("y")),
-        (7, 8, read("x")),
-    ]);
+    illegal(vec![(1, 2, write("x")), (3, 4, write("y")), (5, 6, read("y")), (7, 8, read("x"))]);
 }
 
 #[test]
@@ -105,16 +89,8 @@ fn two_reads_that_see_concurrent_writes_in_opposite_orders_are_found() {
 
 #[test]
 fn a_read_may_see_a_write_under_way_but_then_so_does_every_later_one() {
-    legal(vec![
-        (1, 9, write("x")),
-        (2, 3, read_nothing()),
-        (4, 5, read("x")),
-    ]);
-    illegal(vec![
-        (1, 9, write("x")),
-        (2, 3, read("x")),
-        (4, 5, read_nothing()),
-    ]);
+    legal(vec![(1, 9, write("x")), (2, 3, read_nothing()), (4, 5, read("x"))]);
+    illegal(vec![(1, 9, write("x")), (2, 3, read("x")), (4, 5, read_nothing())]);
 }
 
 #[test]
@@ -133,30 +109,18 @@ fn two_compare_and_sets_cannot_both_win() {
 
 #[test]
 fn a_mismatch_that_had_to_match_is_found() {
-    illegal(vec![
-        (1, 2, write("x")),
-        (3, 4, cas("x", "y", Outcome::Mismatch)),
-    ]);
+    illegal(vec![(1, 2, write("x")), (3, 4, cas("x", "y", Outcome::Mismatch))]);
 }
 
 #[test]
 fn an_unknown_write_may_happen_late_or_never() {
-    legal(vec![
-        (1, 2, lost("x")),
-        (3, 4, read_nothing()),
-        (5, 6, read("x")),
-    ]);
+    legal(vec![(1, 2, lost("x")), (3, 4, read_nothing()), (5, 6, read("x"))]);
     legal(vec![(1, 2, lost("x")), (3, 4, read_nothing())]);
 }
 
 #[test]
 fn an_unknown_write_happens_once() {
-    illegal(vec![
-        (1, 2, lost("x")),
-        (3, 4, read("x")),
-        (5, 6, write("y")),
-        (7, 8, read("x")),
-    ]);
+    illegal(vec![(1, 2, lost("x")), (3, 4, read("x")), (5, 6, write("y")), (7, 8, read("x"))]);
 }
 
 #[test]
@@ -173,9 +137,8 @@ fn a_refused_write_never_happens() {
 
 #[test]
 fn keys_are_judged_apart_and_the_bad_one_is_named() {
-    let mut operations: Vec<Operation> = history(vec![(1, 2, write("x")), (3, 4, read("x"))])
-        .operations()
-        .to_vec();
+    let mut operations: Vec<Operation> =
+        history(vec![(1, 2, write("x")), (3, 4, read("x"))]).operations().to_vec();
     let mut other = operations[1].clone();
     other.id = OpId(9);
     other.key = "b".to_owned();
@@ -220,9 +183,7 @@ fn ten_thousand_operations_of_eight_clients_are_judged_within_the_budget() {
 
 #[test]
 fn unknown_writes_that_nobody_saw_cost_nothing() {
-    let mut steps: Vec<_> = (0..500)
-        .map(|n| (n, n + 1, lost(&format!("u{n}"))))
-        .collect();
+    let mut steps: Vec<_> = (0..500).map(|n| (n, n + 1, lost(&format!("u{n}")))).collect();
     steps.extend((0..500).map(|n| (1000 + 2 * n, 1001 + 2 * n, write(&format!("w{n}")))));
     steps.push((3000, 3001, read("w499")));
     let summary = linearizable(&history(steps), DEFAULT_BUDGET).unwrap();
@@ -237,10 +198,7 @@ fn a_recording_is_read_back_as_it_was() {
         (4, 5, cas("x", "y", Outcome::Mismatch)),
         (4, 6, lost("z")),
     ]);
-    let recording = Recording {
-        history,
-        streams: Vec::new(),
-    };
+    let recording = Recording { history, streams: Vec::new() };
     let mut lines = Vec::new();
     recording.write(&mut lines).unwrap();
     assert_eq!(Recording::read(lines.as_slice()).unwrap(), recording);
@@ -255,12 +213,8 @@ fn a_recording_that_was_cut_off_has_unknown_operations() {
         {"at":2,"op":1,"client":1,"key":"a","invoke":"read"}
         {"at":3,"op":1,"return":{"read":null}}"#;
     let recording = Recording::read(lines.as_bytes()).unwrap();
-    let outcomes: Vec<&Outcome> = recording
-        .history
-        .operations()
-        .iter()
-        .map(|op| &op.outcome)
-        .collect();
+    let outcomes: Vec<&Outcome> =
+        recording.history.operations().iter().map(|op| &op.outcome).collect();
     assert_eq!(outcomes, [&Outcome::Unknown, &Outcome::Read(None)]);
     let stray = r#"{"at":3,"op":1,"return":"done"}"#;
     assert!(Recording::read(stray.as_bytes()).is_err());

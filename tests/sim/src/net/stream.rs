@@ -1,24 +1,15 @@
 //! Simulates a TCP connection.
 
-use crate::net::Net;
-use crate::net::SimAddr;
-use bytes::Buf;
-use bytes::Bytes;
+use crate::net::{Net, SimAddr};
+use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Context;
-use std::task::Poll;
-use std::task::Waker;
-use std::task::ready;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
-use tokio::io::ReadBuf;
-use tokio::time::Instant;
-use tokio::time::Sleep;
-use tokio::time::sleep_until;
+use std::task::{Context, Poll, Waker, ready};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::transport::server::Connected;
 
 /// Both directions of a connection.
@@ -92,11 +83,7 @@ pub(super) fn pair(
         places: [opener, acceptor],
         from: [Mutex::default(), Mutex::default()],
     });
-    let end = |end| SimStream {
-        line: Arc::clone(&line),
-        end,
-        sleep: None,
-    };
+    let end = |end| SimStream { line: Arc::clone(&line), end, sleep: None };
     (end(0), end(1), Arc::clone(&line))
 }
 

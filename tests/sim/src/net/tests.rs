@@ -1,11 +1,8 @@
-use crate::net::Net;
-use crate::net::SimAddr;
-use crate::net::SimStream;
+use crate::net::{Net, SimAddr, SimStream};
 use crate::rng::SimRng;
 use std::io::ErrorKind;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 const A: SimAddr = SimAddr(1);

@@ -1,10 +1,8 @@
 //! Tests that the simulation detects injected bugs; otherwise a successful run would prove nothing.
 
 use std::time::Duration;
-use weft_sim::InjectedBug;
-use weft_sim::Plan;
 use weft_sim::faults::Fault;
-use weft_sim::simulate;
+use weft_sim::{InjectedBug, Plan, simulate};
 
 /// Number of seeds within which each bug must be found.
 const WITHIN: u64 = 12;
@@ -13,12 +11,8 @@ const WITHIN: u64 = 12;
 #[track_caller]
 fn found(bug: InjectedBug, faults: &'static [Fault]) -> String {
     for seed in 1..=WITHIN {
-        let plan = Plan {
-            trouble: Duration::from_secs(8),
-            bug,
-            faults: Some(faults),
-            ..Plan::of(seed)
-        };
+        let plan =
+            Plan { trouble: Duration::from_secs(8), bug, faults: Some(faults), ..Plan::of(seed) };
         let report = simulate(plan).expect("a directory for snapshots");
         if let Some(violation) = report.violations.into_iter().next() {
             println!("seed {seed}: {violation}");
@@ -54,8 +48,5 @@ fn a_replica_that_applies_otherwise_than_others_is_found() {
 
 #[test]
 fn decisions_on_an_old_state_that_are_applied_are_found() {
-    found(
-        InjectedBug::IgnoresVersions,
-        &[Fault::Isolate, Fault::Transfer],
-    );
+    found(InjectedBug::IgnoresVersions, &[Fault::Isolate, Fault::Transfer]);
 }

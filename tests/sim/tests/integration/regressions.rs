@@ -1,10 +1,8 @@
 //! Regression tests for bugs that the simulation found.
 
 use std::time::Duration;
-use weft_sim::InjectedBug;
-use weft_sim::Plan;
 use weft_sim::faults::Fault;
-use weft_sim::simulate;
+use weft_sim::{InjectedBug, Plan, simulate};
 
 /// A leader without a quorum rejected each replication stream at once, and openraft, whose backoff
 /// applies only within a stream, retried at once: a busy loop, in which simulated time stood still.
@@ -33,11 +31,8 @@ fn a_leader_without_a_majority_does_not_spin() {
 fn leaders_are_replaced_while_all_disks_take_longer_than_a_vote_may() {
     const FAULTS: &[Fault] = &[Fault::KillLeader, Fault::KillAll];
     for seed in [3, 4] {
-        let plan = Plan {
-            faults: Some(FAULTS),
-            slowest_sync: Duration::from_secs(1),
-            ..Plan::of(seed)
-        };
+        let plan =
+            Plan { faults: Some(FAULTS), slowest_sync: Duration::from_secs(1), ..Plan::of(seed) };
         let report = simulate(plan).expect("a directory for snapshots");
         assert_eq!(report.violations, [""; 0]);
     }
@@ -48,10 +43,7 @@ fn leaders_are_replaced_while_all_disks_take_longer_than_a_vote_may() {
 fn what_a_failed_sync_did_not_write_is_not_counted_on() {
     const FAULTS: &[Fault] = &[Fault::FailingDisk, Fault::KillAll];
     for seed in [5, 6] {
-        let plan = Plan {
-            faults: Some(FAULTS),
-            ..Plan::of(seed)
-        };
+        let plan = Plan { faults: Some(FAULTS), ..Plan::of(seed) };
         let report = simulate(plan).expect("a directory for snapshots");
         assert_eq!(report.violations, [""; 0]);
         assert!(report.failed_disks > 0);

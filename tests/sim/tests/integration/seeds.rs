@@ -1,8 +1,6 @@
 //! Runs fixed seeds of the simulation, in parallel tests.
 
-use weft_sim::Plan;
-use weft_sim::Summary;
-use weft_sim::simulate;
+use weft_sim::{Plan, Summary, simulate};
 
 /// Seeds per test. Each takes two to three seconds of CPU time, because openraft's debug assertions
 /// are on; `make sim` runs thousands.

@@ -1,16 +1,11 @@
 //! Deploys the project's own stack files, with an image that stands in for all of theirs.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use weft_rig::contract;
-use weft_tests::Cluster;
-use weft_tests::Docker;
-use weft_tests::get_from;
-use weft_tests::weft_binary;
+use weft_tests::{Cluster, Docker, get_from, weft_binary};
 
 /// Answers on the ports of all images in the files, and ends when it is asked to.
 const SERVE: &str = "#!/bin/sh\ntrap exit TERM\nfor port in 80 81 2368 3306 5432 8000; do\n  httpd -p \
@@ -80,11 +75,7 @@ pub(crate) fn deploy_and_vanish(cluster: &Cluster, docker: &Docker) -> anyhow::R
     let path = |name: &str| folder.join(name).display().to_string();
 
     let checked = manager.weft(&["stack", "config", "--check", &folder.display().to_string()])?;
-    ensure!(
-        !checked.success(),
-        "a broken file passed: {}",
-        checked.said()
-    );
+    ensure!(!checked.success(), "a broken file passed: {}", checked.said());
     for (file, result) in [("shop.yml", "deployable"), ("broken.yml", "refused")] {
         let mut rows = checked.stdout.lines();
         let told = rows.any(|row| row.contains(&format!("/{file} ")) && row.contains(result));
@@ -98,15 +89,10 @@ pub(crate) fn deploy_and_vanish(cluster: &Cluster, docker: &Docker) -> anyhow::R
     manager.weft_ok_within(within, &["stack", "deploy", "-c", &blog, "blog"])?;
     for port in [8085, 80] {
         let url = format!("http://{}:{port}/health", manager.addr());
-        cluster.wait("an answer of the stack", || {
-            get_from(&cluster.client, &url).ok()
-        })?;
+        cluster.wait("an answer of the stack", || get_from(&cluster.client, &url).ok())?;
     }
     let local = format!("http://{}:8086/health", manager.addr());
-    ensure!(
-        get_from(&cluster.client, &local).is_err(),
-        "a port of 127.0.0.1 answers everybody"
-    );
+    ensure!(get_from(&cluster.client, &local).is_err(), "a port of 127.0.0.1 answers everybody");
 
     // What would change is told down to the key, and nothing else.
     let dry = manager.weft_ok(&[&own[..], &["--dry-run", "own"]].concat())?;
@@ -124,9 +110,7 @@ pub(crate) fn deploy_and_vanish(cluster: &Cluster, docker: &Docker) -> anyhow::R
         let left = manager.weft_json(&[kind, "ls", "--format", "json"])?;
         for row in contract::rows(&left) {
             let name = row["name"].as_str().context("a name")?;
-            let own = ["own_", "blog_", "carol_"]
-                .iter()
-                .any(|stack| name.starts_with(stack));
+            let own = ["own_", "blog_", "carol_"].iter().any(|stack| name.starts_with(stack));
             ensure!(!own, "{kind} {name} is left");
         }
     }
@@ -137,10 +121,7 @@ pub(crate) fn deploy_and_vanish(cluster: &Cluster, docker: &Docker) -> anyhow::R
 
 fn somebody_limited_deploys_her_stack(cluster: &Cluster) -> anyhow::Result<()> {
     let desk = tempfile::tempdir()?;
-    let (bundle, file) = (
-        desk.path().join("carol.weft"),
-        desk.path().join("compose.yml"),
-    );
+    let (bundle, file) = (desk.path().join("carol.weft"), desk.path().join("compose.yml"));
     fs::write(&file, OF_CAROL)?;
     let (bundle, file) = (bundle.display().to_string(), file.display().to_string());
     cluster.founder().weft_ok(&[
@@ -158,20 +139,9 @@ fn somebody_limited_deploys_her_stack(cluster: &Cluster) -> anyhow::Result<()> {
         Ok(output.stdout)
     };
     weft(&["context", "import", &bundle, "--name", "carol"])?;
-    weft(&[
-        "--context",
-        "carol",
-        "stack",
-        "deploy",
-        "-c",
-        &file,
-        "carol",
-    ])?;
+    weft(&["--context", "carol", "stack", "deploy", "-c", &file, "carol"])?;
     let secrets = weft(&["--context", "carol", "secret", "ls"])?;
-    ensure!(
-        secrets.contains("carol_pw") && !secrets.contains("own_"),
-        "{secrets}"
-    );
+    ensure!(secrets.contains("carol_pw") && !secrets.contains("own_"), "{secrets}");
     weft(&["--context", "carol", "stack", "rm", "carol"])?;
     Ok(())
 }

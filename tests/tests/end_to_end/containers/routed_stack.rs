@@ -1,15 +1,9 @@
 //! Deploys a stack whose labels give its containers a host name, with an image that stands in for theirs.
 
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
 use std::path::Path;
-use weft_tests::Cluster;
-use weft_tests::DebianImage;
-use weft_tests::Docker;
-use weft_tests::WEBSOCKET_SERVER;
-use weft_tests::WebSocket;
-use weft_tests::http_request;
+use weft_tests::{Cluster, DebianImage, Docker, WEBSOCKET_SERVER, WebSocket, http_request};
 
 const PYTHON: &str = "/usr/bin/python3";
 /// The first process of a container ignores signals that it has no handler for.

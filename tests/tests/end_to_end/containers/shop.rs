@@ -1,22 +1,12 @@
 //! A database, a cache, an application and a web server from images, and what happens to their machines.
 
-use super::restart_daemon;
-use super::start_daemon;
-use anyhow::Context;
-use anyhow::ensure;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::process::Child;
-use std::process::Stdio;
+use super::{restart_daemon, start_daemon};
+use anyhow::{Context, ensure};
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Stdio};
 use std::thread;
-use weft_rig::Host;
-use weft_rig::Output;
-use weft_tests::Cluster;
-use weft_tests::DebianImage;
-use weft_tests::Desk;
-use weft_tests::Docker;
-use weft_tests::get_from;
-use weft_tests::postgres_dirs;
+use weft_rig::{Host, Output};
+use weft_tests::{Cluster, DebianImage, Desk, Docker, get_from, postgres_dirs};
 
 /// Begins as the well-known image of PostgreSQL does: as root, so that any volume will do.
 const DATABASE: &str = r#"#!/bin/sh
@@ -67,11 +57,7 @@ fn import(docker: &Docker) -> anyhow::Result<()> {
     let database = DebianImage {
         programs: &[sh, busybox, "/usr/bin/setpriv", &server, &initdb, &psql],
         dirs: &[&libs, &shared, "/usr/share/zoneinfo"],
-        files: &[
-            ("start", DATABASE),
-            ("etc/passwd", USERS),
-            ("tmp/.keep", ""),
-        ],
+        files: &[("start", DATABASE), ("etc/passwd", USERS), ("tmp/.keep", "")],
         changes: &[
             &path,
             "VOLUME /data",
@@ -89,10 +75,7 @@ fn import(docker: &Docker) -> anyhow::Result<()> {
         programs: &[sh, busybox, "/usr/bin/redis-cli", &psql],
         dirs: &[],
         files: &[("www/cgi-bin/page", APPLICATION)],
-        changes: &[
-            &path,
-            "CMD [\"busybox\", \"httpd\", \"-f\", \"-p\", \"80\", \"-h\", \"/www\"]",
-        ],
+        changes: &[&path, "CMD [\"busybox\", \"httpd\", \"-f\", \"-p\", \"80\", \"-h\", \"/www\"]"],
     };
     let web = DebianImage {
         programs: &["/usr/sbin/nginx"],
@@ -103,17 +86,11 @@ fn import(docker: &Docker) -> anyhow::Result<()> {
             ("etc/group", "root:x:0:\n"),
             ("tmp/.keep", ""),
         ],
-        changes: &[
-            ENV,
-            "CMD [\"nginx\", \"-e\", \"stderr\", \"-c\", \"/web.conf\"]",
-        ],
+        changes: &[ENV, "CMD [\"nginx\", \"-e\", \"stderr\", \"-c\", \"/web.conf\"]"],
     };
-    for (name, image) in [
-        ("db:1", database),
-        ("cache:1", cache),
-        ("app:1", application),
-        ("web:1", web),
-    ] {
+    for (name, image) in
+        [("db:1", database), ("cache:1", cache), ("app:1", application), ("web:1", web)]
+    {
         docker.import_debian(name, &image)?;
     }
     Ok(())
@@ -191,16 +168,11 @@ impl Shop {
 
     /// Waits until `service ps` says why the database waits.
     fn database_waits(&self, why: &str) -> anyhow::Result<()> {
-        self.cluster.wait(
-            &format!("the database to wait for a node that is {why}"),
-            || {
-                let tasks = self
-                    .cluster
-                    .ask(&["service", "ps", "db", "--format", "json"]);
-                let words = format!("which has volume notes and is {why}");
-                tasks.ok()?.to_string().contains(&words).then_some(())
-            },
-        )
+        self.cluster.wait(&format!("the database to wait for a node that is {why}"), || {
+            let tasks = self.cluster.ask(&["service", "ps", "db", "--format", "json"]);
+            let words = format!("which has volume notes and is {why}");
+            tasks.ok()?.to_string().contains(&words).then_some(())
+        })
     }
 }
 
@@ -208,15 +180,7 @@ impl Shop {
 fn people_reach_the_database(shop: &Shop) -> anyhow::Result<()> {
     let desk = Desk::new(&shop.cluster.client)?;
     desk.hire(&shop.cluster, "ada", &["--role", "operator"])?;
-    let ask = [
-        "psql",
-        "-h",
-        "127.0.0.1",
-        "-U",
-        "postgres",
-        "-Atc",
-        "select note from notes",
-    ];
+    let ask = ["psql", "-h", "127.0.0.1", "-U", "postgres", "-Atc", "select note from notes"];
     let exec = [&["exec", "db", "--"], &ask[..]].concat();
     assert_eq!(desk.ok(&exec)?, "kept\n");
 
@@ -240,9 +204,7 @@ fn ask_through(forward: &mut Child, desk: &Desk, words: &[&str]) -> anyhow::Resu
     let port = local.and_then(|local| Some(local.rsplit_once(':')?.1));
     let port = port.with_context(|| format!("no port in {line:?}"))?;
     let psql = postgres_dirs()?.0.join("bin/psql").display().to_string();
-    Ok(desk
-        .host
-        .sh(&[&[psql.as_str(), "-p", port], words].concat())?)
+    Ok(desk.host.sh(&[&[psql.as_str(), "-p", port], words].concat())?)
 }
 
 /// Opens the shop, and lets everything happen to it that happens to machines.
@@ -302,9 +264,7 @@ pub(crate) fn survives_what_happens_to_machines() -> anyhow::Result<()> {
     home.kill_all()?;
     shop.engines[at].kill()?;
     shop.database_waits("down")?;
-    shop.cluster.wait("the page without the database", || {
-        shop.page(&founder, "").ok()
-    })?;
+    shop.cluster.wait("the page without the database", || shop.page(&founder, "").ok())?;
     home.heal()?;
     shop.engines[at].start_again(&shop.cluster.rig)?;
     start_daemon(&shop.cluster, &home, &shop.engines[at])?;

@@ -12,10 +12,7 @@ pub(super) fn a_playbook_changes_only_what_differs(client: &Client<'_>) -> anyho
     let dir = cluster.rig.layout().host_dir("n1");
     let file = dir.join("playbook.yml").display().to_string();
     fs::write(&file, PLAYBOOK)?;
-    let ansible = Client {
-        cluster,
-        program: "/usr/bin/ansible-playbook",
-    };
+    let ansible = Client { cluster, program: "/usr/bin/ansible-playbook" };
     let play = |words: &[&str], changed: &str| {
         let played = ansible.run(&[words, &[&file]].concat())?;
         ensure!(

@@ -8,15 +8,9 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::Backend;
-use super::Change;
-use super::Scheduler;
-use super::Service;
-use super::ServiceKey;
-use super::Timeouts;
+use super::{Backend, Change, Scheduler, Service, ServiceKey, Timeouts};
 use crate::netlink::Family;
-use crate::nft::wire::Attributes;
-use crate::nft::wire::Wire;
+use crate::nft::wire::{Attributes, Wire};
 
 /// Commands.
 pub(super) mod command {
@@ -98,12 +92,9 @@ pub(super) fn write(change: &Change, wire: &mut Wire) {
             wire.nest(SERVICE, |wire| write_key(key, wire));
             wire.nest(BACKEND, |wire| {
                 write_address(to, wire);
-                for (kind, value) in [
-                    (METHOD, MASQUERADE),
-                    (WEIGHT, weight),
-                    (UPPER, 0),
-                    (LOWER, 0),
-                ] {
+                for (kind, value) in
+                    [(METHOD, MASQUERADE), (WEIGHT, weight), (UPPER, 0), (LOWER, 0)]
+                {
                     wire.bytes(kind, &value.to_ne_bytes());
                 }
             });
@@ -172,10 +163,7 @@ pub(super) fn read_service(message: Attributes<'_>) -> Option<Service> {
     };
     let mark = number(service, MARK)?;
     let name = service.text(SCHEDULER)?;
-    Some(Service {
-        key: ServiceKey { family, mark },
-        scheduler: Scheduler::named(&name),
-    })
+    Some(Service { key: ServiceKey { family, mark }, scheduler: Scheduler::named(&name) })
 }
 
 /// Reads a backend from a listing of a service of this family.
@@ -190,9 +178,7 @@ pub(super) fn read_backend(message: Attributes<'_>, family: Family) -> Option<Ba
     Some(Backend {
         addr,
         weight: number(backend, WEIGHT)?,
-        connections: counts
-            .iter()
-            .fold(0, |sum: u32, count| sum.saturating_add(*count)),
+        connections: counts.iter().fold(0, |sum: u32, count| sum.saturating_add(*count)),
     })
 }
 
@@ -217,9 +203,7 @@ fn short(attributes: Attributes<'_>, kind: u16) -> Option<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nft::wire::Header;
-    use crate::nft::wire::REQUEST;
-    use crate::nft::wire::messages;
+    use crate::nft::wire::{Header, REQUEST, messages};
 
     fn key(family: Family) -> ServiceKey {
         ServiceKey { family, mark: 7 }
@@ -227,13 +211,8 @@ mod tests {
 
     fn written(change: &Change) -> Vec<u8> {
         let mut wire = Wire::default();
-        let header = Header {
-            kind: 27,
-            flags: REQUEST,
-            seq: 1,
-            family: command_of(change),
-            resource: 0,
-        };
+        let header =
+            Header { kind: 27, flags: REQUEST, seq: 1, family: command_of(change), resource: 0 };
         wire.message(header, |wire| write(change, wire));
         wire.finish().unwrap()
     }
@@ -246,20 +225,13 @@ mod tests {
             let message = messages(&bytes).next().unwrap();
             let (command, attributes) = message.object().unwrap();
             assert_eq!(command, command::NEW_SERVICE);
-            let expected = Service {
-                key: key(family),
-                scheduler: Some(Scheduler::SourceHash),
-            };
+            let expected = Service { key: key(family), scheduler: Some(Scheduler::SourceHash) };
             assert_eq!(read_service(attributes), Some(expected));
 
             let bytes = written(&Change::SetBackend(key(family), to, 3));
             let message = messages(&bytes).next().unwrap();
             let (_, attributes) = message.object().unwrap();
-            let expected = Backend {
-                addr: to,
-                weight: 3,
-                connections: 0,
-            };
+            let expected = Backend { addr: to, weight: 3, connections: 0 };
             assert_eq!(read_backend(attributes, family), Some(expected));
         }
         let timeouts = Timeouts {

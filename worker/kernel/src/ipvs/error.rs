@@ -4,16 +4,12 @@ use std::io;
 
 use nix::errno::Errno;
 
-use super::Change;
-use super::ServiceKey;
+use super::{Change, ServiceKey};
 use crate::netns::NetnsError;
 
 /// Error of IPVS: one variant per operation.
 #[derive(Debug, thiserror::Error)]
-#[allow(
-    missing_docs,
-    reason = "the message of each variant says what it is and names its fields"
-)]
+#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
 pub enum IpvsError {
     #[error("cannot enter the namespace whose balancer is asked for")]
     Namespace(#[source] NetnsError),

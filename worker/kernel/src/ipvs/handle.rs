@@ -6,19 +6,11 @@ use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_GENERIC;
 use nix::errno::Errno;
 
-use super::Backend;
-use super::Change;
-use super::IpvsError;
-use super::Service;
-use super::ServiceKey;
-use super::Timeouts;
-use super::codec;
 use super::codec::command;
+use super::{Backend, Change, IpvsError, Service, ServiceKey, Timeouts, codec};
 use crate::netns::Netns;
 use crate::nft::wire;
-use crate::nft::wire::Attributes;
-use crate::nft::wire::Header;
-use crate::nft::wire::Wire;
+use crate::nft::wire::{Attributes, Header, Wire};
 
 /// Generic netlink's control family (`GENL_ID_CTRL`), and its request for the number of another
 /// family.
@@ -37,9 +29,7 @@ pub struct Ipvs {
 
 impl std::fmt::Debug for Ipvs {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Ipvs")
-            .field("kind", &self.kind)
-            .finish_non_exhaustive()
+        f.debug_struct("Ipvs").field("kind", &self.kind).finish_non_exhaustive()
     }
 }
 
@@ -55,11 +45,7 @@ impl Ipvs {
             Ok(socket)
         };
         let socket = netns.run_in(open).map_err(IpvsError::Namespace)?;
-        let mut ipvs = Self {
-            socket: socket.map_err(IpvsError::Open)?,
-            kind: CONTROL,
-            seq: 0,
-        };
+        let mut ipvs = Self { socket: socket.map_err(IpvsError::Open)?, kind: CONTROL, seq: 0 };
         let mut number = None;
         ipvs.talk(
             (GET_FAMILY, 0),
@@ -80,10 +66,7 @@ impl Ipvs {
         let mut found = Vec::new();
         let each = |answer: Attributes<'_>| found.extend(codec::read_service(answer));
         self.talk((command::GET_SERVICE, wire::DUMP), |_| {}, each)?
-            .map_err(|source| IpvsError::List {
-                what: "services".to_owned(),
-                source,
-            })?;
+            .map_err(|source| IpvsError::List { what: "services".to_owned(), source })?;
         Ok(found)
     }
 
@@ -113,10 +96,7 @@ impl Ipvs {
             |_| {},
             |answer| found = codec::read_timeouts(answer).or(found),
         )?
-        .map_err(|source| IpvsError::List {
-            what: "timeouts".to_owned(),
-            source,
-        })?;
+        .map_err(|source| IpvsError::List { what: "timeouts".to_owned(), source })?;
         found.ok_or(IpvsError::Shape("a configuration without timeouts"))
     }
 
@@ -125,15 +105,8 @@ impl Ipvs {
     /// # Errors
     /// [`IpvsError::Refused`] names it.
     pub fn apply(&mut self, change: &Change) -> Result<(), IpvsError> {
-        self.talk(
-            (codec::command_of(change), 0),
-            |wire| codec::write(change, wire),
-            |_| {},
-        )?
-        .map_err(|source| IpvsError::Refused {
-            change: *change,
-            source,
-        })
+        self.talk((codec::command_of(change), 0), |wire| codec::write(change, wire), |_| {})?
+            .map_err(|source| IpvsError::Refused { change: *change, source })
     }
 
     /// Sends one request and passes its answers to `each`, up to the last one. The outer error
@@ -154,9 +127,7 @@ impl Ipvs {
             resource: 0,
         };
         request.message(header, body);
-        let request = request
-            .finish()
-            .map_err(|why| IpvsError::Talk(io::Error::other(why)))?;
+        let request = request.finish().map_err(|why| IpvsError::Talk(io::Error::other(why)))?;
         self.socket.send(&request, 0).map_err(IpvsError::Talk)?;
         loop {
             let (answer, _) = self.socket.recv_from_full().map_err(IpvsError::Talk)?;

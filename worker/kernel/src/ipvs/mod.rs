@@ -38,12 +38,8 @@ pub enum Scheduler {
 }
 
 impl Scheduler {
-    const ALL: [Self; 4] = [
-        Self::RoundRobin,
-        Self::WeightedRoundRobin,
-        Self::LeastConnections,
-        Self::SourceHash,
-    ];
+    const ALL: [Self; 4] =
+        [Self::RoundRobin, Self::WeightedRoundRobin, Self::LeastConnections, Self::SourceHash];
 
     /// Returns the kernel's name of the scheduler.
     #[must_use]

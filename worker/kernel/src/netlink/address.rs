@@ -5,17 +5,9 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use nix::errno::Errno;
 use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::packet_route::address::AddressAttribute;
-use rtnetlink::packet_route::address::AddressFlags;
-use rtnetlink::packet_route::address::AddressMessage;
+use rtnetlink::packet_route::address::{AddressAttribute, AddressFlags, AddressMessage};
 
-use super::Device;
-use super::Link;
-use super::LinkIndex;
-use super::Netlink;
-use super::NetlinkError;
-use super::Operation;
-use super::ignore_errnos;
+use super::{Device, Link, LinkIndex, Netlink, NetlinkError, Operation, ignore_errnos};
 
 /// Options of an address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -85,22 +77,13 @@ impl Device {
             address.prefix_len(),
         );
         let mut flags = AddressFlags::empty();
-        flags.set(
-            AddressFlags::Nodad,
-            options.nodad && address.addr().is_ipv6(),
-        );
+        flags.set(AddressFlags::Nodad, options.nodad && address.addr().is_ipv6());
         flags.set(AddressFlags::Noprefixroute, options.no_prefix_route);
         if !flags.is_empty() {
-            request
-                .message_mut()
-                .attributes
-                .push(AddressAttribute::Flags(flags));
+            request.message_mut().attributes.push(AddressAttribute::Flags(flags));
         }
         let answer = request.replace().execute().await;
-        let operation = || Operation::AddAddress {
-            link: self.name().clone(),
-            address,
-        };
+        let operation = || Operation::AddAddress { link: self.name().clone(), address };
         self.netlink().with_operation(operation, answer)
     }
 
@@ -114,10 +97,7 @@ impl Device {
         let message = std::mem::take(request.message_mut());
         let answer = handle.del(message).execute().await;
         let answer = ignore_errnos(answer, &[Errno::EADDRNOTAVAIL, Errno::ENODEV]);
-        let operation = || Operation::DeleteAddress {
-            link: self.name().clone(),
-            address,
-        };
+        let operation = || Operation::DeleteAddress { link: self.name().clone(), address };
         self.netlink().with_operation(operation, answer)
     }
 
@@ -127,10 +107,7 @@ impl Device {
     /// When the kernel refuses.
     pub async fn addresses(&self) -> Result<Vec<Address>, NetlinkError> {
         let all = self.netlink().addresses().await?;
-        Ok(all
-            .into_iter()
-            .filter(|address| address.link == self.index())
-            .collect())
+        Ok(all.into_iter().filter(|address| address.link == self.index()).collect())
     }
 }
 

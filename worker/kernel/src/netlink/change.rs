@@ -1,28 +1,16 @@
 //! Changes existing links.
 
-use std::os::fd::AsFd;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 
 use nix::libc::ENODEV;
-use rtnetlink::LinkMessageBuilder;
-use rtnetlink::LinkUnspec;
 use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::packet_route::link::AfSpecInet6;
-use rtnetlink::packet_route::link::AfSpecUnspec;
-use rtnetlink::packet_route::link::In6AddrGenMode;
-use rtnetlink::packet_route::link::LinkAttribute;
-use rtnetlink::packet_route::link::LinkMessage;
+use rtnetlink::packet_route::link::{
+    AfSpecInet6, AfSpecUnspec, In6AddrGenMode, LinkAttribute, LinkMessage,
+};
+use rtnetlink::{LinkMessageBuilder, LinkUnspec};
 use tokio::task::spawn_blocking;
 
-use super::Alias;
-use super::Cause;
-use super::IfName;
-use super::Link;
-use super::LinkIndex;
-use super::Mac;
-use super::Netlink;
-use super::NetlinkError;
-use super::Operation;
+use super::{Alias, Cause, IfName, Link, LinkIndex, Mac, Netlink, NetlinkError, Operation};
 use crate::route_request;
 
 /// Handle for changing a link. The link's index was looked up once: get a new handle if the link is
@@ -36,11 +24,7 @@ pub struct Device {
 
 impl Device {
     pub(super) fn new(netlink: &Netlink, name: IfName, index: LinkIndex) -> Self {
-        Self {
-            netlink: netlink.clone(),
-            name,
-            index,
-        }
+        Self { netlink: netlink.clone(), name, index }
     }
 
     /// Returns the link's name.
@@ -68,9 +52,7 @@ impl Device {
     pub async fn observe(&self) -> Result<Link, NetlinkError> {
         let link = self.netlink.link_by_index(self.index).await?;
         link.ok_or_else(|| {
-            let operation = Operation::ReadLink {
-                link: self.name.clone(),
-            };
+            let operation = Operation::ReadLink { link: self.name.clone() };
             self.netlink.failed(operation, Cause::NoSuchLink)
         })
     }
@@ -80,13 +62,7 @@ impl Device {
     /// # Errors
     /// When the link is gone, or cannot start (as a VXLAN device whose port is taken).
     pub async fn set_up(&self) -> Result<(), NetlinkError> {
-        self.change(
-            || Operation::SetUp {
-                link: self.name.clone(),
-            },
-            LinkMessageBuilder::up,
-        )
-        .await
+        self.change(|| Operation::SetUp { link: self.name.clone() }, LinkMessageBuilder::up).await
     }
 
     /// Sets the link down.
@@ -94,13 +70,8 @@ impl Device {
     /// # Errors
     /// When the link is gone.
     pub async fn set_down(&self) -> Result<(), NetlinkError> {
-        self.change(
-            || Operation::SetDown {
-                link: self.name.clone(),
-            },
-            LinkMessageBuilder::down,
-        )
-        .await
+        self.change(|| Operation::SetDown { link: self.name.clone() }, LinkMessageBuilder::down)
+            .await
     }
 
     /// Sets the MTU in bytes.
@@ -108,14 +79,8 @@ impl Device {
     /// # Errors
     /// When the link is gone or cannot carry that.
     pub async fn set_mtu(&self, mtu: u32) -> Result<(), NetlinkError> {
-        self.change(
-            || Operation::SetMtu {
-                link: self.name.clone(),
-                mtu,
-            },
-            |link| link.mtu(mtu),
-        )
-        .await
+        self.change(|| Operation::SetMtu { link: self.name.clone(), mtu }, |link| link.mtu(mtu))
+            .await
     }
 
     /// Sets the Ethernet address.
@@ -124,10 +89,7 @@ impl Device {
     /// When the link is gone or refuses the address.
     pub async fn set_mac(&self, mac: Mac) -> Result<(), NetlinkError> {
         self.change(
-            || Operation::SetMac {
-                link: self.name.clone(),
-                mac,
-            },
+            || Operation::SetMac { link: self.name.clone(), mac },
             |link| link.address(mac.0.to_vec()),
         )
         .await
@@ -139,9 +101,7 @@ impl Device {
     /// When the link is gone.
     pub async fn mark_owned(&self, alias: &Alias) -> Result<(), NetlinkError> {
         self.change(
-            || Operation::MarkOwned {
-                link: self.name.clone(),
-            },
+            || Operation::MarkOwned { link: self.name.clone() },
             |link| link.alias(alias.as_str()),
         )
         .await
@@ -154,9 +114,7 @@ impl Device {
     /// When the link is gone or has no IPv6, as in a kernel without it, and below 1280 bytes.
     pub async fn disable_address_generation(&self) -> Result<(), NetlinkError> {
         self.change(
-            || Operation::DisableAddressGeneration {
-                link: self.name.clone(),
-            },
+            || Operation::DisableAddressGeneration { link: self.name.clone() },
             |link| link.append_extra_attribute(no_generated_addresses()),
         )
         .await
@@ -168,10 +126,7 @@ impl Device {
     /// When either is gone, or `bridge` takes no ports.
     pub async fn set_master(&self, bridge: &Device) -> Result<(), NetlinkError> {
         self.change(
-            || Operation::SetMaster {
-                link: self.name.clone(),
-                master: bridge.name.clone(),
-            },
+            || Operation::SetMaster { link: self.name.clone(), master: bridge.name.clone() },
             |link| link.controller(bridge.index.0),
         )
         .await
@@ -183,9 +138,7 @@ impl Device {
     /// When the link is gone.
     pub async fn clear_master(&self) -> Result<(), NetlinkError> {
         self.change(
-            || Operation::ClearMaster {
-                link: self.name.clone(),
-            },
+            || Operation::ClearMaster { link: self.name.clone() },
             LinkMessageBuilder::nocontroller,
         )
         .await
@@ -198,10 +151,7 @@ impl Device {
     /// When the link is gone, up on an old kernel, or the name is taken.
     pub async fn rename(&self, to: IfName) -> Result<Device, NetlinkError> {
         self.change(
-            || Operation::Rename {
-                link: self.name.clone(),
-                to: to.clone(),
-            },
+            || Operation::Rename { link: self.name.clone(), to: to.clone() },
             |link| link.name(to.as_str()),
         )
         .await?;
@@ -215,10 +165,7 @@ impl Device {
     /// When the link is gone, cannot move, or its name is taken there.
     pub async fn move_to(&self, to: &Netlink) -> Result<Device, NetlinkError> {
         self.change(
-            || Operation::Move {
-                link: self.name.clone(),
-                to: to.netns().location().clone(),
-            },
+            || Operation::Move { link: self.name.clone(), to: to.netns().location().clone() },
             |link| link.setns_by_fd(to.netns().as_fd().as_raw_fd()),
         )
         .await?;
@@ -244,12 +191,7 @@ impl Device {
             // The runtime ends.
             Err(_) => Err(Cause::Closed),
         };
-        self.netlink.with_operation(
-            || Operation::DeleteLink {
-                link: self.name.clone(),
-            },
-            answer,
-        )
+        self.netlink.with_operation(|| Operation::DeleteLink { link: self.name.clone() }, answer)
     }
 
     async fn change(

@@ -3,32 +3,15 @@
 //! address.
 
 use std::net::IpAddr;
-use std::os::fd::AsFd;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 
-use rtnetlink::LinkBridge;
-use rtnetlink::LinkMessageBuilder;
-use rtnetlink::LinkUnspec;
-use rtnetlink::LinkVeth;
-use rtnetlink::LinkVxlan;
-use rtnetlink::LinkWireguard;
-use rtnetlink::packet_route::link::InfoData;
-use rtnetlink::packet_route::link::InfoVeth;
-use rtnetlink::packet_route::link::LinkMessage;
+use rtnetlink::packet_route::link::{InfoData, InfoVeth, LinkMessage};
+use rtnetlink::{LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth, LinkVxlan, LinkWireguard};
 
-use super::Alias;
-use super::Cause;
-use super::Device;
-use super::Family;
-use super::IfName;
-use super::Link;
-use super::LinkKind;
-use super::Mac;
-use super::Netlink;
-use super::NetlinkError;
-use super::Operation;
-use super::Vni;
-use super::VxlanState;
+use super::{
+    Alias, Cause, Device, Family, IfName, Link, LinkKind, Mac, Netlink, NetlinkError, Operation,
+    Vni, VxlanState,
+};
 
 /// Hop limit of outer packets: they cross routers between nodes; Linux's own default for packets.
 const VXLAN_TTL: u8 = 64;
@@ -93,17 +76,10 @@ impl Netlink {
     /// # Errors
     /// A conflict when another kind of link has the name; otherwise what the kernel refused.
     pub async fn ensure_bridge(&self, spec: &BridgeSpec) -> Result<Device, NetlinkError> {
-        let operation = || Operation::CreateBridge {
-            link: spec.name.clone(),
-        };
+        let operation = || Operation::CreateBridge { link: spec.name.clone() };
         let found = match self.link(&spec.name).await? {
             Some(link) => {
-                let same = matches!(
-                    link.kind,
-                    LinkKind::Bridge {
-                        mcast_snooping: false
-                    }
-                );
+                let same = matches!(link.kind, LinkKind::Bridge { mcast_snooping: false });
                 self.with_operation(operation, fits(same, &link))?;
                 link
             }
@@ -131,10 +107,7 @@ impl Netlink {
         spec: &VxlanSpec,
         into: &Netlink,
     ) -> Result<Device, NetlinkError> {
-        let operation = || Operation::CreateVxlan {
-            link: spec.name.clone(),
-            vni: spec.vni,
-        };
+        let operation = || Operation::CreateVxlan { link: spec.name.clone(), vni: spec.vni };
         let found = match into.link(&spec.name).await? {
             Some(link) => {
                 let wanted = VxlanState {
@@ -151,8 +124,7 @@ impl Netlink {
                 into.device(&spec.name).await?.observe().await?
             }
         };
-        into.sync_link(&found, &spec.alias, spec.mtu, spec.mac)
-            .await
+        into.sync_link(&found, &spec.alias, spec.mtu, spec.mac).await
     }
 
     /// Creates or adopts a WireGuard device inside the namespace of `into`. The UDP socket of its
@@ -209,37 +181,22 @@ impl Netlink {
         there: &Netlink,
         peer: &VethEnd,
     ) -> Result<(Device, Device), NetlinkError> {
-        let operation = || Operation::CreateVeth {
-            link: here.name.clone(),
-            peer: peer.name.clone(),
-        };
+        let operation =
+            || Operation::CreateVeth { link: here.name.clone(), peer: peer.name.clone() };
         if self.link(&here.name).await?.is_none() && there.link(&peer.name).await?.is_none() {
-            self.make(operation, veth_message(here, there, peer))
-                .await?;
+            self.make(operation, veth_message(here, there, peer)).await?;
         }
         let (Some(mine), Some(other)) =
             (self.link(&here.name).await?, there.link(&peer.name).await?)
         else {
             let found = "the end of another pair, or no end at all".to_owned();
-            return Err(self.failed(
-                operation(),
-                Cause::Differs {
-                    what: "peer",
-                    found,
-                },
-            ));
+            return Err(self.failed(operation(), Cause::Differs { what: "peer", found }));
         };
         let linked = mine.peer == Some(other.index) && other.peer == Some(mine.index);
-        self.with_operation(
-            operation,
-            fits(linked && mine.kind == LinkKind::Veth, &mine),
-        )?;
+        self.with_operation(operation, fits(linked && mine.kind == LinkKind::Veth, &mine))?;
         Ok((
-            self.sync_link(&mine, &here.alias, here.mtu, here.mac)
-                .await?,
-            there
-                .sync_link(&other, &peer.alias, peer.mtu, peer.mac)
-                .await?,
+            self.sync_link(&mine, &here.alias, here.mtu, here.mac).await?,
+            there.sync_link(&other, &peer.alias, peer.mtu, peer.mac).await?,
         ))
     }
 
@@ -282,10 +239,7 @@ fn fits(same: bool, link: &Link) -> Result<(), Cause> {
     if same {
         return Ok(());
     }
-    Err(Cause::Differs {
-        what: "kind or options",
-        found: link.kind.to_string(),
-    })
+    Err(Cause::Differs { what: "kind or options", found: link.kind.to_string() })
 }
 
 /// Names the target namespace at creation instead of moving the device afterwards: it never appears

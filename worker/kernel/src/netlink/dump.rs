@@ -3,18 +3,14 @@
 
 use std::io;
 
-use futures::Stream;
-use futures::StreamExt;
+use futures::{Stream, StreamExt};
 use nix::errno::Errno;
-use rtnetlink::packet_core::NLM_F_DUMP;
-use rtnetlink::packet_core::NLM_F_DUMP_INTR;
-use rtnetlink::packet_core::NLM_F_REQUEST;
-use rtnetlink::packet_core::NetlinkMessage;
-use rtnetlink::packet_core::NetlinkPayload;
+use rtnetlink::packet_core::{
+    NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
+};
 use rtnetlink::packet_route::RouteNetlinkMessage;
 
-use super::Cause;
-use super::Netlink;
+use super::{Cause, Netlink};
 
 /// Attempts before giving up on objects that keep changing. A listing takes microseconds, so only
 /// a host that never rests needs more than two.
@@ -83,8 +79,7 @@ async fn read<T>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::FutureExt;
-    use futures::stream;
+    use futures::{FutureExt, stream};
     use rtnetlink::packet_core::DoneMessage;
     use rtnetlink::packet_route::link::LinkMessage;
 

@@ -1,19 +1,12 @@
 //! Errors of rtnetlink operations.
 
-use std::fmt;
-use std::io;
 use std::net::IpAddr;
+use std::{fmt, io};
 
 use ipnet::IpNet;
 
-use super::IfName;
-use super::LinkIndex;
-use super::Mac;
-use super::Route;
-use super::Rule;
-use super::Vni;
-use crate::netns::NetnsError;
-use crate::netns::NetnsLocation;
+use super::{IfName, LinkIndex, Mac, Route, Rule, Vni};
+use crate::netns::{NetnsError, NetnsLocation};
 
 /// Failed netlink operation, with its object, namespace and cause.
 #[derive(Debug, thiserror::Error)]
@@ -108,10 +101,7 @@ impl From<rtnetlink::Error> for Cause {
 
 /// Netlink operation with its object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(
-    missing_docs,
-    reason = "each variant reads as its Display, which is below"
-)]
+#[allow(missing_docs, reason = "each variant reads as its Display, which is below")]
 pub enum Operation {
     Connect,
     ListLinks,

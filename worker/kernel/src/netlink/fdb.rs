@@ -5,20 +5,13 @@ use std::net::IpAddr;
 
 use nix::errno::Errno;
 use rtnetlink::NeighbourAddRequest;
-use rtnetlink::packet_route::AddressFamily;
-use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::packet_route::neighbour::NeighbourAttribute;
-use rtnetlink::packet_route::neighbour::NeighbourFlags;
-use rtnetlink::packet_route::neighbour::NeighbourMessage;
-use rtnetlink::packet_route::neighbour::NeighbourState;
+use rtnetlink::packet_route::neighbour::{
+    NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState,
+};
+use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 
-use super::Device;
-use super::Mac;
-use super::NetlinkError;
-use super::Operation;
-use super::ignore_errnos;
-use super::neighbour::read_ip;
-use super::neighbour::read_mac;
+use super::neighbour::{read_ip, read_mac};
+use super::{Device, Mac, NetlinkError, Operation, ignore_errnos};
 
 /// Target of a forwarding entry, and its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -51,10 +44,7 @@ impl Device {
     pub async fn set_tunnel_entry(&self, mac: Mac, to: IpAddr) -> Result<(), NetlinkError> {
         let request = self.entry(mac).destination(to).flags(NeighbourFlags::Own);
         let answer = request.replace().execute().await;
-        let operation = || Operation::SetForwarding {
-            link: self.name().clone(),
-            mac,
-        };
+        let operation = || Operation::SetForwarding { link: self.name().clone(), mac };
         self.netlink().with_operation(operation, answer)
     }
 
@@ -74,15 +64,8 @@ impl Device {
     pub async fn set_port_entry(&self, mac: Mac) -> Result<(), NetlinkError> {
         // `bridge fdb .. static`: an entry that does not age; "permanent" would mean the port's own.
         let request = self.entry(mac).state(NeighbourState::Noarp);
-        let answer = request
-            .flags(NeighbourFlags::Controller)
-            .replace()
-            .execute()
-            .await;
-        let operation = || Operation::SetForwarding {
-            link: self.name().clone(),
-            mac,
-        };
+        let answer = request.flags(NeighbourFlags::Controller).replace().execute().await;
+        let operation = || Operation::SetForwarding { link: self.name().clone(), mac };
         self.netlink().with_operation(operation, answer)
     }
 
@@ -113,35 +96,21 @@ impl Device {
             read(&entry).filter(|_| of_this_port)
         };
         let answer = self.netlink().dump(request, pick).await;
-        let operation = || Operation::ListForwarding {
-            link: self.name().clone(),
-        };
+        let operation = || Operation::ListForwarding { link: self.name().clone() };
         let mut found = self.netlink().with_operation(operation, answer)?;
         found.sort_unstable();
         Ok(found)
     }
 
     fn entry(&self, mac: Mac) -> NeighbourAddRequest {
-        self.netlink()
-            .handle
-            .neighbours()
-            .add_bridge(self.index().0, &mac.0)
+        self.netlink().handle.neighbours().add_bridge(self.index().0, &mac.0)
     }
 
     async fn delete_entry(&self, mac: Mac, at: NeighbourFlags) -> Result<(), NetlinkError> {
         let message = std::mem::take(self.entry(mac).flags(at).message_mut());
-        let answer = self
-            .netlink()
-            .handle
-            .neighbours()
-            .del(message)
-            .execute()
-            .await;
+        let answer = self.netlink().handle.neighbours().del(message).execute().await;
         let answer = ignore_errnos(answer, &[Errno::ENOENT, Errno::ENODEV]);
-        let operation = || Operation::DeleteForwarding {
-            link: self.name().clone(),
-            mac,
-        };
+        let operation = || Operation::DeleteForwarding { link: self.name().clone(), mac };
         self.netlink().with_operation(operation, answer)
     }
 }

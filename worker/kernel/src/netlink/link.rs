@@ -3,11 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use super::Alias;
-use super::IfName;
-use super::Mac;
-use super::PortFlags;
-use super::Vni;
+use super::{Alias, IfName, Mac, PortFlags, Vni};
 
 /// Index of a link in its namespace. The kernel does not reuse an index soon, but it does not
 /// outlive the link.

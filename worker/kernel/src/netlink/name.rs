@@ -80,17 +80,10 @@ impl FromStr for Mac {
         let mut bytes = [0; 6];
         let mut pairs = text.split(':');
         for byte in &mut bytes {
-            let pair = pairs
-                .next()
-                .filter(|pair| pair.len() == 2)
-                .ok_or_else(bad)?;
+            let pair = pairs.next().filter(|pair| pair.len() == 2).ok_or_else(bad)?;
             *byte = u8::from_str_radix(pair, 16).map_err(|_| bad())?;
         }
-        pairs
-            .next()
-            .is_none()
-            .then_some(Self(bytes))
-            .ok_or_else(bad)
+        pairs.next().is_none().then_some(Self(bytes)).ok_or_else(bad)
     }
 }
 
@@ -145,11 +138,7 @@ impl Vni {
     /// # Errors
     /// [`BadName::Vni`] with the number.
     pub fn new(id: u32) -> Result<Self, BadName> {
-        if id < 1 << 24 {
-            Ok(Self(id))
-        } else {
-            Err(BadName::Vni(id))
-        }
+        if id < 1 << 24 { Ok(Self(id)) } else { Err(BadName::Vni(id)) }
     }
 
     /// Returns the number.
@@ -182,13 +171,7 @@ mod tests {
         let mac = Mac([2, 0, 10, 5, 0, 255]);
         assert_eq!(mac.to_string(), "02:00:0a:05:00:ff");
         assert_eq!("02:00:0a:05:00:ff".parse(), Ok(mac));
-        for bad in [
-            "",
-            "02:00",
-            "2:0:a:5:0:2",
-            "02:00:0a:05:00:ff:00",
-            "02:00:0a:05:00:zz",
-        ] {
+        for bad in ["", "02:00", "2:0:a:5:0:2", "02:00:0a:05:00:ff:00", "02:00:0a:05:00:zz"] {
             assert!(bad.parse::<Mac>().is_err(), "{bad}");
         }
     }

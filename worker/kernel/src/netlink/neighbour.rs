@@ -4,18 +4,12 @@
 use std::net::IpAddr;
 
 use nix::errno::Errno;
-use rtnetlink::packet_route::AddressFamily;
-use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::packet_route::neighbour::NeighbourAddress;
-use rtnetlink::packet_route::neighbour::NeighbourAttribute;
-use rtnetlink::packet_route::neighbour::NeighbourMessage;
-use rtnetlink::packet_route::neighbour::NeighbourState;
+use rtnetlink::packet_route::neighbour::{
+    NeighbourAddress, NeighbourAttribute, NeighbourMessage, NeighbourState,
+};
+use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 
-use super::Device;
-use super::Mac;
-use super::NetlinkError;
-use super::Operation;
-use super::ignore_errnos;
+use super::{Device, Mac, NetlinkError, Operation, ignore_errnos};
 
 /// A neighbour as observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,10 +30,7 @@ impl Device {
     pub async fn set_neighbour(&self, ip: IpAddr, mac: Mac) -> Result<(), NetlinkError> {
         let request = self.netlink().handle.neighbours().add(self.index().0, ip);
         let answer = request.link_layer_address(&mac.0).replace().execute().await;
-        let operation = || Operation::SetNeighbour {
-            link: self.name().clone(),
-            ip,
-        };
+        let operation = || Operation::SetNeighbour { link: self.name().clone(), ip };
         self.netlink().with_operation(operation, answer)
     }
 
@@ -52,10 +43,7 @@ impl Device {
         let message = std::mem::take(handle.add(self.index().0, ip).message_mut());
         let answer = handle.del(message).execute().await;
         let answer = ignore_errnos(answer, &[Errno::ENOENT, Errno::ENODEV, Errno::ENXIO]);
-        let operation = || Operation::DeleteNeighbour {
-            link: self.name().clone(),
-            ip,
-        };
+        let operation = || Operation::DeleteNeighbour { link: self.name().clone(), ip };
         self.netlink().with_operation(operation, answer)
     }
 
@@ -64,9 +52,7 @@ impl Device {
     /// # Errors
     /// When the kernel refuses.
     pub async fn neighbours(&self) -> Result<Vec<Neighbour>, NetlinkError> {
-        let operation = || Operation::ListNeighbours {
-            link: self.name().clone(),
-        };
+        let operation = || Operation::ListNeighbours { link: self.name().clone() };
         let mut found = Vec::new();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
             let mut request = NeighbourMessage::default();
@@ -100,11 +86,7 @@ fn read(message: &NeighbourMessage) -> Option<Neighbour> {
         }
     }
     let permanent = message.header.state == NeighbourState::Permanent;
-    Some(Neighbour {
-        ip: ip?,
-        mac,
-        permanent,
-    })
+    Some(Neighbour { ip: ip?, mac, permanent })
 }
 
 /// Reads an address. Forwarding entries come without a family: there the length decides.
@@ -119,8 +101,7 @@ pub(crate) fn read_ip(address: &NeighbourAddress) -> Option<IpAddr> {
         return None;
     };
     let v4 = <[u8; 4]>::try_from(bytes.as_slice()).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(bytes.as_slice()).map(IpAddr::from))
-        .ok()
+    v4.or_else(|_| <[u8; 16]>::try_from(bytes.as_slice()).map(IpAddr::from)).ok()
 }
 
 pub(crate) fn read_mac(bytes: &[u8]) -> Option<Mac> {

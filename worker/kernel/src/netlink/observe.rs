@@ -2,40 +2,18 @@
 
 use std::net::IpAddr;
 
-use futures::StreamExt;
-use futures::stream;
+use futures::{StreamExt, stream};
 use nix::errno::Errno;
 use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::packet_route::link::AfSpecInet6;
-use rtnetlink::packet_route::link::AfSpecUnspec;
-use rtnetlink::packet_route::link::In6AddrGenMode;
-use rtnetlink::packet_route::link::InfoBridge;
-use rtnetlink::packet_route::link::InfoData;
-use rtnetlink::packet_route::link::InfoKind;
-use rtnetlink::packet_route::link::InfoPortData;
-use rtnetlink::packet_route::link::InfoVxlan;
-use rtnetlink::packet_route::link::LinkAttribute;
-use rtnetlink::packet_route::link::LinkFlags;
-use rtnetlink::packet_route::link::LinkInfo;
-use rtnetlink::packet_route::link::LinkMessage;
-use rtnetlink::packet_route::link::State;
+use rtnetlink::packet_route::link::{
+    AfSpecInet6, AfSpecUnspec, In6AddrGenMode, InfoBridge, InfoData, InfoKind, InfoPortData,
+    InfoVxlan, LinkAttribute, LinkFlags, LinkInfo, LinkMessage, State,
+};
 
-use super::Cause;
-use super::Counters;
-use super::Device;
-use super::IfName;
-use super::Link;
-use super::LinkIndex;
-use super::LinkKind;
-use super::Mac;
-use super::Netlink;
-use super::NetlinkError;
-use super::OperState;
-use super::Operation;
-use super::PortFlags;
-use super::Vni;
-use super::VxlanState;
-use super::errno_of;
+use super::{
+    Cause, Counters, Device, IfName, Link, LinkIndex, LinkKind, Mac, Netlink, NetlinkError,
+    OperState, Operation, PortFlags, Vni, VxlanState, errno_of,
+};
 
 impl Netlink {
     /// Lists all links of the namespace, in the order of their indexes.
@@ -60,8 +38,7 @@ impl Netlink {
     /// When the kernel refuses.
     pub async fn link(&self, name: &IfName) -> Result<Option<Link>, NetlinkError> {
         let answer = self.handle.link().get().match_name(name.as_str()).execute();
-        self.one(|| Operation::ReadLink { link: name.clone() }, answer)
-            .await
+        self.one(|| Operation::ReadLink { link: name.clone() }, answer).await
     }
 
     /// Reads the link with this index, or `None`.
@@ -70,8 +47,7 @@ impl Netlink {
     /// When the kernel refuses.
     pub async fn link_by_index(&self, index: LinkIndex) -> Result<Option<Link>, NetlinkError> {
         let answer = self.handle.link().get().match_index(index.0).execute();
-        self.one(|| Operation::ReadLinkByIndex { index }, answer)
-            .await
+        self.one(|| Operation::ReadLinkByIndex { index }, answer).await
     }
 
     /// Returns a handle for changing the link called `name`, or `None`.
@@ -90,10 +66,7 @@ impl Netlink {
     pub async fn device(&self, name: &IfName) -> Result<Device, NetlinkError> {
         let found = self.find_device(name).await?;
         found.ok_or_else(|| {
-            self.failed(
-                Operation::ReadLink { link: name.clone() },
-                Cause::NoSuchLink,
-            )
+            self.failed(Operation::ReadLink { link: name.clone() }, Cause::NoSuchLink)
         })
     }
 
@@ -109,8 +82,7 @@ impl Netlink {
         if errno_of(&first) == Some(Errno::ENODEV) {
             return Ok(None);
         }
-        self.with_operation(operation, first)
-            .map(|message| Some(read(message)))
+        self.with_operation(operation, first).map(|message| Some(read(message)))
     }
 }
 
@@ -138,10 +110,7 @@ fn read(message: LinkMessage) -> Link {
     link
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the kernel reports far more than is of use"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the kernel reports far more than is of use")]
 fn read_attribute(link: &mut Link, attribute: LinkAttribute) {
     match attribute {
         LinkAttribute::IfName(name) => link.name = IfName::reported(name),
@@ -172,10 +141,7 @@ fn read_attribute(link: &mut Link, attribute: LinkAttribute) {
     }
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "all other states mean not ready"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "all other states mean not ready")]
 fn read_oper_state(state: State) -> OperState {
     match state {
         State::Up => OperState::Up,
@@ -197,10 +163,7 @@ fn generates_addresses(family: &AfSpecUnspec) -> Option<bool> {
     })
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "only kinds we make or must tell apart"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only kinds we make or must tell apart")]
 fn read_infos(link: &mut Link, infos: Vec<LinkInfo>) {
     for info in infos {
         match info {
@@ -232,10 +195,7 @@ fn read_infos(link: &mut Link, infos: Vec<LinkInfo>) {
     }
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "only what is fixed at creation"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only what is fixed at creation")]
 fn read_vxlan(options: &[InfoVxlan]) -> Option<VxlanState> {
     let mut vni = None;
     let mut local = None;
@@ -251,10 +211,5 @@ fn read_vxlan(options: &[InfoVxlan]) -> Option<VxlanState> {
             _ => {}
         }
     }
-    Some(VxlanState {
-        vni: vni?,
-        local,
-        port,
-        learning: learns,
-    })
+    Some(VxlanState { vni: vni?, local, port, learning: learns })
 }

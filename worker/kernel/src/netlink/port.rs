@@ -3,16 +3,11 @@
 use rtnetlink::LinkBridgePort;
 use rtnetlink::packet_route::link::InfoBridgePort;
 
-use super::Device;
-use super::NetlinkError;
-use super::Operation;
+use super::{Device, NetlinkError, Operation};
 
 /// Flags of a bridge port.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "the kernel's own independent switches"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "the kernel's own independent switches")]
 pub struct PortFlags {
     /// Learn source addresses seen here.
     pub learning: bool,
@@ -46,10 +41,7 @@ impl PortFlags {
         neigh_suppress: false,
     };
 
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "only the flags that are ours to set"
-    )]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only the flags that are ours to set")]
     pub(super) fn read(reported: &[InfoBridgePort]) -> Self {
         let mut flags = Self::default();
         for flag in reported {
@@ -79,18 +71,8 @@ impl Device {
             .bcast_flood(flags.bcast_flood)
             .neigh_suppress(flags.neigh_suppress)
             .build();
-        let answer = self
-            .netlink()
-            .handle
-            .link()
-            .set_port(message)
-            .execute()
-            .await;
-        self.netlink().with_operation(
-            || Operation::SetPortFlags {
-                link: self.name().clone(),
-            },
-            answer,
-        )
+        let answer = self.netlink().handle.link().set_port(message).execute().await;
+        self.netlink()
+            .with_operation(|| Operation::SetPortFlags { link: self.name().clone() }, answer)
     }
 }

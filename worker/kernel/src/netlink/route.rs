@@ -7,16 +7,8 @@ use ipnet::IpNet;
 use nix::errno::Errno;
 use rtnetlink::packet_route::RouteNetlinkMessage;
 
-use super::Cause;
-use super::Device;
-use super::LinkIndex;
-use super::Netlink;
-use super::NetlinkError;
-use super::Operation;
-use super::ignore_errnos;
-use super::route_message::dump_request;
-use super::route_message::read;
-use super::route_message::write;
+use super::route_message::{dump_request, read, write};
+use super::{Cause, Device, LinkIndex, Netlink, NetlinkError, Operation, ignore_errnos};
 
 /// Main routing table, looked up last.
 pub const TABLE_MAIN: u32 = 254;
@@ -105,37 +97,25 @@ impl Route {
     /// Sets the next hop.
     #[must_use]
     pub fn via(self, gateway: IpAddr) -> Self {
-        Self {
-            gateway: Some(gateway),
-            ..self
-        }
+        Self { gateway: Some(gateway), ..self }
     }
 
     /// Sets the outgoing link.
     #[must_use]
     pub fn by(self, device: &Device) -> Self {
-        Self {
-            link: Some(device.index()),
-            ..self
-        }
+        Self { link: Some(device.index()), ..self }
     }
 
     /// Allows a gateway outside the subnets of the link.
     #[must_use]
     pub fn onlink(self) -> Self {
-        Self {
-            onlink: true,
-            ..self
-        }
+        Self { onlink: true, ..self }
     }
 
     /// Sets the preferred source address.
     #[must_use]
     pub fn source(self, source: IpAddr) -> Self {
-        Self {
-            source: Some(source),
-            ..self
-        }
+        Self { source: Some(source), ..self }
     }
 
     /// Sets the table.
@@ -153,19 +133,13 @@ impl Route {
     /// Sets the metric.
     #[must_use]
     pub fn metric(self, metric: u32) -> Self {
-        Self {
-            metric: Some(metric),
-            ..self
-        }
+        Self { metric: Some(metric), ..self }
     }
 
     /// Sets the MTU in bytes.
     #[must_use]
     pub fn mtu(self, mtu: u32) -> Self {
-        Self {
-            mtu: Some(mtu),
-            ..self
-        }
+        Self { mtu: Some(mtu), ..self }
     }
 
     /// Returns the family of the route.
@@ -213,19 +187,8 @@ impl Netlink {
     /// # Errors
     /// When the link is gone or down, or the gateway cannot be reached by it.
     pub async fn replace_route(&self, route: &Route) -> Result<(), NetlinkError> {
-        let answer = self
-            .handle
-            .route()
-            .add(write(route))
-            .replace()
-            .execute()
-            .await;
-        self.with_operation(
-            || Operation::ReplaceRoute {
-                route: Box::new(*route),
-            },
-            answer,
-        )
+        let answer = self.handle.route().add(write(route)).replace().execute().await;
+        self.with_operation(|| Operation::ReplaceRoute { route: Box::new(*route) }, answer)
     }
 
     /// Deletes the route that matches `route` in every property, its origin included. Idempotent.
@@ -235,12 +198,7 @@ impl Netlink {
     pub async fn delete_route(&self, route: &Route) -> Result<(), NetlinkError> {
         let answer = self.handle.route().del(write(route)).execute().await;
         let answer = ignore_errnos(answer, &[Errno::ESRCH, Errno::ENODEV]);
-        self.with_operation(
-            || Operation::DeleteRoute {
-                route: Box::new(*route),
-            },
-            answer,
-        )
+        self.with_operation(|| Operation::DeleteRoute { route: Box::new(*route) }, answer)
     }
 
     /// Lists the routes that `filter` selects, without multipath routes, since we make none.
@@ -248,9 +206,7 @@ impl Netlink {
     /// # Errors
     /// When the kernel refuses.
     pub async fn routes(&self, filter: &RouteFilter) -> Result<Vec<Route>, NetlinkError> {
-        let families = filter
-            .family
-            .map_or(vec![Family::V4, Family::V6], |family| vec![family]);
+        let families = filter.family.map_or(vec![Family::V4, Family::V6], |family| vec![family]);
         let mut found = Vec::new();
         for family in families {
             let request = RouteNetlinkMessage::GetRoute(dump_request(family, filter));

@@ -4,17 +4,10 @@ use std::net::IpAddr;
 
 use futures::StreamExt;
 use nix::errno::Errno;
-use rtnetlink::packet_route::route::RouteAttribute;
-use rtnetlink::packet_route::route::RouteMessage;
+use rtnetlink::packet_route::route::{RouteAttribute, RouteMessage};
 
-use super::Family;
-use super::LinkIndex;
-use super::Netlink;
-use super::NetlinkError;
-use super::Operation;
-use super::errno_of;
-use super::route_message::family_of;
-use super::route_message::read;
+use super::route_message::{family_of, read};
+use super::{Family, LinkIndex, Netlink, NetlinkError, Operation, errno_of};
 
 /// Result of a route lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,9 +32,7 @@ impl Netlink {
         let mut question = RouteMessage::default();
         question.header.address_family = family_of(Family::of(to));
         question.header.destination_prefix_length = if to.is_ipv4() { 32 } else { 128 };
-        question
-            .attributes
-            .push(RouteAttribute::Destination(to.into()));
+        question.attributes.push(RouteAttribute::Destination(to.into()));
         let mut answers = std::pin::pin!(self.handle.route().get(question).execute());
         let Some(answer) = answers.next().await else {
             return Ok(None);

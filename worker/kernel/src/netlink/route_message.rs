@@ -4,19 +4,11 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use rtnetlink::packet_route::AddressFamily;
-use rtnetlink::packet_route::route::RouteAddress;
-use rtnetlink::packet_route::route::RouteAttribute;
-use rtnetlink::packet_route::route::RouteFlags;
-use rtnetlink::packet_route::route::RouteMessage;
-use rtnetlink::packet_route::route::RouteMetric;
-use rtnetlink::packet_route::route::RouteScope;
-use rtnetlink::packet_route::route::RouteType;
+use rtnetlink::packet_route::route::{
+    RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteMetric, RouteScope, RouteType,
+};
 
-use super::Family;
-use super::LinkIndex;
-use super::Route;
-use super::RouteFilter;
-use super::RouteKind;
+use super::{Family, LinkIndex, Route, RouteFilter, RouteKind};
 
 /// Metric that the kernel gives an IPv6 route without one (`IP6_RT_PRIO_USER`).
 const V6_DEFAULT_METRIC: u32 = 1024;
@@ -43,9 +35,7 @@ pub(super) fn write(route: &Route) -> RouteMessage {
         route.link.map(|link| RouteAttribute::Oif(link.0)),
         route.source.map(|ip| RouteAttribute::PrefSource(ip.into())),
         route.metric.map(RouteAttribute::Priority),
-        route
-            .mtu
-            .map(|mtu| RouteAttribute::Metrics(vec![RouteMetric::Mtu(mtu)])),
+        route.mtu.map(|mtu| RouteAttribute::Metrics(vec![RouteMetric::Mtu(mtu)])),
     ];
     message.attributes = attributes.into_iter().flatten().collect();
     message
@@ -55,12 +45,8 @@ pub(super) fn write(route: &Route) -> RouteMessage {
 pub(super) fn dump_request(family: Family, filter: &RouteFilter) -> RouteMessage {
     let mut message = RouteMessage::default();
     message.header.address_family = family_of(family);
-    message
-        .attributes
-        .extend(filter.table.map(RouteAttribute::Table));
-    message
-        .attributes
-        .extend(filter.link.map(|link| RouteAttribute::Oif(link.0)));
+    message.attributes.extend(filter.table.map(RouteAttribute::Table));
+    message.attributes.extend(filter.link.map(|link| RouteAttribute::Oif(link.0)));
     message
 }
 
@@ -82,10 +68,7 @@ fn scope_of(route: &Route) -> RouteScope {
     }
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the kernel reports far more than is of use"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the kernel reports far more than is of use")]
 pub(super) fn read(message: &RouteMessage) -> Option<Route> {
     let header = &message.header;
     let (any, family) = match header.address_family {

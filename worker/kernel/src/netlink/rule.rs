@@ -5,17 +5,10 @@ use std::fmt;
 use ipnet::IpNet;
 use nix::errno::Errno;
 use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::packet_route::rule::RuleAction;
-use rtnetlink::packet_route::rule::RuleAttribute;
-use rtnetlink::packet_route::rule::RuleMessage;
+use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleMessage};
 
-use super::Family;
-use super::Netlink;
-use super::NetlinkError;
-use super::Operation;
-use super::PROTOCOL_OURS;
-use super::ignore_errnos;
 use super::route_message::family_of;
+use super::{Family, Netlink, NetlinkError, Operation, PROTOCOL_OURS, ignore_errnos};
 
 /// Policy routing rule of ours: packets with a mark, from a subnet, or both, are looked up in
 /// `table`.
@@ -56,12 +49,7 @@ impl Netlink {
         let mut request = self.handle.rule().add();
         *request.message_mut() = write(rule);
         let answer = ignore_errnos(request.execute().await, &[Errno::EEXIST]);
-        self.with_operation(
-            || Operation::AddRule {
-                rule: Box::new(*rule),
-            },
-            answer,
-        )
+        self.with_operation(|| Operation::AddRule { rule: Box::new(*rule) }, answer)
     }
 
     /// Deletes a rule. Idempotent.
@@ -71,12 +59,7 @@ impl Netlink {
     pub async fn delete_rule(&self, rule: &Rule) -> Result<(), NetlinkError> {
         let answer = self.handle.rule().del(write(rule)).execute().await;
         let answer = ignore_errnos(answer, &[Errno::ENOENT]);
-        self.with_operation(
-            || Operation::DeleteRule {
-                rule: Box::new(*rule),
-            },
-            answer,
-        )
+        self.with_operation(|| Operation::DeleteRule { rule: Box::new(*rule) }, answer)
     }
 
     /// Lists our rules of both families.
@@ -116,17 +99,12 @@ fn write(rule: &Rule) -> RuleMessage {
     }
     if let Some(source) = rule.source {
         message.header.src_len = source.prefix_len();
-        message
-            .attributes
-            .push(RuleAttribute::Source(source.network()));
+        message.attributes.push(RuleAttribute::Source(source.network()));
     }
     message
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "our rules use no other attributes"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "our rules use no other attributes")]
 fn read(family: Family, message: &RuleMessage) -> Option<Rule> {
     let mut rule = Rule {
         family,

@@ -9,10 +9,7 @@ use super::NetnsLocation;
 
 /// Error of a network namespace: one variant per operation.
 #[derive(Debug, thiserror::Error)]
-#[allow(
-    missing_docs,
-    reason = "the message of each variant says what it is and names its fields"
-)]
+#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
 pub enum NetnsError {
     #[error("a network namespace is already mounted at {}", path.display())]
     Exists { path: PathBuf },

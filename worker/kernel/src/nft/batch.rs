@@ -1,10 +1,7 @@
 //! Collects changes that take effect atomically.
 
 use super::expr::Expr;
-use super::object::Chain;
-use super::object::Element;
-use super::object::Set;
-use super::object::Table;
+use super::object::{Chain, Element, Set, Table};
 use super::step::Step;
 
 /// Changes that the kernel applies in one transaction: all of them, or none.
@@ -133,10 +130,6 @@ impl Batch {
         if elements.is_empty() {
             return self;
         }
-        self.push(Step::DeleteElements(
-            table.clone(),
-            set.to_owned(),
-            elements,
-        ))
+        self.push(Step::DeleteElements(table.clone(), set.to_owned(), elements))
     }
 }

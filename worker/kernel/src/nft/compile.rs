@@ -4,16 +4,8 @@
 //! other, so each starts again at the first register.
 
 use super::dependencies::KnownHeaders;
-use super::expr::Destination;
-use super::expr::Expr;
-use super::expr::Reject;
-use super::expr::Source;
-use super::expr::Target;
-use super::expr::Verdict;
-use super::field::Base;
-use super::field::Field;
-use super::field::Load;
-use super::field::Needs;
+use super::expr::{Destination, Expr, Reject, Source, Target, Verdict};
+use super::field::{Base, Field, Load, Needs};
 use super::object::Family;
 use super::typeof_key::base_number;
 use super::value::Value;
@@ -39,12 +31,7 @@ pub(super) struct Compiler<'a> {
 
 impl<'a> Compiler<'a> {
     pub(super) fn new(wire: &'a mut Wire, family: Family, sets: Vec<u32>) -> Self {
-        Self {
-            wire,
-            family,
-            known: KnownHeaders::default(),
-            sets: sets.into_iter(),
-        }
+        Self { wire, family, known: KnownHeaders::default(), sets: sets.into_iter() }
     }
 
     pub(super) fn rule(&mut self, exprs: &[Expr]) {
@@ -55,12 +42,7 @@ impl<'a> Compiler<'a> {
 
     fn expr(&mut self, expr: &Expr) {
         match expr {
-            Expr::Compare {
-                field,
-                mask,
-                differs,
-                bytes,
-            } => {
+            Expr::Compare { field, mask, differs, bytes } => {
                 self.load(&[*field]);
                 if let Some(mask) = mask {
                     self.mask(mask);
@@ -130,8 +112,7 @@ impl<'a> Compiler<'a> {
         for field in fields {
             used += field.width().div_ceil(4);
             if used > REGISTERS {
-                self.wire
-                    .fault("a key is wider than the kernel's registers".to_owned());
+                self.wire.fault("a key is wider than the kernel's registers".to_owned());
                 return;
             }
             self.load_one(*field, register);

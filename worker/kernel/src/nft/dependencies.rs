@@ -4,10 +4,8 @@
 //! In a table that sees several protocols, the bytes of an IPv4 address are part of something else
 //! in an IPv6 packet.
 
-use super::compile::Compiler;
-use super::compile::FIRST;
-use super::field::Field;
-use super::field::Needs;
+use super::compile::{Compiler, FIRST};
+use super::field::{Field, Needs};
 use super::object::Family;
 
 /// Headers that the conditions of a rule have established so far.
@@ -50,8 +48,7 @@ impl Compiler<'_> {
             Family::Ip | Family::Ip6 => {
                 if self.family.number() != nfproto {
                     let family = self.family;
-                    self.wire
-                        .fault(format!("a table of family {family} never sees this header"));
+                    self.wire.fault(format!("a table of family {family} never sees this header"));
                 }
             }
             Family::Inet => {
@@ -74,8 +71,7 @@ impl Compiler<'_> {
             }
             Family::Ip | Family::Ip6 | Family::Inet => {
                 let family = self.family;
-                self.wire
-                    .fault(format!("a table of family {family} never sees this header"));
+                self.wire.fault(format!("a table of family {family} never sees this header"));
             }
         }
     }

@@ -1,26 +1,15 @@
 //! Encodes a batch into the netlink messages of one transaction.
 
 use super::batch::Batch;
-use super::compile::ANONYMOUS;
-use super::compile::Compiler;
+use super::compile::{ANONYMOUS, Compiler};
 use super::error::NftError;
 use super::expr::Expr;
-use super::field;
 use super::field::Field;
-use super::object::Chain;
-use super::object::ChainType;
-use super::object::Element;
-use super::object::Hook;
-use super::object::HookSpec;
-use super::object::Policy;
-use super::object::Set;
-use super::object::Table;
+use super::object::{Chain, ChainType, Element, Hook, HookSpec, Policy, Set, Table};
 use super::step::Step;
-use super::typeof_key;
 use super::value::concatenate;
-use super::wire;
-use super::wire::Header;
-use super::wire::Wire;
+use super::wire::{Header, Wire};
+use super::{field, typeof_key, wire};
 
 /// nftables' number among the netfilter subsystems; the high byte of a message's kind.
 pub(super) const SUBSYSTEM: u16 = 10;
@@ -74,11 +63,7 @@ pub(super) fn encode(batch: &Batch, first_seq: u32) -> Result<Encoded, NftError>
         set_id: 0,
     };
     encoder.edge(BATCH_BEGIN);
-    let last_step = batch
-        .steps()
-        .iter()
-        .rposition(|step| !is_void(step))
-        .unwrap_or_default();
+    let last_step = batch.steps().iter().rposition(|step| !is_void(step)).unwrap_or_default();
     for (index, step) in batch.steps().iter().enumerate() {
         encoder.step = index;
         encoder.last_step = last_step;
@@ -92,19 +77,10 @@ pub(super) fn encode(batch: &Batch, first_seq: u32) -> Result<Encoded, NftError>
     let step = encoder.step;
     let (owners, wire) = (encoder.owners, encoder.wire);
     match wire.finish() {
-        Ok(bytes) => Ok(Encoded {
-            bytes,
-            owners,
-            first_seq,
-            last_seq,
-        }),
+        Ok(bytes) => Ok(Encoded { bytes, owners, first_seq, last_seq }),
         Err(reason) => Err(NftError::Impossible {
             step,
-            object: batch
-                .steps()
-                .get(step)
-                .map(ToString::to_string)
-                .unwrap_or_default(),
+            object: batch.steps().get(step).map(ToString::to_string).unwrap_or_default(),
             reason,
         }),
     }
@@ -139,16 +115,7 @@ impl Encoder {
     fn edge(&mut self, kind: u16) {
         let seq = self.next_seq();
         let (flags, resource) = (wire::REQUEST, SUBSYSTEM);
-        self.wire.message(
-            Header {
-                kind,
-                flags,
-                seq,
-                family: 0,
-                resource,
-            },
-            |_| {},
-        );
+        self.wire.message(Header { kind, flags, seq, family: 0, resource }, |_| {});
     }
 
     /// Writes one message of the current step. Every message of the last step asks for
@@ -156,11 +123,7 @@ impl Encoder {
     /// all would flood the socket when a batch has thousands.
     fn message(&mut self, kind: u16, flags: u16, table: &Table, body: impl FnOnce(&mut Wire)) {
         self.owners.push(self.step);
-        let confirm = if self.step == self.last_step {
-            wire::ACK
-        } else {
-            0
-        };
+        let confirm = if self.step == self.last_step { wire::ACK } else { 0 };
         let header = Header {
             kind: SUBSYSTEM << 8 | kind,
             flags: wire::REQUEST | flags | confirm,
@@ -180,9 +143,7 @@ impl Encoder {
             Step::DeleteTable(table) => self.message(DELETE_TABLE, 0, table, |_| {}),
             Step::FlushTable(table) => self.message(DELETE_RULE, 0, table, |_| {}),
             Step::AddChain(table, chain) => {
-                self.message(NEW_CHAIN, wire::CREATE, table, |wire| {
-                    add_chain(wire, chain)
-                });
+                self.message(NEW_CHAIN, wire::CREATE, table, |wire| add_chain(wire, chain));
             }
             Step::DeleteChain(table, chain) => {
                 self.message(DELETE_CHAIN, 0, table, |wire| wire.text(3, chain));
@@ -190,12 +151,7 @@ impl Encoder {
             Step::FlushChain(table, chain) => {
                 self.message(DELETE_RULE, 0, table, |wire| wire.text(2, chain));
             }
-            Step::AddRule {
-                table,
-                chain,
-                exprs,
-                comment,
-            } => {
+            Step::AddRule { table, chain, exprs, comment } => {
                 self.add_rule(table, chain, exprs, comment.as_deref());
             }
             Step::AddSet(table, set) => {
@@ -281,28 +237,15 @@ impl Encoder {
             wire.nest(9, |wire| wire.number(1, count));
             wire.bytes(13, &typeof_key::notes(&[field], None));
         });
-        let elements: Vec<Element> = values
-            .iter()
-            .map(|value| Element::key(vec![value.clone()]))
-            .collect();
-        self.elements(
-            NEW_ELEMENTS,
-            wire::CREATE,
-            table,
-            (ANONYMOUS, Some(id)),
-            &elements,
-        );
+        let elements: Vec<Element> =
+            values.iter().map(|value| Element::key(vec![value.clone()])).collect();
+        self.elements(NEW_ELEMENTS, wire::CREATE, table, (ANONYMOUS, Some(id)), &elements);
         id
     }
 }
 
 fn add_element(wire: &mut Wire, element: &Element, with_data: bool) {
-    if let Some(fault) = element
-        .key
-        .iter()
-        .chain(&element.value)
-        .find_map(|value| value.fault())
-    {
+    if let Some(fault) = element.key.iter().chain(&element.value).find_map(|value| value.fault()) {
         wire.fault(fault);
     }
     wire.nest(1, |wire| wire.bytes(1, &concatenate(&element.key)));
@@ -333,13 +276,7 @@ fn add_set(wire: &mut Wire, set: &Set, id: u32) {
 
 fn add_chain(wire: &mut Wire, chain: &Chain) {
     wire.text(3, &chain.name);
-    let Some(HookSpec {
-        chain_type,
-        hook,
-        priority,
-        policy,
-    }) = &chain.hook_spec
-    else {
+    let Some(HookSpec { chain_type, hook, priority, policy }) = &chain.hook_spec else {
         return;
     };
     let (number, device) = match hook {

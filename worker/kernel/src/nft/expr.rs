@@ -161,12 +161,7 @@ impl Expr {
     fn compare(field: Field, value: Value, differs: bool) -> Self {
         match value.fault() {
             Some(fault) => Self::Impossible(fault),
-            None => Self::Compare {
-                field,
-                mask: None,
-                differs,
-                bytes: value.encode(),
-            },
+            None => Self::Compare { field, mask: None, differs, bytes: value.encode() },
         }
     }
 
@@ -197,12 +192,7 @@ impl Expr {
         match Value::Ifname(prefix.to_owned()).fault() {
             Some(fault) => Self::Impossible(fault),
             // Without the terminating zero only the prefix is compared.
-            None => Self::Compare {
-                field,
-                mask: None,
-                differs,
-                bytes: prefix.into(),
-            },
+            None => Self::Compare { field, mask: None, differs, bytes: prefix.into() },
         }
     }
 
@@ -219,27 +209,14 @@ impl Expr {
                 _ => 0xff,
             })
             .collect();
-        bytes
-            .iter_mut()
-            .zip(&mask)
-            .for_each(|(byte, mask)| *byte &= mask);
-        Self::Compare {
-            field,
-            mask: Some(mask),
-            differs: false,
-            bytes,
-        }
+        bytes.iter_mut().zip(&mask).for_each(|(byte, mask)| *byte &= mask);
+        Self::Compare { field, mask: Some(mask), differs: false, bytes }
     }
 
     /// `field and mask == bits`, for marks.
     pub fn masked(field: Field, mask: u32, bits: u32) -> Self {
         let mask = Some(mask.to_ne_bytes().to_vec());
-        Self::Compare {
-            field,
-            mask,
-            differs: false,
-            bytes: bits.to_ne_bytes().to_vec(),
-        }
+        Self::Compare { field, mask, differs: false, bytes: bits.to_ne_bytes().to_vec() }
     }
 
     /// `meta nfproto ipv4`
@@ -274,18 +251,12 @@ impl Expr {
 
     /// `ct state established,related`
     pub fn established() -> Self {
-        Self::AnyBit {
-            field: Field::CtState,
-            bits: 0x6,
-        }
+        Self::AnyBit { field: Field::CtState, bits: 0x6 }
     }
 
     /// `ct status dnat`: the destination of this connection was rewritten.
     pub fn was_redirected() -> Self {
-        Self::AnyBit {
-            field: Field::CtStatus,
-            bits: 0x20,
-        }
+        Self::AnyBit { field: Field::CtStatus, bits: 0x20 }
     }
 
     /// `ct direction original`
@@ -300,28 +271,17 @@ impl Expr {
 
     /// `key @set`
     pub fn in_set(key: impl Into<Vec<Field>>, set: impl Into<String>) -> Self {
-        Self::InSet {
-            key: key.into(),
-            set: set.into(),
-            absent: false,
-        }
+        Self::InSet { key: key.into(), set: set.into(), absent: false }
     }
 
     /// `key != @set`
     pub fn not_in_set(key: impl Into<Vec<Field>>, set: impl Into<String>) -> Self {
-        Self::InSet {
-            key: key.into(),
-            set: set.into(),
-            absent: true,
-        }
+        Self::InSet { key: key.into(), set: set.into(), absent: true }
     }
 
     /// `field { values }`
     pub fn one_of(field: Field, values: impl Into<Vec<Value>>) -> Self {
-        Self::OneOf {
-            field,
-            values: values.into(),
-        }
+        Self::OneOf { field, values: values.into() }
     }
 
     /// `target set key map @map`
@@ -330,10 +290,7 @@ impl Expr {
         key: impl Into<Vec<Field>>,
         map: impl Into<String>,
     ) -> Self {
-        let source = Source::Map {
-            key: key.into(),
-            map: map.into(),
-        };
+        let source = Source::Map { key: key.into(), map: map.into() };
         Self::Write { target, source }
     }
 
@@ -349,12 +306,7 @@ impl Expr {
         map: impl Into<String>,
         port: bool,
     ) -> Self {
-        Self::Dnat(Destination::Map {
-            v6,
-            key: key.into(),
-            map: map.into(),
-            port,
-        })
+        Self::Dnat(Destination::Map { v6, key: key.into(), map: map.into(), port })
     }
 
     /// `accept`

@@ -1,9 +1,7 @@
 //! Defines the packet fields that rules can read and that the keys and data of sets consist of.
 
-use super::value::IFNAME;
-use super::value::Value;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use super::value::{IFNAME, Value};
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// Header that an offset is relative to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -130,18 +128,9 @@ const NETWORK: u32 = 2;
 
 impl Field {
     pub(super) fn load(self) -> Load {
-        let link = |offset| Load::Payload {
-            base: Base::Link,
-            offset,
-        };
-        let network = |offset| Load::Payload {
-            base: Base::Network,
-            offset,
-        };
-        let transport = |offset| Load::Payload {
-            base: Base::Transport,
-            offset,
-        };
+        let link = |offset| Load::Payload { base: Base::Link, offset };
+        let network = |offset| Load::Payload { base: Base::Network, offset };
+        let transport = |offset| Load::Payload { base: Base::Transport, offset };
         match self {
             Self::Ip4Source => network(12),
             Self::Ip4Destination => network(16),
@@ -164,26 +153,11 @@ impl Field {
             Self::CtMark => Load::Ct(3),
             Self::CtZone => Load::Ct(17),
             Self::DestinationType => Load::Fib,
-            Self::Random(modulus) => Load::Number {
-                random: true,
-                modulus,
-            },
-            Self::Turn(modulus) => Load::Number {
-                random: false,
-                modulus,
-            },
-            Self::HashIp4Source(modulus) => Load::Hash {
-                of: &Self::Ip4Source,
-                modulus,
-            },
-            Self::HashIp6Source(modulus) => Load::Hash {
-                of: &Self::Ip6Source,
-                modulus,
-            },
-            Self::Raw { base, offset, .. } => Load::Payload {
-                base,
-                offset: u32::from(offset),
-            },
+            Self::Random(modulus) => Load::Number { random: true, modulus },
+            Self::Turn(modulus) => Load::Number { random: false, modulus },
+            Self::HashIp4Source(modulus) => Load::Hash { of: &Self::Ip4Source, modulus },
+            Self::HashIp6Source(modulus) => Load::Hash { of: &Self::Ip6Source, modulus },
+            Self::Raw { base, offset, .. } => Load::Payload { base, offset: u32::from(offset) },
         }
     }
 
@@ -266,10 +240,7 @@ impl Field {
             9 => Value::Mac(bytes.try_into().ok()?),
             10 | 13 => Value::Port(u16::from_be_bytes(bytes.try_into().ok()?)),
             41 => {
-                let end = bytes
-                    .iter()
-                    .position(|byte| *byte == 0)
-                    .unwrap_or(bytes.len());
+                let end = bytes.iter().position(|byte| *byte == 0).unwrap_or(bytes.len());
                 Value::Ifname(String::from_utf8_lossy(bytes.get(..end)?).into_owned())
             }
             _ => match (self, bytes) {
@@ -286,10 +257,7 @@ impl Field {
 pub(super) fn width(fields: &[Field]) -> usize {
     match fields {
         [single] => single.width(),
-        _ => fields
-            .iter()
-            .map(|field| field.width().next_multiple_of(4))
-            .sum(),
+        _ => fields.iter().map(|field| field.width().next_multiple_of(4)).sum(),
     }
 }
 
@@ -298,9 +266,7 @@ pub(super) fn split(fields: &[Field], mut bytes: &[u8]) -> Option<Vec<Value>> {
     let mut values = Vec::with_capacity(fields.len());
     for field in fields {
         values.push(field.decode(bytes)?);
-        bytes = bytes
-            .get(field.width().next_multiple_of(4)..)
-            .unwrap_or_default();
+        bytes = bytes.get(field.width().next_multiple_of(4)..).unwrap_or_default();
     }
     Some(values)
 }

@@ -1,12 +1,9 @@
 //! Finds chains that filter forwarded packets, including those of other programs' firewalls.
 
-use super::encode::GET_CHAIN;
-use super::encode::GET_RULE;
+use super::encode::{GET_CHAIN, GET_RULE};
 use super::error::NftError;
 use super::handle::Nft;
-use super::object::Family;
-use super::object::Policy;
-use super::object::Table;
+use super::object::{Family, Policy, Table};
 
 /// Kernel's number of the forward hook, in the IP families.
 const FORWARD: [u8; 4] = 2_u32.to_be_bytes();

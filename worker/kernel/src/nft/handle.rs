@@ -1,24 +1,16 @@
 //! Talks to nftables over a netfilter socket in a network namespace.
 
 use super::batch::Batch;
-use super::encode::SUBSYSTEM;
-use super::encode::encode;
+use super::encode::{SUBSYSTEM, encode};
 use super::error::NftError;
 use super::wire;
-use super::wire::Header;
-use super::wire::Message;
-use super::wire::Wire;
+use super::wire::{Header, Message, Wire};
 use netlink_sys::Socket;
 use nix::errno::Errno;
-use nix::sched::CloneFlags;
-use nix::sched::setns;
-use nix::sys::socket::MsgFlags;
-use nix::sys::socket::recv;
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::sockopt::RcvBufForce;
-use nix::sys::socket::sockopt::SndBufForce;
-use std::os::fd::AsRawFd;
-use std::os::fd::BorrowedFd;
+use nix::sched::{CloneFlags, setns};
+use nix::sys::socket::sockopt::{RcvBufForce, SndBufForce};
+use nix::sys::socket::{MsgFlags, recv, setsockopt};
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::thread;
 
 /// Netfilter's number among the netlink protocols.
@@ -41,9 +33,7 @@ pub struct Nft {
 
 impl std::fmt::Debug for Nft {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Nft")
-            .field("fd", &self.socket.as_raw_fd())
-            .finish_non_exhaustive()
+        f.debug_struct("Nft").field("fd", &self.socket.as_raw_fd()).finish_non_exhaustive()
     }
 }
 
@@ -114,27 +104,13 @@ impl Nft {
             true
         })?;
         let Some((offset, source)) = refused else {
-            return if confirmed {
-                Ok(())
-            } else {
-                Err(NftError::Unanswered { steps })
-            };
+            return if confirmed { Ok(()) } else { Err(NftError::Unanswered { steps }) };
         };
-        let message = usize::try_from(offset)
-            .ok()
-            .and_then(|offset| offset.checked_sub(1));
+        let message = usize::try_from(offset).ok().and_then(|offset| offset.checked_sub(1));
         match message.and_then(|message| encoded.owners.get(message)) {
             Some(&step) => {
-                let object = batch
-                    .steps()
-                    .get(step)
-                    .map(ToString::to_string)
-                    .unwrap_or_default();
-                Err(NftError::Refused {
-                    step,
-                    object,
-                    source,
-                })
+                let object = batch.steps().get(step).map(ToString::to_string).unwrap_or_default();
+                Err(NftError::Refused { step, object, source })
             }
             None => Err(NftError::RefusedAll { steps, source }),
         }
@@ -155,16 +131,7 @@ impl Nft {
             let mut request = Wire::default();
             let flags = wire::REQUEST | wire::DUMP;
             let kind = SUBSYSTEM << 8 | kind;
-            request.message(
-                Header {
-                    kind,
-                    flags,
-                    seq,
-                    family,
-                    resource: 0,
-                },
-                &body,
-            );
+            request.message(Header { kind, flags, seq, family, resource: 0 }, &body);
             let request = request.finish().map_err(|_| NftError::List {
                 what: what.to_owned(),
                 source: Errno::ENAMETOOLONG,
@@ -190,16 +157,10 @@ impl Nft {
             }
             let source = Errno::from_raw(failed.saturating_neg());
             if failed != 0 && source != Errno::EINTR {
-                return Err(NftError::List {
-                    what: what.to_owned(),
-                    source,
-                });
+                return Err(NftError::List { what: what.to_owned(), source });
             }
         }
-        Err(NftError::Restless {
-            what: what.to_owned(),
-            tries: LIST_TRIES,
-        })
+        Err(NftError::Restless { what: what.to_owned(), tries: LIST_TRIES })
     }
 
     fn send(&self, bytes: &[u8]) -> Result<(), NftError> {
@@ -208,10 +169,7 @@ impl Nft {
         let _ = setsockopt(&self.socket, SndBufForce, &(bytes.len() + DATAGRAM));
         match self.socket.send(bytes, 0) {
             Ok(_) => Ok(()),
-            Err(source) => Err(NftError::Send {
-                bytes: bytes.len(),
-                source,
-            }),
+            Err(source) => Err(NftError::Send { bytes: bytes.len(), source }),
         }
     }
 

@@ -53,31 +53,15 @@ pub(crate) mod wire;
 
 pub use batch::Batch;
 pub use error::NftError;
-pub use expr::Destination;
-pub use expr::Expr;
-pub use expr::Reject;
-pub use expr::Source;
-pub use expr::Target;
-pub use expr::Verdict;
-pub use field::Base;
-pub use field::Field;
+pub use expr::{Destination, Expr, Reject, Source, Target, Verdict};
+pub use field::{Base, Field};
 pub use forward_chains::ForwardChain;
 pub use handle::Nft;
-pub use object::Chain;
-pub use object::ChainType;
-pub use object::Element;
-pub use object::Family;
-pub use object::Hook;
-pub use object::HookSpec;
-pub use object::Policy;
-pub use object::Set;
-pub use object::Table;
+pub use object::{Chain, ChainType, Element, Family, Hook, HookSpec, Policy, Set, Table};
 pub use step::Step;
 pub use value::Value;
 
-use std::os::fd::AsFd;
-use std::os::fd::BorrowedFd;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 /// Applies all changes of the batch in the namespace (`None`: the calling thread's), or none.
 /// Blocks; see [`Nft::commit`] for the errors.

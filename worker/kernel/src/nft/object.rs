@@ -63,10 +63,7 @@ pub struct Table {
 impl Table {
     /// Names a table; nothing is made yet.
     pub fn new(family: Family, name: impl Into<String>) -> Self {
-        Self {
-            family,
-            name: name.into(),
-        }
+        Self { family, name: name.into() }
     }
 }
 
@@ -144,24 +141,13 @@ pub struct Chain {
 impl Chain {
     /// A chain that others jump to.
     pub fn regular(name: impl Into<String>) -> Self {
-        Self {
-            name: name.into(),
-            hook_spec: None,
-        }
+        Self { name: name.into(), hook_spec: None }
     }
 
     /// A chain the kernel calls, with policy accept.
     pub fn base(name: impl Into<String>, chain_type: ChainType, hook: Hook, priority: i32) -> Self {
-        let hook_spec = HookSpec {
-            chain_type,
-            hook,
-            priority,
-            policy: Policy::Accept,
-        };
-        Self {
-            name: name.into(),
-            hook_spec: Some(hook_spec),
-        }
+        let hook_spec = HookSpec { chain_type, hook, priority, policy: Policy::Accept };
+        Self { name: name.into(), hook_spec: Some(hook_spec) }
     }
 
     /// The same chain with policy drop; a regular chain has no policy and stays as it is.
@@ -188,11 +174,7 @@ pub struct Set {
 impl Set {
     /// A set of keys.
     pub fn new(name: impl Into<String>, key: impl Into<Vec<Field>>) -> Self {
-        Self {
-            name: name.into(),
-            key: key.into(),
-            value: None,
-        }
+        Self { name: name.into(), key: key.into(), value: None }
     }
 
     /// A map from keys to data.
@@ -201,11 +183,7 @@ impl Set {
         key: impl Into<Vec<Field>>,
         value: impl Into<Vec<Field>>,
     ) -> Self {
-        Self {
-            name: name.into(),
-            key: key.into(),
-            value: Some(value.into()),
-        }
+        Self { name: name.into(), key: key.into(), value: Some(value.into()) }
     }
 }
 
@@ -221,17 +199,11 @@ pub struct Element {
 impl Element {
     /// An element of a set, or a map's element by its key alone.
     pub fn key(key: impl Into<Vec<Value>>) -> Self {
-        Self {
-            key: key.into(),
-            value: Vec::new(),
-        }
+        Self { key: key.into(), value: Vec::new() }
     }
 
     /// An element of a map.
     pub fn pair(key: impl Into<Vec<Value>>, value: impl Into<Vec<Value>>) -> Self {
-        Self {
-            key: key.into(),
-            value: value.into(),
-        }
+        Self { key: key.into(), value: value.into() }
     }
 }

@@ -1,17 +1,11 @@
 //! Reads installed tables, chains, sets and elements, so that a reconciler can compare them.
 
-use super::encode::GET_CHAIN;
-use super::encode::GET_ELEMENTS;
-use super::encode::GET_SET;
-use super::encode::GET_TABLE;
+use super::encode::{GET_CHAIN, GET_ELEMENTS, GET_SET, GET_TABLE};
 use super::error::NftError;
 use super::field;
 use super::field::Field;
 use super::handle::Nft;
-use super::object::Element;
-use super::object::Family;
-use super::object::Set;
-use super::object::Table;
+use super::object::{Element, Family, Set, Table};
 use super::wire::Attributes;
 
 impl Nft {
@@ -60,17 +54,12 @@ impl Nft {
             wire.text(2, &set.name);
         };
         let found = self.list(&what, request, name, |found, message| {
-            let list = message
-                .object()
-                .and_then(|(_, attributes)| attributes.nested(3));
+            let list = message.object().and_then(|(_, attributes)| attributes.nested(3));
             for (_, element) in list.into_iter().flatten() {
                 found.push(read(set, super::wire::attributes(element)));
             }
         })?;
-        found
-            .into_iter()
-            .collect::<Option<_>>()
-            .ok_or(NftError::Shape { what })
+        found.into_iter().collect::<Option<_>>().ok_or(NftError::Shape { what })
     }
 
     fn names(

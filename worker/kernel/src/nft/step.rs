@@ -1,10 +1,7 @@
 //! Defines the steps of a batch as plain data.
 
 use super::expr::Expr;
-use super::object::Chain;
-use super::object::Element;
-use super::object::Set;
-use super::object::Table;
+use super::object::{Chain, Element, Set, Table};
 use std::fmt;
 
 /// One change. Complete in itself, so that a plan can be compared, logged and tested.

@@ -1,64 +1,40 @@
 //! The codec without a kernel.
 
-use super::Batch;
-use super::Element;
-use super::Expr;
-use super::Family;
-use super::Field;
-use super::NftError;
-use super::Set;
-use super::Step;
-use super::Table;
-use super::Value;
 use super::encode::encode;
-use super::typeof_key;
-use super::wire;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use super::{
+    Batch, Element, Expr, Family, Field, NftError, Set, Step, Table, Value, typeof_key, wire,
+};
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 fn table() -> Table {
     Table::new(Family::Ip, "w")
 }
 
 fn mask(expr: Expr) -> (Vec<u8>, Vec<u8>) {
-    let Expr::Compare {
-        mask: Some(mask),
-        bytes,
-        ..
-    } = expr
-    else {
-        panic!("{expr:?}")
-    };
+    let Expr::Compare { mask: Some(mask), bytes, .. } = expr else { panic!("{expr:?}") };
     (mask, bytes)
 }
 
 #[test]
 fn networks_are_cut_at_their_prefix() {
     let network = |prefix| {
-        mask(Expr::in_network(
-            Field::Ip4Source,
-            Ipv4Addr::new(10, 255, 7, 9).into(),
-            prefix,
-        ))
+        mask(Expr::in_network(Field::Ip4Source, Ipv4Addr::new(10, 255, 7, 9).into(), prefix))
     };
     assert_eq!(network(0), (vec![0; 4], vec![0; 4]));
     assert_eq!(network(10), (vec![0xff, 0xc0, 0, 0], vec![10, 0xc0, 0, 0]));
     assert_eq!(network(32), (vec![0xff; 4], vec![10, 255, 7, 9]));
-    let (mask, bytes) = mask(Expr::in_network(
-        Field::Ip6Source,
-        Ipv6Addr::LOCALHOST.into(),
-        127,
-    ));
+    let (mask, bytes) = mask(Expr::in_network(Field::Ip6Source, Ipv6Addr::LOCALHOST.into(), 127));
     assert_eq!((mask[15], bytes[15]), (0xfe, 0));
 }
 
 #[test]
 fn only_the_last_step_with_something_to_say_is_confirmed() {
     let mut batch = Batch::new();
-    batch
-        .add_table(&table())
-        .delete_table(&table())
-        .push(Step::AddElements(table(), "be".to_owned(), Vec::new()));
+    batch.add_table(&table()).delete_table(&table()).push(Step::AddElements(
+        table(),
+        "be".to_owned(),
+        Vec::new(),
+    ));
     let encoded = encode(&batch, 7).unwrap();
     let flags: Vec<(u32, bool)> = wire::messages(&encoded.bytes)
         .map(|message| (message.seq, message.flags & wire::ACK != 0))
@@ -86,22 +62,15 @@ fn elements_of_the_widest_kind_fit_their_messages() {
 #[test]
 fn what_exceeds_an_attribute_is_refused_with_its_step() {
     let mut batch = Batch::new();
-    batch
-        .add_table(&table())
-        .flush_set(&table(), &"x".repeat(70_000));
+    batch.add_table(&table()).flush_set(&table(), &"x".repeat(70_000));
     let error = encode(&batch, 1).unwrap_err();
-    assert!(
-        matches!(error, NftError::Impossible { step: 1, .. }),
-        "{error:?}"
-    );
+    assert!(matches!(error, NftError::Impossible { step: 1, .. }), "{error:?}");
 }
 
 #[test]
 fn cut_off_answers_end_the_reading_without_harm() {
     let mut batch = Batch::new();
-    batch
-        .add_table(&table())
-        .add_set(&table(), &Set::new("vips", [Field::Ip4Destination]));
+    batch.add_table(&table()).add_set(&table(), &Set::new("vips", [Field::Ip4Destination]));
     let bytes = encode(&batch, 1).unwrap().bytes;
     for length in 0..bytes.len() {
         for message in wire::messages(&bytes[..length]) {
@@ -143,14 +112,10 @@ fn notes_are_those_of_the_nft_program() {
     let expected: &[&[u8]] = &[
         &[0, 4, 0, 0, 0, 0, 1, 4, 2, 0, 0, 0],
         &[3, 58, 0, 4, 13, 0, 0, 0, 1, 50],
-        &[
-            0, 20, 0, 4, 7, 0, 0, 0, 1, 12, 0, 4, 12, 0, 0, 0, 1, 4, 12, 0, 0, 0,
-        ],
+        &[0, 20, 0, 4, 7, 0, 0, 0, 1, 12, 0, 4, 12, 0, 0, 0, 1, 4, 12, 0, 0, 0],
         &[1, 26, 0, 4, 23, 0, 0, 0, 1, 18],
         &[0, 4, 1, 0, 0, 0, 1, 4, 12, 0, 0, 0, 2, 4, 0, 0, 0, 0],
-        &[
-            4, 20, 0, 4, 7, 0, 0, 0, 1, 12, 0, 4, 12, 0, 0, 0, 1, 4, 12, 0, 0, 0,
-        ],
+        &[4, 20, 0, 4, 7, 0, 0, 0, 1, 12, 0, 4, 12, 0, 0, 0, 1, 4, 12, 0, 0, 0],
         &[6, 4, 0, 0, 0, 0],
     ];
     assert_eq!(notes, expected.concat());
@@ -161,10 +126,7 @@ fn steps_read_like_nft_commands() {
     let mut batch = Batch::new();
     batch
         .ensure_no_table(&table())
-        .add_set(
-            &table(),
-            &Set::map("be", [Field::Mark], [Field::EtherDestination]),
-        )
+        .add_set(&table(), &Set::map("be", [Field::Mark], [Field::EtherDestination]))
         .add_rule(&table(), "out", [Expr::accept()])
         .delete_elements(&table(), "be", [Element::key([Value::Number(1)])]);
     let words: Vec<String> = batch.steps().iter().map(ToString::to_string).collect();

@@ -5,9 +5,7 @@
 //! some; with them `nft list ruleset` reads like handwritten rules. The notes are a tree of (kind,
 //! length, value), one byte each for the first two.
 
-use super::field::Base;
-use super::field::Field;
-use super::field::Load;
+use super::field::{Base, Field, Load};
 
 const EXPR_PAYLOAD: u32 = 7;
 const EXPR_META: u32 = 9;
@@ -36,9 +34,7 @@ pub(super) fn notes(key: &[Field], value: Option<&[Field]>) -> Vec<u8> {
 
 /// nft's number for a concatenation's type: six bits for each part.
 pub(super) fn datatype(fields: &[Field]) -> u32 {
-    fields
-        .iter()
-        .fold(0, |sum, field| sum << 6 | field.listing().datatype)
+    fields.iter().fold(0, |sum, field| sum << 6 | field.listing().datatype)
 }
 
 fn order(fields: &[Field]) -> u32 {
@@ -62,14 +58,7 @@ fn concatenation(fields: &[Field]) -> Option<Vec<u8>> {
 fn expression(field: Field) -> Option<Vec<u8>> {
     let mut data = Vec::new();
     let kind = match (field, field.load()) {
-        (
-            Field::Raw {
-                base,
-                offset,
-                length,
-            },
-            _,
-        ) => {
+        (Field::Raw { base, offset, length }, _) => {
             number(&mut data, 0, 0);
             number(&mut data, 1, 0);
             number(&mut data, 2, 1 + base_number(base));

@@ -1,8 +1,6 @@
 //! Defines and encodes the values in set elements and comparisons.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Bytes an interface name takes in a comparison, its end mark included.
 pub(super) const IFNAME: usize = 16;

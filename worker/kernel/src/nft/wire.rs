@@ -176,17 +176,13 @@ pub(crate) fn attributes(bytes: &[u8]) -> Attributes<'_> {
 impl<'a> Attributes<'a> {
     /// The first attribute of this kind.
     pub(crate) fn get(mut self, kind: u16) -> Option<&'a [u8]> {
-        self.find(|(found, _)| *found == kind)
-            .map(|(_, value)| value)
+        self.find(|(found, _)| *found == kind).map(|(_, value)| value)
     }
 
     /// A name, without its end mark.
     pub(crate) fn text(self, kind: u16) -> Option<String> {
         let value = self.get(kind)?;
-        let end = value
-            .iter()
-            .position(|byte| *byte == 0)
-            .unwrap_or(value.len());
+        let end = value.iter().position(|byte| *byte == 0).unwrap_or(value.len());
         Some(String::from_utf8_lossy(value.get(..end)?).into_owned())
     }
 

@@ -9,11 +9,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use tempfile::TempDir;
-use weft_kernel::netlink::Alias;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Mac;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::VethEnd;
+use weft_kernel::netlink::{Alias, IfName, Mac, Netlink, VethEnd};
 use weft_kernel::netns::Netns;
 
 /// Timeout of a condition on a busy machine.
@@ -25,9 +21,7 @@ pub(crate) struct Bed {
 
 impl Bed {
     pub(crate) fn new() -> Self {
-        Self {
-            dir: TempDir::with_prefix("weft-kernel-").unwrap(),
-        }
+        Self { dir: TempDir::with_prefix("weft-kernel-").unwrap() }
     }
 
     pub(crate) fn path(&self, name: &str) -> std::path::PathBuf {
@@ -72,33 +66,19 @@ pub(crate) fn mac(text: &str) -> Mac {
 }
 
 pub(crate) fn end(text: &str) -> VethEnd {
-    VethEnd {
-        name: name(text),
-        alias: alias(&format!("test-{text}")),
-        mtu: 1500,
-        mac: None,
-    }
+    VethEnd { name: name(text), alias: alias(&format!("test-{text}")), mtu: 1500, mac: None }
 }
 
 /// Returns the output of a program run in `netns`.
 pub(crate) fn oracle(netns: &Netns, program: &str, arguments: &[&str]) -> String {
-    let output = netns
-        .run_in(|| Command::new(program).args(arguments).output())
-        .unwrap()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{program} {arguments:?}: {output:?}"
-    );
+    let output = netns.run_in(|| Command::new(program).args(arguments).output()).unwrap().unwrap();
+    assert!(output.status.success(), "{program} {arguments:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
 
 /// Returns the number of IPv4 fragments that `netns` has created.
 pub(crate) fn fragments(netns: &Netns) -> u64 {
-    let table = netns
-        .run_in(|| fs::read_to_string("/proc/thread-self/net/snmp"))
-        .unwrap()
-        .unwrap();
+    let table = netns.run_in(|| fs::read_to_string("/proc/thread-self/net/snmp")).unwrap().unwrap();
     let mut rows = table.lines().filter(|line| line.starts_with("Ip:"));
     let heads = rows.next().unwrap().split_whitespace();
     let values = rows.next().unwrap().split_whitespace();

@@ -4,14 +4,9 @@ use std::net::IpAddr;
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
-use weft_kernel::ipvs::Backend;
-use weft_kernel::ipvs::Change;
-use weft_kernel::ipvs::Ipvs;
-use weft_kernel::ipvs::IpvsError;
-use weft_kernel::ipvs::Scheduler;
-use weft_kernel::ipvs::Service;
-use weft_kernel::ipvs::ServiceKey;
-use weft_kernel::ipvs::Timeouts;
+use weft_kernel::ipvs::{
+    Backend, Change, Ipvs, IpvsError, Scheduler, Service, ServiceKey, Timeouts,
+};
 use weft_kernel::netlink::Family;
 use weft_kernel::netns::Netns;
 
@@ -54,14 +49,8 @@ fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()
 }
 
-const V4: ServiceKey = ServiceKey {
-    family: Family::V4,
-    mark: 7,
-};
-const V6: ServiceKey = ServiceKey {
-    family: Family::V6,
-    mark: 7,
-};
+const V4: ServiceKey = ServiceKey { family: Family::V4, mark: 7 };
+const V6: ServiceKey = ServiceKey { family: Family::V6, mark: 7 };
 
 #[test]
 #[ignore = "needs IPVS: every_ignored_test_of_this_program_holds_in_a_guest runs it"]
@@ -97,14 +86,10 @@ fn ipvsadm_lists_what_was_made() {
     let timeouts = place.ipvsadm("-L --timeout");
     assert!(timeouts.contains("432000 120 300"), "{timeouts}");
 
-    ipvs.apply(&Change::DeleteBackend(V4, ip("10.5.0.2")))
-        .unwrap();
+    ipvs.apply(&Change::DeleteBackend(V4, ip("10.5.0.2"))).unwrap();
     ipvs.apply(&Change::DeleteService(V6)).unwrap();
     let listed = place.ipvsadm("-L -n");
-    assert!(
-        !listed.contains("10.5.0.2") && !listed.contains("IPv6"),
-        "{listed}"
-    );
+    assert!(!listed.contains("10.5.0.2") && !listed.contains("IPv6"), "{listed}");
 }
 
 #[test]
@@ -124,22 +109,12 @@ fn what_ipvsadm_made_is_listed() {
     ] {
         place.ipvsadm(words);
     }
-    let service = |key, scheduler| Service {
-        key,
-        scheduler: Some(scheduler),
-    };
+    let service = |key, scheduler| Service { key, scheduler: Some(scheduler) };
     let mut found = ipvs.services().unwrap();
     found.sort_by_key(|service| service.key);
-    let expected = [
-        service(V4, Scheduler::RoundRobin),
-        service(V6, Scheduler::SourceHash),
-    ];
+    let expected = [service(V4, Scheduler::RoundRobin), service(V6, Scheduler::SourceHash)];
     assert_eq!(found, expected);
-    let backend = |addr, weight| Backend {
-        addr: ip(addr),
-        weight,
-        connections: 0,
-    };
+    let backend = |addr, weight| Backend { addr: ip(addr), weight, connections: 0 };
     assert_eq!(ipvs.backends(V4).unwrap(), [backend("10.5.0.2", 5)]);
     assert_eq!(ipvs.backends(V6).unwrap(), [backend("fd05::2", 1)]);
     assert_eq!(ipvs.timeouts().unwrap().tcp_fin, Duration::from_secs(20));
@@ -154,8 +129,5 @@ fn a_refusal_names_the_change() {
     let refused = ipvs.apply(&change).unwrap_err();
     assert!(matches!(refused, IpvsError::Refused { .. }), "{refused:?}");
     let told = refused.to_string();
-    assert!(
-        told.contains("add backend 10.5.0.2") && told.contains("0x7"),
-        "{told}"
-    );
+    assert!(told.contains("add backend 10.5.0.2") && told.contains("0x7"), "{told}");
 }

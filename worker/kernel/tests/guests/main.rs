@@ -10,9 +10,8 @@ mod ipvs;
 mod guest {
     use std::process::Command;
     use std::time::Duration;
-    use weft_rig::Rig;
-    use weft_rig::guest;
     use weft_rig::guest::GuestConfig;
+    use weft_rig::{Rig, guest};
 
     const CEILING: Duration = Duration::from_secs(240);
 
@@ -28,11 +27,7 @@ mod guest {
         tests.env("RUST_BACKTRACE", "0");
         let output = guest.run_within(CEILING, tests).unwrap();
         assert!(output.success(), "{}", output.said());
-        assert!(
-            output.stdout.contains("test result: ok. 3 passed"),
-            "{}",
-            output.stdout
-        );
+        assert!(output.stdout.contains("test result: ok. 3 passed"), "{}", output.stdout);
         rig.down().unwrap();
     }
 }

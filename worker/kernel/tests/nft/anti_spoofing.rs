@@ -5,9 +5,7 @@ use crate::nat_rulesets::v4;
 use crate::net::Net;
 use std::net::UdpSocket;
 use std::time::Duration;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Element;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{Batch, Element, Value};
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -22,11 +20,7 @@ fn bridge_delivers_true_sources_and_drops_false_ones() {
         network.veth(port, task, "eth0");
         network.ip(&format!("link set {port} master br0"));
         task.ip(&format!("addr add {address}/24 dev eth0"));
-        let key = [
-            nat_rulesets::ifname(port),
-            Value::Mac(task.mac("eth0")),
-            v4(address).into(),
-        ];
+        let key = [nat_rulesets::ifname(port), Value::Mac(task.mac("eth0")), v4(address).into()];
         let mut batch = Batch::new();
         for set in ["src4", "arp4"] {
             batch.add_elements(&table, set, [Element::key(key.clone())]);
@@ -48,10 +42,7 @@ fn bridge_delivers_true_sources_and_drops_false_ones() {
     // The spoofed packets were sent first: if the honest one arrives, they were dropped.
     honest.send_to(b"true", "10.5.0.3:7000").unwrap();
     let (length, from) = receiver.recv_from(&mut buffer).unwrap();
-    assert_eq!(
-        (&buffer[..length], from),
-        (&b"true"[..], honest.local_addr().unwrap())
-    );
+    assert_eq!((&buffer[..length], from), (&b"true"[..], honest.local_addr().unwrap()));
     receiver.set_nonblocking(true).unwrap();
     assert!(receiver.recv_from(&mut buffer).is_err());
 }

@@ -1,9 +1,7 @@
 //! Tests the deletion of conntrack entries of one protocol.
 
 use crate::net::Net;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::sync::Mutex;
 use weft_kernel::conntrack;
 use weft_kernel::netns::Netns;
@@ -22,19 +20,13 @@ fn only_flows_of_the_protocol_are_looked_at_and_only_those_picked_are_forgotten(
         }
         let v6 = UdpSocket::bind("[::1]:0").unwrap();
         v6.send_to(b"x", "[::1]:7003").unwrap();
-        (
-            (listener, stream),
-            (udp, v6),
-            Netns::open("/proc/thread-self/ns/net").unwrap(),
-        )
+        ((listener, stream), (udp, v6), Netns::open("/proc/thread-self/ns/net").unwrap())
     });
     let seen = Mutex::new(Vec::new());
     let forget = |port: u16| {
         seen.lock().unwrap().clear();
         let which = |flow: &conntrack::Flow| {
-            seen.lock()
-                .unwrap()
-                .push((flow.protocol, flow.destination_port));
+            seen.lock().unwrap().push((flow.protocol, flow.destination_port));
             flow.destination_port == port
         };
         let forgotten =

@@ -1,24 +1,15 @@
 //! Tests that refused batches name the refused step and change nothing, and that installed objects
 //! can be read back.
 
-use crate::filter_rulesets;
-use crate::nat_rulesets;
 use crate::nat_rulesets::v4;
 use crate::net::Net;
+use crate::{filter_rulesets, nat_rulesets};
 use nix::errno::Errno;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Element;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::NftError;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{
+    Batch, Chain, ChainType, Element, Expr, Family, Field, Hook, NftError, Table, Value,
+};
 
 #[test]
 fn refused_step_is_named_and_the_whole_batch_changes_nothing() {
@@ -28,27 +19,13 @@ fn refused_step_is_named_and_the_whole_batch_changes_nothing() {
     let table = nat_rulesets::vip_table();
     let mut batch = Batch::new();
     batch
-        .add_elements(
-            &table,
-            "be",
-            nat_rulesets::slots(v4("10.5.0.100"), &[v4("10.5.0.2")]),
-        )
+        .add_elements(&table, "be", nat_rulesets::slots(v4("10.5.0.100"), &[v4("10.5.0.2")]))
         .add_chain(&table, Chain::regular("extra"))
         .add_rule(&table, "nowhere", [Expr::accept()])
         .flush_chain(&table, "out");
     let error = net.commit(&batch).unwrap_err();
-    let NftError::Refused {
-        step,
-        object,
-        source,
-    } = &error
-    else {
-        panic!("{error:?}")
-    };
-    assert_eq!(
-        (*step, object.as_str(), *source),
-        (2, "add rule ip w nowhere", Errno::ENOENT)
-    );
+    let NftError::Refused { step, object, source } = &error else { panic!("{error:?}") };
+    assert_eq!((*step, object.as_str(), *source), (2, "add rule ip w nowhere", Errno::ENOENT));
     assert_eq!(net.listing(), before);
 }
 
@@ -76,11 +53,7 @@ fn egress_of_a_missing_device_is_refused_by_name_or_waits_for_it() {
             net.veth("vxi", &peer, "peer");
             assert!(net.listing().contains("egress device \"vxi\""));
         }
-        Err(NftError::Refused {
-            step,
-            object,
-            source,
-        }) => {
+        Err(NftError::Refused { step, object, source }) => {
             let expected = (5, "add chain netdev weft eg", Errno::ENOENT);
             assert_eq!((step, object.as_str(), source), expected);
         }
@@ -103,10 +76,7 @@ fn what_could_never_match_is_refused_before_it_is_sent() {
             .add_chain(&table, Chain::base("c", ChainType::Filter, Hook::Input, 0))
             .add_rule(&table, "c", [expr]);
         let error = net.commit(&batch).unwrap_err();
-        assert!(
-            matches!(error, NftError::Impossible { step: 2, .. }),
-            "{error:?}"
-        );
+        assert!(matches!(error, NftError::Impossible { step: 2, .. }), "{error:?}");
     }
     assert_eq!(net.listing(), "");
 }
@@ -130,20 +100,13 @@ fn ten_thousand_elements_load_at_once_and_read_back() {
     let table = nat_rulesets::vip_table();
     let vips = (0..10_000_u32).map(|n| Ipv4Addr::from(0x0a05_0000 + n));
     let elements: Vec<Element> = vips
-        .flat_map(|vip| {
-            nat_rulesets::slots(vip, &[v4("10.9.0.1")])
-                .into_iter()
-                .take(2)
-        })
+        .flat_map(|vip| nat_rulesets::slots(vip, &[v4("10.9.0.1")]).into_iter().take(2))
         .collect();
     let mut batch = nat_rulesets::vip();
     batch.add_elements(&table, "be", elements.clone());
     nft.commit(&batch).unwrap();
-    let found: BTreeSet<Element> = nft
-        .elements(&table, &nat_rulesets::backends())
-        .unwrap()
-        .into_iter()
-        .collect();
+    let found: BTreeSet<Element> =
+        nft.elements(&table, &nat_rulesets::backends()).unwrap().into_iter().collect();
     assert_eq!(found, elements.into_iter().collect());
 }
 
@@ -157,10 +120,7 @@ fn ten_thousand_refusals_still_name_the_first_refused_step() {
         batch.add_rule(&table, "nowhere", [Expr::accept()]);
     }
     let error = net.commit(&batch).unwrap_err();
-    assert!(
-        matches!(error, NftError::Refused { step: 1, .. }),
-        "{error:?}"
-    );
+    assert!(matches!(error, NftError::Refused { step: 1, .. }), "{error:?}");
 }
 
 #[test]
@@ -171,20 +131,14 @@ fn tables_chains_sets_and_typed_elements_are_observed() {
     let table = nat_rulesets::bridge_table();
     let mut nft = net.nft();
     let tables: BTreeSet<Table> = nft.tables().unwrap().into_iter().collect();
-    assert_eq!(
-        tables,
-        BTreeSet::from([Table::new(Family::Inet, "enc"), table.clone()])
-    );
+    assert_eq!(tables, BTreeSet::from([Table::new(Family::Inet, "enc"), table.clone()]));
     assert_eq!(nft.chains(&table).unwrap(), ["pre"]);
     let sets: BTreeSet<String> = nft.sets(&table).unwrap().into_iter().collect();
     assert_eq!(sets, ["src4", "src6", "arp4"].map(String::from).into());
 
     let key = [Field::InputName, Field::EtherSource, Field::Ip4Source];
-    let element = Element::key([
-        nat_rulesets::ifname("p1"),
-        Value::Mac([2; 6]),
-        v4("10.5.0.2").into(),
-    ]);
+    let element =
+        Element::key([nat_rulesets::ifname("p1"), Value::Mac([2; 6]), v4("10.5.0.2").into()]);
     let set = weft_kernel::nft::Set::new("src4", key);
     let mut batch = Batch::new();
     batch.add_elements(&table, "src4", [element.clone()]);
@@ -199,14 +153,9 @@ fn tables_chains_sets_and_typed_elements_are_observed() {
 #[test]
 fn listing_what_is_not_there_says_so() {
     let mut nft = Net::new().nft();
-    let error = nft
-        .elements(&nat_rulesets::vip_table(), &nat_rulesets::backends())
-        .unwrap_err();
+    let error = nft.elements(&nat_rulesets::vip_table(), &nat_rulesets::backends()).unwrap_err();
     assert_eq!(error.errno(), Some(Errno::ENOENT));
-    assert_eq!(
-        nft.chains(&nat_rulesets::vip_table()).unwrap(),
-        Vec::<String>::new()
-    );
+    assert_eq!(nft.chains(&nat_rulesets::vip_table()).unwrap(), Vec::<String>::new());
 }
 
 #[test]
@@ -215,28 +164,19 @@ fn flushes_and_deletions_leave_what_they_should() {
     let table = nat_rulesets::mesh_table();
     net.commit(&nat_rulesets::mesh()).unwrap();
     let mut batch = Batch::new();
-    batch
-        .flush_table(&table)
-        .delete_chain(&table, "dn")
-        .delete_set(&table, "p4")
-        .add_rule(&table, "post", [Expr::Redirect(Some(80))]);
+    batch.flush_table(&table).delete_chain(&table, "dn").delete_set(&table, "p4").add_rule(
+        &table,
+        "post",
+        [Expr::Redirect(Some(80))],
+    );
     // `redirect` is invalid at postrouting: nothing may have changed.
     let error = net.commit(&batch).unwrap_err();
-    assert!(
-        matches!(error, NftError::Refused { step: 3, .. }),
-        "{error:?}"
-    );
+    assert!(matches!(error, NftError::Refused { step: 3, .. }), "{error:?}");
     batch = Batch::new();
-    batch
-        .flush_table(&table)
-        .delete_chain(&table, "dn")
-        .delete_set(&table, "p4");
+    batch.flush_table(&table).delete_chain(&table, "dn").delete_set(&table, "p4");
     net.commit(&batch).unwrap();
     let listing = net.listing();
-    assert!(
-        listing.contains("map p6") && listing.contains("chain post"),
-        "{listing}"
-    );
+    assert!(listing.contains("map p6") && listing.contains("chain post"), "{listing}");
     for gone in ["p4", "dn", "masquerade"] {
         assert!(!listing.contains(gone), "{gone} is left in\n{listing}");
     }
@@ -252,8 +192,6 @@ fn flushes_and_deletions_leave_what_they_should() {
 async fn asynchronous_form_commits_in_the_given_namespace() {
     let net = Net::new();
     let fd = net.fd().try_clone_to_owned().unwrap();
-    weft_kernel::nft::commit_async(Some(fd), nat_rulesets::dns())
-        .await
-        .unwrap();
+    weft_kernel::nft::commit_async(Some(fd), nat_rulesets::dns()).await.unwrap();
     assert!(net.listing().contains("udp dport 53"));
 }

@@ -1,21 +1,9 @@
 //! Defines the data plane's filter rulesets through our API.
 
-use crate::nat_rulesets::ifname;
-use crate::nat_rulesets::v4;
-use crate::nat_rulesets::v6;
-use weft_kernel::nft::Base;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Element;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Reject;
-use weft_kernel::nft::Set;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Value;
+use crate::nat_rulesets::{ifname, v4, v6};
+use weft_kernel::nft::{
+    Base, Batch, Chain, ChainType, Element, Expr, Family, Field, Hook, Reject, Set, Table, Value,
+};
 
 pub(crate) fn ingress_filter() -> Batch {
     let table = Table::new(Family::Inet, "guard");
@@ -35,16 +23,8 @@ pub(crate) fn ingress_filter() -> Batch {
         .add_set(&table, &Set::new("nodes4", [Field::Ip4Destination]))
         .add_set(&table, &Set::new("pub", service))
         .add_set(&table, &Set::new("egress", [Field::InputName]))
-        .add_elements(
-            &table,
-            "own4",
-            [Element::key([ifname("t10"), v4("10.255.7.10").into()])],
-        )
-        .add_elements(
-            &table,
-            "pub",
-            [Element::key([Value::TCP, Value::Port(8080)])],
-        )
+        .add_elements(&table, "own4", [Element::key([ifname("t10"), v4("10.255.7.10").into()])])
+        .add_elements(&table, "pub", [Element::key([Value::TCP, Value::Port(8080)])])
         .add_elements(&table, "egress", [Element::key([ifname("t10")])])
         .add_chain(&table, base("spoof", Hook::Prerouting, -310))
         .add_rule(
@@ -60,34 +40,16 @@ pub(crate) fn ingress_filter() -> Batch {
         .add_rule(
             &table,
             "spoof",
-            [
-                Expr::iifname("t*"),
-                any4,
-                Expr::not_in_set(own4, "own4"),
-                Expr::drop(),
-            ],
+            [Expr::iifname("t*"), any4, Expr::not_in_set(own4, "own4"), Expr::drop()],
         )
         .add_rule(
             &table,
             "spoof",
-            [
-                Expr::iifname("t*"),
-                any6,
-                Expr::not_in_set(own6, "own6"),
-                Expr::drop(),
-            ],
+            [Expr::iifname("t*"), any6, Expr::not_in_set(own6, "own6"), Expr::drop()],
         )
         .add_chain(&table, base("inp", Hook::Input, 0).dropping())
-        .add_rule(
-            &table,
-            "inp",
-            [Expr::is(Field::IcmpType, Value::Byte(8)), Expr::accept()],
-        )
-        .add_rule(
-            &table,
-            "inp",
-            [Expr::one_of(Field::Icmpv6Type, icmpv6), Expr::accept()],
-        )
+        .add_rule(&table, "inp", [Expr::is(Field::IcmpType, Value::Byte(8)), Expr::accept()])
+        .add_rule(&table, "inp", [Expr::one_of(Field::Icmpv6Type, icmpv6), Expr::accept()])
         .add_rule(&table, "inp", [Expr::established(), Expr::accept()]);
     forward(&mut batch, &table, service);
     batch
@@ -108,15 +70,7 @@ fn forward(batch: &mut Batch, table: &Table, service: [Field; 2]) {
                 Expr::accept(),
             ],
         )
-        .add_rule(
-            table,
-            "forw",
-            [
-                Expr::iifname("t*"),
-                Expr::oifname("host0"),
-                Expr::jump("eg"),
-            ],
-        )
+        .add_rule(table, "forw", [Expr::iifname("t*"), Expr::oifname("host0"), Expr::jump("eg")])
         .add_rule(
             table,
             "eg",
@@ -137,25 +91,14 @@ fn forward(batch: &mut Batch, table: &Table, service: [Field; 2]) {
         .add_rule(
             table,
             "eg",
-            [
-                Expr::in_network(Field::Ip4Destination, v4("10.255.0.0").into(), 16),
-                Expr::drop(),
-            ],
+            [Expr::in_network(Field::Ip4Destination, v4("10.255.0.0").into(), 16), Expr::drop()],
         )
-        .add_rule(
-            table,
-            "eg",
-            [Expr::in_set([Field::InputName], "egress"), Expr::accept()],
-        );
+        .add_rule(table, "eg", [Expr::in_set([Field::InputName], "egress"), Expr::accept()]);
 }
 
 pub(crate) fn receipt() -> Batch {
     let table = Table::new(Family::Inet, "enc");
-    let vni = Field::Raw {
-        base: Base::Transport,
-        offset: 12,
-        length: 3,
-    };
+    let vni = Field::Raw { base: Base::Transport, offset: 12, length: 3 };
     let key = [Field::Ip4Source, vni];
     let mut batch = Batch::new();
     batch
@@ -164,15 +107,9 @@ pub(crate) fn receipt() -> Batch {
         .add_elements(
             &table,
             "ok",
-            [Element::key([
-                v4("10.99.0.2").into(),
-                Value::Bytes(vec![0, 0, 100]),
-            ])],
+            [Element::key([v4("10.99.0.2").into(), Value::Bytes(vec![0, 0, 100])])],
         )
-        .add_chain(
-            &table,
-            Chain::base("in", ChainType::Filter, Hook::Prerouting, -300),
-        )
+        .add_chain(&table, Chain::base("in", ChainType::Filter, Hook::Prerouting, -300))
         .add_rule(
             &table,
             "in",
@@ -184,11 +121,7 @@ pub(crate) fn receipt() -> Batch {
                 Expr::accept(),
             ],
         )
-        .add_rule(
-            &table,
-            "in",
-            [Expr::is(Field::IcmpType, Value::Byte(3)), Expr::accept()],
-        )
+        .add_rule(&table, "in", [Expr::is(Field::IcmpType, Value::Byte(3)), Expr::accept()])
         .add_rule(&table, "in", [Expr::Counter, Expr::drop()]);
     batch
 }

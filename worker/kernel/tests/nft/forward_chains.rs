@@ -1,9 +1,7 @@
 //! Tests the detection of other programs' chains that filter forwarded packets.
 
 use crate::net::Net;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Policy;
-use weft_kernel::nft::Table;
+use weft_kernel::nft::{Family, Policy, Table};
 
 #[test]
 fn chains_that_judge_what_passes_through_are_found_with_their_policy_and_the_links_they_name() {
@@ -24,19 +22,13 @@ fn chains_that_judge_what_passes_through_are_found_with_their_policy_and_the_lin
     );
     let mut nft = net.nft();
     let found = nft.forward_chains().unwrap();
-    let mut found: Vec<_> = found
-        .iter()
-        .map(|one| (one.table.to_string(), one.chain.as_str(), one.policy))
-        .collect();
+    let mut found: Vec<_> =
+        found.iter().map(|one| (one.table.to_string(), one.chain.as_str(), one.policy)).collect();
     found.sort_by(|one, other| one.0.cmp(&other.0));
     assert_eq!(
         found,
         [
-            (
-                "inet firewalld".to_owned(),
-                "filter_FORWARD",
-                Policy::Accept
-            ),
+            ("inet firewalld".to_owned(), "filter_FORWARD", Policy::Accept),
             ("ip filter".to_owned(), "FORWARD", Policy::Drop),
         ]
     );

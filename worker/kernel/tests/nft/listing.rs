@@ -1,9 +1,8 @@
 //! Tests that the data plane's rulesets are listed by `nft` like handwritten ones.
 
-use crate::filter_rulesets;
-use crate::nat_rulesets;
 use crate::nat_rulesets::v4;
 use crate::net::Net;
+use crate::{filter_rulesets, nat_rulesets};
 use weft_kernel::nft::Batch;
 
 /// Installs a batch in one namespace and the text in another, and compares the listings.
@@ -49,10 +48,7 @@ fn ipv6_vips_and_client_affinity_list_without_crashing_nft() {
         "ip6 daddr fd05::65 reject with icmpv6 addr-unreachable",
         "fd05::64 . 0 : fd05::2",
     ] {
-        assert!(
-            listing.contains(expected),
-            "{expected} is missing in\n{listing}"
-        );
+        assert!(listing.contains(expected), "{expected} is missing in\n{listing}");
     }
 }
 

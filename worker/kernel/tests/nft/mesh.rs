@@ -3,23 +3,11 @@
 use crate::nat_rulesets;
 use crate::nat_rulesets::v4;
 use crate::net::Net;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Source;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Target;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{
+    Batch, Chain, ChainType, Expr, Family, Field, Hook, Source, Table, Target, Value,
+};
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -59,10 +47,7 @@ fn published_port_leads_to_another_address_and_port_and_keeps_the_client() {
     assert_eq!(seen(&client, "192.0.2.1:8080", &listener), v4("192.0.2.9"));
     assert_eq!(seen(&host, "192.0.2.1:8080", &listener), v4("192.0.2.1"));
     assert_eq!(seen(&host, "127.0.0.1:8080", &listener), v4("10.255.7.254"));
-    assert_eq!(
-        seen(&task, "10.255.7.254:8080", &listener),
-        v4("10.255.7.254")
-    );
+    assert_eq!(seen(&task, "10.255.7.254:8080", &listener), v4("10.255.7.254"));
 }
 
 #[test]
@@ -81,36 +66,22 @@ fn egress_writes_the_mac_that_the_mark_stands_for() {
     b.ip("addr add 10.5.0.2/24 dev eth0");
     // Frames go to an unused MAC address unless they are rewritten.
     a.ip("neigh add 10.5.0.2 lladdr 02:ff:ff:ff:ff:ff dev vxi nud permanent");
-    a.commit(&nat_rulesets::egress("vxi", 0x10007, b.mac("eth0")))
-        .unwrap();
+    a.commit(&nat_rulesets::egress("vxi", 0x10007, b.mac("eth0"))).unwrap();
     let table = Table::new(Family::Ip, "mark");
     let mut batch = Batch::new();
     let mark = Source::Value(Value::Number(0x10007));
     batch
         .add_table(&table)
-        .add_chain(
-            &table,
-            Chain::base("out", ChainType::Route, Hook::Output, -150),
-        )
+        .add_chain(&table, Chain::base("out", ChainType::Route, Hook::Output, -150))
         .add_rule(
             &table,
             "out",
-            [
-                Expr::udp(),
-                Expr::dport(7001),
-                Expr::Write {
-                    target: Target::Mark,
-                    source: mark,
-                },
-            ],
+            [Expr::udp(), Expr::dport(7001), Expr::Write { target: Target::Mark, source: mark }],
         );
     a.commit(&batch).unwrap();
     let sender = a.run(|| UdpSocket::bind("0.0.0.0:0").unwrap());
     let (marked, unmarked) = b.run(|| {
-        (
-            UdpSocket::bind("0.0.0.0:7001").unwrap(),
-            UdpSocket::bind("0.0.0.0:7002").unwrap(),
-        )
+        (UdpSocket::bind("0.0.0.0:7001").unwrap(), UdpSocket::bind("0.0.0.0:7002").unwrap())
     });
     marked.set_read_timeout(Some(PATIENCE)).unwrap();
     // The unmarked packet is sent first: once the marked one has arrived, the other one is lost.
@@ -129,15 +100,8 @@ fn redirect_leads_to_a_port_of_the_same_host() {
     let mut batch = Batch::new();
     batch
         .add_table(&table)
-        .add_chain(
-            &table,
-            Chain::base("pre", ChainType::Nat, Hook::Prerouting, -100),
-        )
-        .add_rule(
-            &table,
-            "pre",
-            [Expr::tcp(), Expr::dport(80), Expr::Redirect(Some(8081))],
-        );
+        .add_chain(&table, Chain::base("pre", ChainType::Nat, Hook::Prerouting, -100))
+        .add_rule(&table, "pre", [Expr::tcp(), Expr::dport(80), Expr::Redirect(Some(8081))]);
     host.commit(&batch).unwrap();
     let listener = host.run(|| TcpListener::bind("0.0.0.0:8081").unwrap());
     assert_eq!(seen(&client, "192.0.2.1:80", &listener), v4("192.0.2.9"));
@@ -154,31 +118,19 @@ fn zone_and_mark_are_taken_from_the_origins_mac() {
     host.ip("link set eth0 name vxi");
     host.ip("link set vxi up");
     let mut batch = nat_rulesets::origin();
-    let counted = [
-        Expr::is(Field::CtMark, Value::Number(0x10009)),
-        Expr::Counter,
-    ];
+    let counted = [Expr::is(Field::CtMark, Value::Number(0x10009)), Expr::Counter];
     batch
         .add_elements(
             &table,
             "zone",
-            [weft_kernel::nft::Element::pair(
-                [mac.clone()],
-                [Value::Zone(9)],
-            )],
+            [weft_kernel::nft::Element::pair([mac.clone()], [Value::Zone(9)])],
         )
         .add_elements(
             &table,
             "omark",
-            [weft_kernel::nft::Element::pair(
-                [mac],
-                [Value::Number(0x10009)],
-            )],
+            [weft_kernel::nft::Element::pair([mac], [Value::Number(0x10009)])],
         )
-        .add_chain(
-            &table,
-            Chain::base("seen", ChainType::Filter, Hook::Forward, 0),
-        )
+        .add_chain(&table, Chain::base("seen", ChainType::Filter, Hook::Forward, 0))
         .add_rule(
             &table,
             "seen",
@@ -192,27 +144,15 @@ fn zone_and_mark_are_taken_from_the_origins_mac() {
     host.commit(&batch).unwrap();
     client.ip("route add 10.255.7.0/24 via 192.0.2.1");
     let listener = task.run(|| TcpListener::bind("0.0.0.0:8000").unwrap());
-    assert_eq!(
-        seen(&client, "10.255.7.10:8000", &listener),
-        v4("192.0.2.9")
-    );
+    assert_eq!(seen(&client, "10.255.7.10:8000", &listener), v4("192.0.2.9"));
     let listing = host.listing();
-    let replies = listing
-        .lines()
-        .find(|line| line.contains("meta mark 0x00010009"))
-        .unwrap();
-    let all = listing
-        .lines()
-        .find(|line| line.trim().starts_with("ct mark 0x00010009"))
-        .unwrap();
+    let replies = listing.lines().find(|line| line.contains("meta mark 0x00010009")).unwrap();
+    let all = listing.lines().find(|line| line.trim().starts_with("ct mark 0x00010009")).unwrap();
     for counter in [replies, all] {
         assert!(!counter.contains("packets 0 "), "{counter}");
     }
     let tracked = host.run(|| {
-        std::process::Command::new("conntrack")
-            .args(["-L", "--orig-zone", "9"])
-            .output()
-            .unwrap()
+        std::process::Command::new("conntrack").args(["-L", "--orig-zone", "9"]).output().unwrap()
     });
     let tracked = String::from_utf8(tracked.stdout).unwrap();
     assert!(tracked.contains("dport=8000"), "{tracked}");

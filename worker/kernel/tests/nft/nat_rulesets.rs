@@ -1,21 +1,10 @@
 //! Defines the data plane's load balancing rulesets through our API.
 
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Element;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Reject;
-use weft_kernel::nft::Set;
-use weft_kernel::nft::Source;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Target;
-use weft_kernel::nft::Value;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use weft_kernel::nft::{
+    Batch, Chain, ChainType, Element, Expr, Family, Field, Hook, Reject, Set, Source, Table,
+    Target, Value,
+};
 
 pub(crate) const SLOTS: u32 = 12;
 pub(crate) const ORIGIN: [u8; 6] = [2, 0xff, 0, 0, 0, 1];
@@ -33,11 +22,7 @@ pub(crate) fn vip_table() -> Table {
 }
 
 pub(crate) fn backends() -> Set {
-    Set::map(
-        "be",
-        [Field::Ip4Destination, Field::Random(SLOTS)],
-        [Field::Ip4Destination],
-    )
+    Set::map("be", [Field::Ip4Destination, Field::Random(SLOTS)], [Field::Ip4Destination])
 }
 
 /// Assigns all slots of a VIP to its backends, round-robin.
@@ -58,32 +43,18 @@ pub(crate) fn vip() -> Batch {
         .replace_table(&table)
         .add_set(&table, &backends())
         .add_set(&table, &Set::new("vips", [vip]))
-        .add_chain(
-            &table,
-            Chain::base("out", ChainType::Nat, Hook::Output, -100),
-        )
-        .add_rule(
-            &table,
-            "out",
-            [Expr::dnat_map(false, backends().key, "be", false)],
-        )
+        .add_chain(&table, Chain::base("out", ChainType::Nat, Hook::Output, -100))
+        .add_rule(&table, "out", [Expr::dnat_map(false, backends().key, "be", false)])
         .add_chain(&table, Chain::base("f", ChainType::Filter, Hook::Output, 0))
         .add_rule(
             &table,
             "f",
-            [
-                Expr::in_set([vip], "vips"),
-                Expr::tcp(),
-                Expr::Reject(Reject::TcpReset),
-            ],
+            [Expr::in_set([vip], "vips"), Expr::tcp(), Expr::Reject(Reject::TcpReset)],
         )
         .add_rule(
             &table,
             "f",
-            [
-                Expr::in_set([vip], "vips"),
-                Expr::Reject(Reject::IcmpHostUnreachable),
-            ],
+            [Expr::in_set([vip], "vips"), Expr::Reject(Reject::IcmpHostUnreachable)],
         );
     batch
 }
@@ -98,35 +69,13 @@ pub(crate) fn vip6() -> Batch {
         .add_elements(
             &table,
             "be6",
-            [Element::pair(
-                [v6("fd05::64").into(), Value::Number(0)],
-                [v6("fd05::2").into()],
-            )],
+            [Element::pair([v6("fd05::64").into(), Value::Number(0)], [v6("fd05::2").into()])],
         )
-        .add_chain(
-            &table,
-            Chain::base("out", ChainType::Nat, Hook::Output, -100),
-        )
+        .add_chain(&table, Chain::base("out", ChainType::Nat, Hook::Output, -100))
         .add_rule(&table, "out", [Expr::dnat_map(true, key, "be6", false)])
-        .add_set(
-            &table,
-            &Set::map("aff", [Field::HashIp4Source(8)], [Field::Ip4Destination]),
-        )
-        .add_elements(
-            &table,
-            "aff",
-            [Element::pair([Value::Number(0)], [v4("10.5.0.2").into()])],
-        )
-        .add_rule(
-            &table,
-            "out",
-            [Expr::dnat_map(
-                false,
-                [Field::HashIp4Source(8)],
-                "aff",
-                false,
-            )],
-        )
+        .add_set(&table, &Set::map("aff", [Field::HashIp4Source(8)], [Field::Ip4Destination]))
+        .add_elements(&table, "aff", [Element::pair([Value::Number(0)], [v4("10.5.0.2").into()])])
+        .add_rule(&table, "out", [Expr::dnat_map(false, [Field::HashIp4Source(8)], "aff", false)])
         .add_chain(&table, Chain::base("f", ChainType::Filter, Hook::Output, 0))
         .add_rule(
             &table,
@@ -142,10 +91,9 @@ pub(crate) fn vip6() -> Batch {
 pub(crate) fn dns() -> Batch {
     let table = Table::new(Family::Ip, "dns");
     let mut batch = Batch::new();
-    batch.replace_table(&table).add_chain(
-        &table,
-        Chain::base("out", ChainType::Nat, Hook::Output, -100),
-    );
+    batch
+        .replace_table(&table)
+        .add_chain(&table, Chain::base("out", ChainType::Nat, Hook::Output, -100));
     for protocol in [Expr::udp(), Expr::tcp()] {
         batch.add_rule(
             &table,
@@ -168,11 +116,7 @@ pub(crate) fn mesh_table() -> Table {
 pub(crate) fn published() -> Set {
     Set::map(
         "p4",
-        [
-            Field::L4Protocol,
-            Field::DestinationPort,
-            Field::Random(SLOTS),
-        ],
+        [Field::L4Protocol, Field::DestinationPort, Field::Random(SLOTS)],
         [Field::Ip4Destination, Field::DestinationPort],
     )
 }
@@ -192,11 +136,7 @@ pub(crate) fn publish(port: u16, address: Ipv4Addr, to: u16) -> Vec<Element> {
 pub(crate) fn mesh() -> Batch {
     let table = mesh_table();
     let p4 = published();
-    let p6 = Set::map(
-        "p6",
-        p4.key.clone(),
-        [Field::Ip6Destination, Field::DestinationPort],
-    );
+    let p6 = Set::map("p6", p4.key.clone(), [Field::Ip6Destination, Field::DestinationPort]);
     let ports = || Expr::one_of(Field::L4Protocol, [Value::TCP, Value::UDP]);
     let loopback = Expr::in_network(Field::Ip4Source, v4("127.0.0.0").into(), 8);
     let tasks = |bits| Expr::in_network(Field::Ip4Source, v4("10.255.7.0").into(), bits);
@@ -209,60 +149,34 @@ pub(crate) fn mesh() -> Batch {
         .add_rule(
             &table,
             "dn",
-            [
-                Expr::ipv4(),
-                ports(),
-                Expr::dnat_map(false, p4.key.clone(), "p4", true),
-            ],
+            [Expr::ipv4(), ports(), Expr::dnat_map(false, p4.key.clone(), "p4", true)],
         )
         .add_rule(
             &table,
             "dn",
-            [
-                Expr::ipv6(),
-                ports(),
-                Expr::dnat_map(true, p4.key.clone(), "p6", true),
-            ],
+            [Expr::ipv6(), ports(), Expr::dnat_map(true, p4.key.clone(), "p6", true)],
         );
     for (name, hook) in [("pre", Hook::Prerouting), ("out", Hook::Output)] {
-        batch
-            .add_chain(&table, Chain::base(name, ChainType::Nat, hook, -100))
-            .add_rule(&table, name, [Expr::to_this_host(), Expr::jump("dn")]);
+        batch.add_chain(&table, Chain::base(name, ChainType::Nat, hook, -100)).add_rule(
+            &table,
+            name,
+            [Expr::to_this_host(), Expr::jump("dn")],
+        );
     }
     batch
-        .add_chain(
+        .add_chain(&table, Chain::base("post", ChainType::Nat, Hook::Postrouting, 100))
+        .add_rule(&table, "post", [loopback, Expr::oifname("weft0"), Expr::Masquerade])
+        .add_rule(
             &table,
-            Chain::base("post", ChainType::Nat, Hook::Postrouting, 100),
+            "post",
+            [Expr::is(Field::Ip6Source, v6("::1")), Expr::oifname("weft0"), Expr::Masquerade],
         )
         .add_rule(
             &table,
             "post",
-            [loopback, Expr::oifname("weft0"), Expr::Masquerade],
+            [Expr::was_redirected(), Expr::oifname("weft0"), tasks(16), Expr::Masquerade],
         )
-        .add_rule(
-            &table,
-            "post",
-            [
-                Expr::is(Field::Ip6Source, v6("::1")),
-                Expr::oifname("weft0"),
-                Expr::Masquerade,
-            ],
-        )
-        .add_rule(
-            &table,
-            "post",
-            [
-                Expr::was_redirected(),
-                Expr::oifname("weft0"),
-                tasks(16),
-                Expr::Masquerade,
-            ],
-        )
-        .add_rule(
-            &table,
-            "post",
-            [tasks(24), Expr::oifname_not("weft0"), Expr::Masquerade],
-        );
+        .add_rule(&table, "post", [tasks(24), Expr::oifname_not("weft0"), Expr::Masquerade]);
     batch
 }
 
@@ -274,35 +188,19 @@ pub(crate) fn origin() -> Batch {
         .replace_table(&table)
         .add_set(&table, &Set::map("zone", ether, [Field::CtZone]))
         .add_set(&table, &Set::map("omark", ether, [Field::Mark]))
-        .add_elements(
-            &table,
-            "zone",
-            [Element::pair([Value::Mac(ORIGIN)], [Value::Zone(1)])],
-        )
+        .add_elements(&table, "zone", [Element::pair([Value::Mac(ORIGIN)], [Value::Zone(1)])])
         .add_elements(
             &table,
             "omark",
-            [Element::pair(
-                [Value::Mac(ORIGIN)],
-                [Value::Number(0x10001)],
-            )],
+            [Element::pair([Value::Mac(ORIGIN)], [Value::Number(0x10001)])],
         )
-        .add_chain(
-            &table,
-            Chain::base("raw", ChainType::Filter, Hook::Prerouting, -300),
-        )
+        .add_chain(&table, Chain::base("raw", ChainType::Filter, Hook::Prerouting, -300))
         .add_rule(
             &table,
             "raw",
-            [
-                Expr::iifname("vxi"),
-                Expr::write_from_map(Target::CtOriginalZone, ether, "zone"),
-            ],
+            [Expr::iifname("vxi"), Expr::write_from_map(Target::CtOriginalZone, ether, "zone")],
         )
-        .add_chain(
-            &table,
-            Chain::base("pre", ChainType::Filter, Hook::Prerouting, -150),
-        )
+        .add_chain(&table, Chain::base("pre", ChainType::Filter, Hook::Prerouting, -150))
         .add_rule(
             &table,
             "pre",
@@ -319,16 +217,10 @@ pub(crate) fn origin() -> Batch {
                 Expr::iifname_not("vxi"),
                 Expr::reply_direction(),
                 Expr::masked(Field::CtMark, 0x10000, 0x10000),
-                Expr::Write {
-                    target: Target::Mark,
-                    source: Source::Field(Field::CtMark),
-                },
+                Expr::Write { target: Target::Mark, source: Source::Field(Field::CtMark) },
             ],
         )
-        .add_chain(
-            &table,
-            Chain::base("nat", ChainType::Nat, Hook::Postrouting, 100),
-        );
+        .add_chain(&table, Chain::base("nat", ChainType::Nat, Hook::Postrouting, 100));
     batch
 }
 
@@ -338,24 +230,13 @@ pub(crate) fn egress(device: &str, mark: u32, mac: [u8; 6]) -> Batch {
     let mut batch = Batch::new();
     batch
         .replace_table(&table)
-        .add_set(
-            &table,
-            &Set::map("mac", [Field::Mark], [Field::EtherDestination]),
-        )
-        .add_elements(
-            &table,
-            "mac",
-            [Element::pair([Value::Number(mark)], [Value::Mac(mac)])],
-        )
+        .add_set(&table, &Set::map("mac", [Field::Mark], [Field::EtherDestination]))
+        .add_elements(&table, "mac", [Element::pair([Value::Number(mark)], [Value::Mac(mac)])])
         .add_chain(&table, Chain::base("eg", ChainType::Filter, hook, 0))
         .add_rule(
             &table,
             "eg",
-            [Expr::write_from_map(
-                Target::EtherDestination,
-                [Field::Mark],
-                "mac",
-            )],
+            [Expr::write_from_map(Target::EtherDestination, [Field::Mark], "mac")],
         );
     batch
 }
@@ -369,10 +250,7 @@ pub(crate) fn bridge() -> Batch {
     let mut batch = Batch::new();
     batch
         .replace_table(&table)
-        .add_chain(
-            &table,
-            Chain::base("pre", ChainType::Filter, Hook::Prerouting, -300).dropping(),
-        )
+        .add_chain(&table, Chain::base("pre", ChainType::Filter, Hook::Prerouting, -300).dropping())
         .add_rule(&table, "pre", [Expr::iifname("vx*"), Expr::accept()]);
     let keys = [
         ("src4", Field::EtherSource, Field::Ip4Source),

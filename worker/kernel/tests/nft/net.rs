@@ -1,20 +1,12 @@
 //! Test support: anonymous network namespaces, which leave nothing behind.
 
-use nix::sched::CloneFlags;
-use nix::sched::setns;
-use nix::sched::unshare;
+use nix::sched::{CloneFlags, setns, unshare};
 use std::fs::File;
 use std::io::Write;
-use std::os::fd::AsFd;
-use std::os::fd::AsRawFd;
-use std::os::fd::BorrowedFd;
-use std::os::fd::OwnedFd;
-use std::process::Command;
-use std::process::Stdio;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::process::{Command, Stdio};
 use std::thread;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Nft;
-use weft_kernel::nft::NftError;
+use weft_kernel::nft::{Batch, Nft, NftError};
 
 pub(crate) struct Net(OwnedFd);
 
@@ -61,16 +53,12 @@ impl Net {
     }
 
     pub(crate) fn sysctl(&self, path: &str, value: &str) {
-        self.run(|| std::fs::write(format!("/proc/sys/net/{path}"), value))
-            .unwrap();
+        self.run(|| std::fs::write(format!("/proc/sys/net/{path}"), value)).unwrap();
     }
 
     /// Creates a veth pair between two namespaces, both ends up.
     pub(crate) fn veth(&self, name: &str, other: &Self, peer: &str) {
-        self.ip(&format!(
-            "link add {name} type veth peer name {peer} netns {}",
-            other.path()
-        ));
+        self.ip(&format!("link add {name} type veth peer name {peer} netns {}", other.path()));
         self.ip(&format!("link set {name} up"));
         other.ip(&format!("link set {peer} up"));
     }
@@ -78,10 +66,8 @@ impl Net {
     pub(crate) fn mac(&self, device: &str) -> [u8; 6] {
         let text = self.command("ip", &format!("-br link show {device}"), "");
         let mac = text.split_whitespace().nth(2).unwrap();
-        let bytes: Vec<u8> = mac
-            .split(':')
-            .map(|part| u8::from_str_radix(part, 16).unwrap())
-            .collect();
+        let bytes: Vec<u8> =
+            mac.split(':').map(|part| u8::from_str_radix(part, 16).unwrap()).collect();
         bytes.try_into().unwrap()
     }
 
@@ -104,19 +90,10 @@ impl Net {
                 .stderr(Stdio::piped())
                 .spawn()
                 .unwrap();
-            child
-                .stdin
-                .take()
-                .unwrap()
-                .write_all(input.as_bytes())
-                .unwrap();
+            child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
             let output = child.wait_with_output().unwrap();
             let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-            assert!(
-                output.status.success(),
-                "{program} {arguments}: {} {errors}",
-                output.status
-            );
+            assert!(output.status.success(), "{program} {arguments}: {} {errors}", output.status);
             String::from_utf8(output.stdout).unwrap()
         })
     }

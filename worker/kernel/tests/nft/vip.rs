@@ -4,23 +4,11 @@ use crate::nat_rulesets;
 use crate::nat_rulesets::v4;
 use crate::net::Net;
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
-use std::io::Read;
-use std::io::Write;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::io::{ErrorKind, Read, Write};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Element;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Value;
+use std::time::{Duration, Instant};
+use weft_kernel::nft::{Batch, Element, Family, Table, Value};
 
 /// Timeout of an answer on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -42,9 +30,7 @@ fn task(backends: &[Ipv4Addr]) -> (Net, Net) {
 
 /// Answers every byte with the last byte of the address it listens on.
 fn serve(listener: &TcpListener) {
-    let IpAddr::V4(own) = listener.local_addr().unwrap().ip() else {
-        unreachable!()
-    };
+    let IpAddr::V4(own) = listener.local_addr().unwrap().ip() else { unreachable!() };
     for stream in listener.incoming() {
         let mut stream = stream.unwrap();
         thread::spawn(move || {
@@ -79,17 +65,11 @@ fn connections_to_a_vip_spread_over_its_backends() {
     let (net, _wire) = task(&backends);
     let vip = v4("10.5.0.100");
     let mut batch = nat_rulesets::vip();
-    batch.add_elements(
-        &nat_rulesets::vip_table(),
-        "be",
-        nat_rulesets::slots(vip, &backends),
-    );
+    batch.add_elements(&nat_rulesets::vip_table(), "be", nat_rulesets::slots(vip, &backends));
     net.commit(&batch).unwrap();
     let mut counts = BTreeMap::new();
     for _ in 0..150 {
-        *counts
-            .entry(ask(&mut connect(&net, vip).unwrap()))
-            .or_insert(0) += 1;
+        *counts.entry(ask(&mut connect(&net, vip).unwrap())).or_insert(0) += 1;
     }
     // 50 each are expected with a deviation of 6: 20 is five deviations off.
     assert_eq!(counts.keys().copied().collect::<Vec<u8>>(), [2, 3, 4]);
@@ -101,20 +81,12 @@ fn vip_without_backends_is_refused_at_once() {
     let (net, _wire) = task(&[]);
     let vip = v4("10.5.0.200");
     let mut batch = nat_rulesets::vip();
-    batch.add_elements(
-        &nat_rulesets::vip_table(),
-        "vips",
-        [Element::key([vip.into()])],
-    );
+    batch.add_elements(&nat_rulesets::vip_table(), "vips", [Element::key([vip.into()])]);
     net.commit(&batch).unwrap();
     let begun = Instant::now();
     let refused = connect(&net, vip).unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::ConnectionRefused, "{refused}");
-    assert!(
-        begun.elapsed() < Duration::from_secs(1),
-        "{:?}",
-        begun.elapsed()
-    );
+    assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
     let udp = net.run(|| UdpSocket::bind("0.0.0.0:0").unwrap());
     assert!(udp.send_to(b"?", (vip, PORT)).is_err());
 }
@@ -131,9 +103,11 @@ fn replaced_slots_take_new_connections_and_keep_open_ones() {
     assert!(open.iter_mut().all(|stream| ask(stream) == 2));
 
     let mut batch = Batch::new();
-    batch
-        .delete_elements(&table, "be", nat_rulesets::slots(vip, &[old]))
-        .add_elements(&table, "be", nat_rulesets::slots(vip, &[new]));
+    batch.delete_elements(&table, "be", nat_rulesets::slots(vip, &[old])).add_elements(
+        &table,
+        "be",
+        nat_rulesets::slots(vip, &[new]),
+    );
     let mut nft = net.nft();
     nft.commit(&batch).unwrap();
     assert!(open.iter_mut().all(|stream| ask(stream) == 2));
@@ -154,9 +128,11 @@ fn vip_answers_during_a_hundred_replacements() {
     let mut nft = net.nft();
     for (old, new) in [(one, two), (two, one)].into_iter().cycle().take(100) {
         let mut batch = Batch::new();
-        batch
-            .delete_elements(&table, "be", nat_rulesets::slots(vip, &[old]))
-            .add_elements(&table, "be", nat_rulesets::slots(vip, &[new]));
+        batch.delete_elements(&table, "be", nat_rulesets::slots(vip, &[old])).add_elements(
+            &table,
+            "be",
+            nat_rulesets::slots(vip, &[new]),
+        );
         nft.commit(&batch).unwrap();
         assert_eq!(ask(&mut connect(&net, vip).unwrap()), new.octets()[3]);
     }
@@ -171,10 +147,7 @@ fn ipv6_vip_leads_to_its_backend() {
     let slots: Vec<Element> = (1..nat_rulesets::SLOTS)
         .map(|slot| {
             let vip = nat_rulesets::v6("fd05::64").into();
-            Element::pair(
-                [vip, Value::Number(slot)],
-                [nat_rulesets::v6("fd05::2").into()],
-            )
+            Element::pair([vip, Value::Number(slot)], [nat_rulesets::v6("fd05::2").into()])
         })
         .collect();
     batch.add_elements(&Table::new(Family::Inet, "w6"), "be6", slots);

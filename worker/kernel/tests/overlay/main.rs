@@ -1,40 +1,19 @@
 //! Tests an overlay network between two nodes with one task each: created with this crate,
 //! inspected with other programs.
-#![allow(
-    clippy::unwrap_used,
-    reason = "a failed step of a test is a failed test"
-)]
+#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
 #[path = "../bed/mod.rs"]
 mod bed;
 mod world;
 
-use std::io::Read;
-use std::io::Write;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::net::UdpSocket;
-use std::time::Duration;
-use std::time::Instant;
+use std::io::{Read, Write};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::time::{Duration, Instant};
 
-use bed::CEILING;
-use bed::alias;
-use bed::fragments;
-use bed::ip;
-use bed::mac;
-use bed::name;
-use bed::oracle;
-use weft_kernel::netlink::FdbEntry;
-use weft_kernel::netlink::FdbVia;
-use weft_kernel::netlink::Mac;
-use weft_kernel::netlink::PortFlags;
-use weft_kernel::netlink::Vni;
-use weft_kernel::netlink::VxlanSpec;
+use bed::{CEILING, alias, fragments, ip, mac, name, oracle};
+use weft_kernel::netlink::{FdbEntry, FdbVia, Mac, PortFlags, Vni, VxlanSpec};
 use weft_kernel::netns::Netns;
-use world::Node;
-use world::Overlay;
+use world::{Node, Overlay};
 
 /// Pause between two attempts.
 const AGAIN: Duration = Duration::from_millis(200);
@@ -64,12 +43,7 @@ fn udp_passes(from: &Node, to: &Node, at: fn(&Node) -> IpAddr, length: usize) {
 }
 
 fn tcp_passes(from: &Node, to: &Node, at: fn(&Node) -> IpAddr) {
-    let listener = to
-        .task
-        .netns()
-        .run_in(|| TcpListener::bind((at(to), 0)))
-        .unwrap()
-        .unwrap();
+    let listener = to.task.netns().run_in(|| TcpListener::bind((at(to), 0))).unwrap().unwrap();
     let address: SocketAddr = listener.local_addr().unwrap();
     let sender = std::thread::scope(|scope| {
         let sender = scope.spawn(|| {
@@ -101,10 +75,7 @@ async fn tasks_reach_each_other(underlays: [&str; 2], mtu: u32) {
     // The largest packet passes without fragmentation. One byte more is fragmented at once.
     let largest = usize::try_from(mtu).unwrap() - 28;
     udp_passes(a, b, |node| node.task4, largest);
-    assert_eq!(
-        (fragments(a.task.netns()), fragments(a.host.netns())),
-        (0, 0)
-    );
+    assert_eq!((fragments(a.task.netns()), fragments(a.host.netns())), (0, 0));
     udp_passes(a, b, |node| node.task4, largest + 1);
     assert_eq!(fragments(a.task.netns()), 2);
     assert_eq!(fragments(a.host.netns()), 0);
@@ -127,41 +98,20 @@ async fn the_kernel_and_its_own_tools_agree_on_every_flag() {
     let netns = node.net.netns();
 
     let vxlan = oracle(netns, "ip", &["-d", "link", "show", "vx7"]);
-    for part in [
-        "vxlan id 7 local 192.168.50.1 ",
-        " dstport 4789 ",
-        " nolearning ",
-        " ttl 64 ",
-    ] {
+    for part in ["vxlan id 7 local 192.168.50.1 ", " dstport 4789 ", " nolearning ", " ttl 64 "] {
         assert!(vxlan.contains(part), "`{part}` is not in: {vxlan}");
     }
-    for part in [
-        "mtu 1450",
-        "master br0",
-        "alias weft:net-7",
-        "udpcsum",
-        "addrgenmode none",
-    ] {
+    for part in ["mtu 1450", "master br0", "alias weft:net-7", "udpcsum", "addrgenmode none"] {
         assert!(vxlan.contains(part), "`{part}` is not in: {vxlan}");
     }
     let remote = oracle(netns, "bridge", &["-d", "link", "show", "dev", "vx7"]);
-    for part in [
-        "learning off",
-        "flood off",
-        "mcast_flood off",
-        "bcast_flood off",
-    ] {
+    for part in ["learning off", "flood off", "mcast_flood off", "bcast_flood off"] {
         assert!(remote.contains(part), "`{part}` is not in: {remote}");
     }
     assert!(remote.contains("neigh_suppress on"), "{remote}");
     assert!(!remote.contains("flood on"), "{remote}");
     let local = oracle(netns, "bridge", &["-d", "link", "show", "dev", "p1"]);
-    for part in [
-        "learning off",
-        " flood off",
-        "bcast_flood on",
-        "neigh_suppress off",
-    ] {
+    for part in ["learning off", " flood off", "bcast_flood on", "neigh_suppress off"] {
         assert!(local.contains(part), "`{part}` is not in: {local}");
     }
     let bridge = oracle(netns, "ip", &["-d", "link", "show", "br0"]);
@@ -176,33 +126,18 @@ async fn the_kernel_and_its_own_tools_agree_on_every_flag() {
         assert!(entries.contains(line), "`{line}` is not in: {entries}");
     }
     let neighbours = oracle(netns, "ip", &["neigh", "show", "dev", "br0"]);
-    for line in [
-        "10.5.0.3 lladdr 02:00:0a:05:00:03 PERMANENT",
-        "fd05::3 lladdr 02:00:0a:05:00:03",
-    ] {
-        assert!(
-            neighbours.contains(line),
-            "`{line}` is not in: {neighbours}"
-        );
+    for line in ["10.5.0.3 lladdr 02:00:0a:05:00:03 PERMANENT", "fd05::3 lladdr 02:00:0a:05:00:03"]
+    {
+        assert!(neighbours.contains(line), "`{line}` is not in: {neighbours}");
     }
 
     let seen = node.net.link(&name("vx7")).await.unwrap().unwrap();
     assert_eq!(seen.port, Some(PortFlags::REMOTE));
     assert_eq!(seen.purpose(), Some("net-7"));
-    let listed = node
-        .net
-        .device(&name("vx7"))
-        .await
-        .unwrap()
-        .fdb()
-        .await
-        .unwrap();
+    let listed = node.net.device(&name("vx7")).await.unwrap().fdb().await.unwrap();
     let remote = mac("02:00:0a:05:00:03");
     for via in [FdbVia::Tunnel(ip("192.168.50.2")), FdbVia::Port] {
-        assert!(
-            listed.contains(&FdbEntry { mac: remote, via }),
-            "{listed:?}"
-        );
+        assert!(listed.contains(&FdbEntry { mac: remote, via }), "{listed:?}");
     }
 
     // The socket of the outer packets is in the host's namespace and nowhere else.
@@ -218,19 +153,9 @@ async fn lookups_are_answered_locally_and_nothing_is_flooded_to_other_nodes() {
     let before = overlay.sent_by_tunnel().await;
 
     // An unknown neighbour: the ARP request reaches the bridge and is not flooded further.
-    let heard = async || {
-        a.net
-            .link(&name("p1"))
-            .await
-            .unwrap()
-            .unwrap()
-            .counters
-            .rx_packets
-    };
+    let heard = async || a.net.link(&name("p1")).await.unwrap().unwrap().counters.rx_packets;
     let (sender, quiet) = (udp(a.task.netns(), a.task4), heard().await);
-    sender
-        .send_to(b"?", "10.5.0.99:9".parse::<SocketAddr>().unwrap())
-        .unwrap();
+    sender.send_to(b"?", "10.5.0.99:9".parse::<SocketAddr>().unwrap()).unwrap();
     let asked = async {
         while heard().await == quiet {
             tokio::task::yield_now().await;
@@ -275,17 +200,8 @@ async fn a_remote_endpoint_that_moves_is_replaced_and_one_that_goes_leaves_nothi
     let moved = ip("192.168.50.9");
     vxlan.set_tunnel_entry(b.task_mac, moved).await.unwrap();
     let entries = vxlan.fdb().await.unwrap();
-    let tunnels: Vec<_> = entries
-        .iter()
-        .filter(|e| matches!(e.via, FdbVia::Tunnel(_)))
-        .collect();
-    assert_eq!(
-        tunnels,
-        [&FdbEntry {
-            mac: b.task_mac,
-            via: FdbVia::Tunnel(moved)
-        }]
-    );
+    let tunnels: Vec<_> = entries.iter().filter(|e| matches!(e.via, FdbVia::Tunnel(_))).collect();
+    assert_eq!(tunnels, [&FdbEntry { mac: b.task_mac, via: FdbVia::Tunnel(moved) }]);
 
     for _ in 0..2 {
         vxlan.delete_tunnel_entry(b.task_mac).await.unwrap();
@@ -294,10 +210,7 @@ async fn a_remote_endpoint_that_moves_is_replaced_and_one_that_goes_leaves_nothi
         bridge.delete_neighbour(b.task6).await.unwrap();
     }
     let entries = vxlan.fdb().await.unwrap();
-    assert!(
-        entries.iter().all(|entry| entry.mac != b.task_mac),
-        "{entries:?}"
-    );
+    assert!(entries.iter().all(|entry| entry.mac != b.task_mac), "{entries:?}");
     assert_eq!(bridge.neighbours().await.unwrap(), []);
 }
 
@@ -312,13 +225,8 @@ async fn deleting_everything_leaves_only_loopback() {
             node.host.delete_link(&name("eth0")).await.unwrap();
         }
         for netlink in [&node.host, &node.net, &node.task] {
-            let left: Vec<_> = netlink
-                .links()
-                .await
-                .unwrap()
-                .into_iter()
-                .map(|link| link.name)
-                .collect();
+            let left: Vec<_> =
+                netlink.links().await.unwrap().into_iter().map(|link| link.name).collect();
             assert_eq!(left, [name("lo")]);
         }
     }
@@ -328,10 +236,7 @@ async fn deleting_everything_leaves_only_loopback() {
         Netns::delete(path).unwrap();
         Netns::delete(path).unwrap();
     }
-    assert_eq!(
-        Netns::list(overlay.bed.path("")).unwrap(),
-        Vec::<std::path::PathBuf>::new()
-    );
+    assert_eq!(Netns::list(overlay.bed.path("")).unwrap(), Vec::<std::path::PathBuf>::new());
     assert!(paths.iter().all(|path| !path.exists()));
 }
 
@@ -353,11 +258,7 @@ async fn a_link_of_the_same_name_but_another_shape_is_a_conflict() {
 
     // A veth pair of which one end has another peer.
     let (port, stranger) = (bed::end("p1"), bed::end("stranger"));
-    let refused = node
-        .net
-        .ensure_veth(&port, &node.host, &stranger)
-        .await
-        .unwrap_err();
+    let refused = node.net.ensure_veth(&port, &node.host, &stranger).await.unwrap_err();
     assert!(refused.is_conflict(), "{refused:?}");
 }
 
@@ -370,25 +271,13 @@ async fn a_thousand_remote_endpoints_are_set_and_listed_whole() {
     for number in 0..1000_u16 {
         let [high, low] = number.to_be_bytes();
         let remote = Mac([2, 0, 10, 6, high, low]);
-        vxlan
-            .set_tunnel_entry(remote, ip("192.168.50.2"))
-            .await
-            .unwrap();
+        vxlan.set_tunnel_entry(remote, ip("192.168.50.2")).await.unwrap();
         vxlan.set_port_entry(remote).await.unwrap();
-        bridge
-            .set_neighbour(IpAddr::from([10, 6, high, low]), remote)
-            .await
-            .unwrap();
+        bridge.set_neighbour(IpAddr::from([10, 6, high, low]), remote).await.unwrap();
     }
     let entries = vxlan.fdb().await.unwrap();
-    let tunnels = entries
-        .iter()
-        .filter(|entry| matches!(entry.via, FdbVia::Tunnel(_)))
-        .count();
-    let ports = entries
-        .iter()
-        .filter(|entry| entry.via == FdbVia::Port)
-        .count();
+    let tunnels = entries.iter().filter(|entry| matches!(entry.via, FdbVia::Tunnel(_))).count();
+    let ports = entries.iter().filter(|entry| entry.via == FdbVia::Port).count();
     // One more of each, and an IPv6 neighbour, are those of the other node's task.
     assert_eq!((tunnels, ports), (1001, 1001));
     assert_eq!(bridge.neighbours().await.unwrap().len(), 1002);

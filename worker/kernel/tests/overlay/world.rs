@@ -2,30 +2,15 @@
 
 use std::net::IpAddr;
 
-use weft_kernel::netlink::Address;
-use weft_kernel::netlink::AddressOptions;
-use weft_kernel::netlink::BridgeSpec;
-use weft_kernel::netlink::Counters;
-use weft_kernel::netlink::FdbEntry;
-use weft_kernel::netlink::Link;
-use weft_kernel::netlink::Mac;
-use weft_kernel::netlink::Neighbour;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::PortFlags;
-use weft_kernel::netlink::VethEnd;
-use weft_kernel::netlink::Vni;
-use weft_kernel::netlink::VxlanSpec;
+use weft_kernel::netlink::{
+    Address, AddressOptions, BridgeSpec, Counters, FdbEntry, Link, Mac, Neighbour, Netlink,
+    PortFlags, VethEnd, Vni, VxlanSpec,
+};
 
 use crate::bed;
-use crate::bed::Bed;
-use crate::bed::alias;
-use crate::bed::ip;
-use crate::bed::name;
+use crate::bed::{Bed, alias, ip, name};
 
-pub(crate) const AT_ONCE: AddressOptions = AddressOptions {
-    nodad: true,
-    no_prefix_route: false,
-};
+pub(crate) const AT_ONCE: AddressOptions = AddressOptions { nodad: true, no_prefix_route: false };
 
 /// Node with its own namespace, the network's and its task's.
 pub(crate) struct Node {
@@ -65,11 +50,8 @@ impl Overlay {
     /// Applies the whole configuration. Idempotent.
     pub(crate) async fn apply(&self) {
         let [a, b] = &self.nodes;
-        let (left, right) = a
-            .host
-            .ensure_veth(&bed::end("eth0"), &b.host, &bed::end("eth0"))
-            .await
-            .unwrap();
+        let (left, right) =
+            a.host.ensure_veth(&bed::end("eth0"), &b.host, &bed::end("eth0")).await.unwrap();
         for (device, node) in [(left, a), (right, b)] {
             let length = if node.underlay.is_ipv4() { 24 } else { 64 };
             let address = ipnet::IpNet::new(node.underlay, length).unwrap();
@@ -82,11 +64,7 @@ impl Overlay {
     }
 
     pub(crate) async fn apply_node(&self, node: &Node, other: &Node) {
-        let bridge = BridgeSpec {
-            name: name("br0"),
-            alias: alias("net-7"),
-            mtu: self.mtu,
-        };
+        let bridge = BridgeSpec { name: name("br0"), alias: alias("net-7"), mtu: self.mtu };
         let bridge = node.net.ensure_bridge(&bridge).await.unwrap();
         let vxlan = VxlanSpec {
             name: name("vx7"),
@@ -98,18 +76,10 @@ impl Overlay {
             mac: None,
         };
         let vxlan = node.host.ensure_vxlan(&vxlan, &node.net).await.unwrap();
-        let end = |text, mac| VethEnd {
-            mtu: self.mtu,
-            mac,
-            ..bed::end(text)
-        };
+        let end = |text, mac| VethEnd { mtu: self.mtu, mac, ..bed::end(text) };
         let (port, eth) = node
             .net
-            .ensure_veth(
-                &end("p1", None),
-                &node.task,
-                &end("eth0", Some(node.task_mac)),
-            )
+            .ensure_veth(&end("p1", None), &node.task, &end("eth0", Some(node.task_mac)))
             .await
             .unwrap();
         for (device, flags) in [(&vxlan, PortFlags::REMOTE), (&port, PortFlags::LOCAL)] {
@@ -118,38 +88,21 @@ impl Overlay {
             device.set_up().await.unwrap();
         }
         bridge.set_up().await.unwrap();
-        eth.add_address(ipnet::IpNet::new(node.task4, 24).unwrap(), AT_ONCE)
-            .await
-            .unwrap();
-        eth.add_address(ipnet::IpNet::new(node.task6, 64).unwrap(), AT_ONCE)
-            .await
-            .unwrap();
+        eth.add_address(ipnet::IpNet::new(node.task4, 24).unwrap(), AT_ONCE).await.unwrap();
+        eth.add_address(ipnet::IpNet::new(node.task6, 64).unwrap(), AT_ONCE).await.unwrap();
         eth.set_up().await.unwrap();
 
         port.set_port_entry(node.task_mac).await.unwrap();
-        vxlan
-            .set_tunnel_entry(other.task_mac, other.underlay)
-            .await
-            .unwrap();
+        vxlan.set_tunnel_entry(other.task_mac, other.underlay).await.unwrap();
         vxlan.set_port_entry(other.task_mac).await.unwrap();
-        bridge
-            .set_neighbour(other.task4, other.task_mac)
-            .await
-            .unwrap();
-        bridge
-            .set_neighbour(other.task6, other.task_mac)
-            .await
-            .unwrap();
+        bridge.set_neighbour(other.task4, other.task_mac).await.unwrap();
+        bridge.set_neighbour(other.task6, other.task_mac).await.unwrap();
     }
 
     /// Returns the state of all namespaces of the network.
     pub(crate) async fn snapshot(&self) -> Vec<Seen> {
         let mut all = Vec::new();
-        for netlink in self
-            .nodes
-            .iter()
-            .flat_map(|node| [&node.host, &node.net, &node.task])
-        {
+        for netlink in self.nodes.iter().flat_map(|node| [&node.host, &node.net, &node.task]) {
             let mut links = netlink.links().await.unwrap();
             for link in &mut links {
                 link.counters = Counters::default();
@@ -162,12 +115,7 @@ impl Overlay {
                 neighbours.extend(known.into_iter().filter(|known| known.permanent));
             }
             let addresses = netlink.addresses().await.unwrap();
-            all.push(Seen {
-                links,
-                addresses,
-                entries,
-                neighbours,
-            });
+            all.push(Seen { links, addresses, entries, neighbours });
         }
         all
     }

@@ -1,19 +1,14 @@
 //! Passes data between a program in a task and the frames of a person, with flow control in both
 //! directions.
 
-use crate::runtime::OpenProgram;
-use crate::runtime::ProgramEvent;
 use crate::runtime::access::Ending;
-use futures::Stream;
-use futures::StreamExt;
+use crate::runtime::{OpenProgram, ProgramEvent};
+use futures::{Stream, StreamExt};
 use std::pin::pin;
-use tokio::io::AsyncWrite;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tonic::Status;
-use weft_proto::access::SendCredit;
-use weft_proto::access::Taken;
-use weft_proto::access::WINDOW;
+use weft_proto::access::{SendCredit, Taken, WINDOW};
 use weft_proto::wire;
 use weft_proto::wire::AccessFrame;
 use weft_proto::wire::access_frame::Kind;
@@ -151,12 +146,7 @@ mod tests {
             source: None,
         };
         let driven = tokio::spawn(async move { drive(open, ReceiverStream::new(down), &up).await });
-        Bed {
-            say,
-            hear,
-            input,
-            driven,
-        }
+        Bed { say, hear, input, driven }
     }
 
     fn output(n: u32) -> ProgramEvent {
@@ -165,18 +155,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_program_waits_for_its_reader_and_its_end_comes_after_all_output() {
-        let ending = Ending {
-            code: 3,
-            message: String::new(),
-        };
+        let ending = Ending { code: 3, message: String::new() };
         let count = WINDOW + 5;
         let mut events: Vec<_> = (0..count).map(output).collect();
         events.push(ProgramEvent::Ended(ending.clone()));
         let mut bed = bed(1, events);
-        assert!(matches!(
-            bed.hear.recv().await.unwrap().kind,
-            Some(Kind::Begun(_))
-        ));
+        assert!(matches!(bed.hear.recv().await.unwrap().kind, Some(Kind::Begun(_))));
         for n in 0..WINDOW {
             let expected = Kind::Data(n.to_string().into());
             assert_eq!(bed.hear.recv().await.unwrap().kind, Some(expected));
@@ -195,19 +179,13 @@ mod tests {
     async fn input_reaches_the_program_with_its_end_and_gives_credit() {
         let mut bed = bed(1 << 20, Vec::new());
         for _ in 0..8 {
-            bed.say
-                .send(Ok(Kind::Data("ab".into()).into()))
-                .await
-                .unwrap();
+            bed.say.send(Ok(Kind::Data("ab".into()).into())).await.unwrap();
         }
         bed.say.send(Ok(Kind::End(true).into())).await.unwrap();
         let mut read = String::new();
         bed.input.read_to_string(&mut read).await.unwrap();
         assert_eq!(read, "ab".repeat(8));
-        assert!(matches!(
-            bed.hear.recv().await.unwrap().kind,
-            Some(Kind::Begun(_))
-        ));
+        assert!(matches!(bed.hear.recv().await.unwrap().kind, Some(Kind::Begun(_))));
         assert_eq!(bed.hear.recv().await.unwrap().kind, Some(Kind::Credit(8)));
         drop(bed.say);
         assert_eq!(bed.driven.await.unwrap(), None, "the person left");

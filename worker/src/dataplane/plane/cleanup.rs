@@ -2,15 +2,12 @@
 
 use super::DataPlane;
 use crate::dataplane::IngressPlane;
-use crate::network::NetnsPaths;
-use crate::network::error_chain;
 use crate::network::node_networks::NodeNetworks;
-use crate::network::overlay;
+use crate::network::{NetnsPaths, error_chain, overlay};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use weft_kernel::netns::Netns;
-use weft_proto::NetworkId;
-use weft_proto::TaskId;
+use weft_proto::{NetworkId, TaskId};
 
 impl<I: IngressPlane> DataPlane<I> {
     pub(super) async fn remove_unused_tasks(

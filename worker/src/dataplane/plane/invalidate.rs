@@ -5,17 +5,14 @@ use crate::dataplane::IngressPlane;
 use crate::drift::ManagedNetns;
 use crate::network::node_networks::TaskNet;
 use crate::network::overlay;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_kernel::monitor::KernelObject;
 use weft_kernel::netns::Netns;
 
 impl<I: IngressPlane> DataPlane<I> {
     /// Marks everything as stale.
     pub(super) fn invalidate_all(&mut self) {
-        self.overlays
-            .values_mut()
-            .for_each(|overlay| overlay.applied = None);
+        self.overlays.values_mut().for_each(|overlay| overlay.applied = None);
         self.tasks.values_mut().for_each(|task| task.applied = None);
         self.ingress.invalidate();
         self.encryption.invalidate();
@@ -65,18 +62,11 @@ impl<I: IngressPlane> DataPlane<I> {
     /// Lists the network namespaces that exist now.
     pub(super) fn managed_namespaces(&self) -> BTreeMap<ManagedNetns, Netns> {
         let overlays = self.overlays.iter();
-        let overlays = overlays.map(|(id, held)| {
-            (
-                ManagedNetns::Network(*id),
-                held.joined.netlink.netns().clone(),
-            )
-        });
+        let overlays = overlays
+            .map(|(id, held)| (ManagedNetns::Network(*id), held.joined.netlink.netns().clone()));
         let tasks = self.tasks.iter();
         let tasks = tasks.map(|(id, held)| (ManagedNetns::Task(*id), held.netns.clone()));
-        let ingress = self
-            .ingress
-            .netns()
-            .map(|netns| (ManagedNetns::Ingress, netns));
+        let ingress = self.ingress.netns().map(|netns| (ManagedNetns::Ingress, netns));
         let tunnel = self.encryption.netns();
         let tunnel = tunnel.map(|netns| (ManagedNetns::Encryption, netns));
         let host = (ManagedNetns::Host, self.host.netns().clone());

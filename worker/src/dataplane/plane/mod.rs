@@ -4,55 +4,32 @@ mod cleanup;
 mod invalidate;
 mod tunnel;
 
-use crate::dataplane::DataPlaneConfig;
-use crate::dataplane::IngressPlane;
-use crate::dataplane::MeshUnderlay;
-use crate::dataplane::Network;
-use crate::dataplane::OpenError;
-use crate::dataplane::ReconcileOutcome;
-use crate::dataplane::handles::OverlayHandle;
-use crate::dataplane::handles::TaskNetHandle;
-use crate::dataplane::handles::attach;
+use crate::dataplane::handles::{OverlayHandle, TaskNetHandle, attach};
 use crate::dataplane::retained::RetainedTasks;
+use crate::dataplane::{
+    DataPlaneConfig, IngressPlane, MeshUnderlay, Network, OpenError, ReconcileOutcome,
+};
 use crate::desired::Desired;
-use crate::dns::NamesOfTasks;
-use crate::dns::Upstreams;
+use crate::dns::{NamesOfTasks, Upstreams};
 use crate::drift::DriftMonitor;
-use crate::encryption::Encryption;
-use crate::encryption::LocalNode;
-use crate::encryption::tunnel_mtu;
-use crate::encryption::tunnels;
-use crate::network::NetnsPaths;
-use crate::network::NetworkError;
-use crate::network::error_chain;
-use crate::network::node_networks;
-use crate::network::node_networks::NodeNetworks;
-use crate::network::node_networks::NotReady;
-use crate::network::overlay;
-use crate::network::task;
+use crate::encryption::{Encryption, LocalNode, tunnel_mtu, tunnels};
+use crate::network::node_networks::{NodeNetworks, NotReady};
+use crate::network::{NetnsPaths, NetworkError, error_chain, node_networks, overlay, task};
 use crate::peers;
-use crate::peers::PeerHealth;
-use crate::peers::Prober;
+use crate::peers::{PeerHealth, Prober};
 use futures::StreamExt;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tunnel::needs_encryption;
-use tunnel::tunnel;
-use weft_kernel::netlink::Family;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::vxlan_overhead;
+use tunnel::{needs_encryption, tunnel};
+use weft_kernel::netlink::{Family, Netlink, vxlan_overhead};
 use weft_kernel::netns::Netns;
-use weft_proto::NetworkId;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
-use weft_proto::object::DataPorts;
-use weft_proto::object::VipBackend;
+use weft_proto::object::{DataPorts, VipBackend};
+use weft_proto::{NetworkId, NodeId, TaskId};
 
 /// Minimum MTU for IPv6 in bytes (RFC 8200).
 const IPV6_MIN_MTU: u32 = 1280;
@@ -159,8 +136,7 @@ impl<I: IngressPlane> DataPlane<I> {
         // Networks are encrypted by default.
         let inside = tunnel_mtu(mtu, self.data_addr).saturating_sub(vxlan_overhead(Family::V4));
         let ipv4_only = inside < IPV6_MIN_MTU;
-        self.ipv4_only
-            .send_if_modified(|told| std::mem::replace(told, ipv4_only) != ipv4_only);
+        self.ipv4_only.send_if_modified(|told| std::mem::replace(told, ipv4_only) != ipv4_only);
         self.underlay_mtu = mtu;
     }
 
@@ -200,35 +176,26 @@ impl<I: IngressPlane> DataPlane<I> {
         );
         // Tasks that no manager has described since the daemon started stay as they are, and so do
         // their networks.
-        let unknown: BTreeSet<TaskId> = active
-            .iter()
-            .filter(|id| !wanted.tasks.contains_key(id))
-            .copied()
-            .collect();
-        let secure = self
-            .apply_encryption(desired, &wanted, (&tunnels, mesh), &mut problems)
-            .await;
+        let unknown: BTreeSet<TaskId> =
+            active.iter().filter(|id| !wanted.tasks.contains_key(id)).copied().collect();
+        let secure = self.apply_encryption(desired, &wanted, (&tunnels, mesh), &mut problems).await;
         if let (Ok(tunnels), Ok(inside)) = (&tunnels, &secure) {
             self.probe_peers((everybody, &*silent), desired, tunnels, inside);
         }
-        self.join_overlays(&wanted, &unknown, secure.as_ref(), &mut problems)
-            .await;
+        self.join_overlays(&wanted, &unknown, secure.as_ref(), &mut problems).await;
         let mut tasks = self.attach_tasks(&wanted, &unknown).await;
         self.fail_tasks_without_tunnel(&wanted, &secure, &mut tasks);
         match self.mesh_underlay(mesh, &tunnels, &secure).await {
             Ok(way) => self.publish(desired, &way, &mut tasks).await,
             // No task starts without outbound connectivity.
             Err(problem) => {
-                tasks
-                    .values_mut()
-                    .for_each(|task| *task = Err(problem.clone()));
+                tasks.values_mut().for_each(|task| *task = Err(problem.clone()));
                 problems.push(problem);
             }
         }
         self.remove_unused_tasks(active, &mut problems).await;
         self.publish_names();
-        self.remove_unused_overlays(&wanted, &unknown, &mut problems)
-            .await;
+        self.remove_unused_overlays(&wanted, &unknown, &mut problems).await;
         if unknown.is_empty() && !mesh && !needs_encryption(&wanted) {
             self.remove_encryption(&mut problems).await;
         }
@@ -283,27 +250,17 @@ impl<I: IngressPlane> DataPlane<I> {
         let mut answers = BTreeMap::new();
         for (id, net) in &wanted.tasks {
             let held = match net {
-                Ok(net) => self
-                    .ensure_task_netns(net.id)
-                    .map_err(|error| error_chain(&error)),
+                Ok(net) => self.ensure_task_netns(net.id).map_err(|error| error_chain(&error)),
                 Err(error) => Err(NotReady::to_string(error)),
             };
             answers.insert(*id, held.map(|()| self.places.task(*id)));
         }
         let joined = self.overlays.iter();
-        let joined: BTreeMap<_, _> = joined
-            .map(|(id, held)| (*id, held.joined.clone()))
-            .collect();
+        let joined: BTreeMap<_, _> = joined.map(|(id, held)| (*id, held.joined.clone())).collect();
         let mut work = Vec::new();
         for (id, held) in &mut self.tasks {
             if let (Some(Ok(net)), Some(Ok(_))) = (wanted.tasks.get(id), answers.get(id)) {
-                work.push(attach(
-                    held,
-                    net,
-                    &joined,
-                    &self.upstreams,
-                    self.vip_backend,
-                ));
+                work.push(attach(held, net, &joined, &self.upstreams, self.vip_backend));
             }
         }
         // Most of the time is spent waiting for the kernel.
@@ -416,8 +373,7 @@ impl<I: IngressPlane> Network for DataPlane<I> {
         self.drift.end(BTreeMap::new(), true);
         self.ingress.clear().await;
         self.retained = RetainedTasks::default();
-        self.remove_unused_tasks(&BTreeSet::new(), &mut problems)
-            .await;
+        self.remove_unused_tasks(&BTreeSet::new(), &mut problems).await;
         self.remove_unused_overlays(&NodeNetworks::default(), &BTreeSet::new(), &mut problems)
             .await;
         self.remove_encryption(&mut problems).await;

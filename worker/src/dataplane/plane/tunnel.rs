@@ -1,29 +1,17 @@
 //! Reconciles the encrypted tunnel, and decides what uses it.
 
 use super::DataPlane;
-use crate::dataplane::IngressPlane;
-use crate::dataplane::MeshUnderlay;
-use crate::dataplane::TunnelUnderlay;
+use crate::dataplane::{IngressPlane, MeshUnderlay, TunnelUnderlay};
 use crate::desired::Desired;
-use crate::encryption::SharedNetworks;
-use crate::encryption::Tunnels;
-use crate::network::NetworkError;
-use crate::network::error_chain;
-use crate::network::node_networks::NodeNetworks;
-use crate::network::node_networks::Overlay;
-use crate::network::node_networks::Tunnel;
-use crate::peers::Peer;
-use crate::peers::PeerHealth;
-use crate::peers::PeerState;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use crate::encryption::{SharedNetworks, Tunnels};
+use crate::network::node_networks::{NodeNetworks, Overlay, Tunnel};
+use crate::network::{NetworkError, error_chain};
+use crate::peers::{Peer, PeerHealth, PeerState};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use weft_kernel::netlink::Family;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::vxlan_overhead;
-use weft_proto::NodeId;
-use weft_proto::TaskId;
+use weft_kernel::netlink::{Family, Netlink, vxlan_overhead};
 use weft_proto::addr::Vni;
+use weft_proto::{NodeId, TaskId};
 
 impl<I: IngressPlane> DataPlane<I> {
     /// Reconciles the tunnel with the encrypted networks of this node, before any of them is
@@ -46,11 +34,7 @@ impl<I: IngressPlane> DataPlane<I> {
                 shared.entry(*node).or_default().insert(overlay.vni);
             }
         }
-        for node in desired
-            .peers
-            .keys()
-            .filter(|node| mesh && **node != self.me)
-        {
+        for node in desired.peers.keys().filter(|node| mesh && **node != self.me) {
             shared.entry(*node).or_default().insert(Vni::INGRESS);
         }
         let tunnels = tunnels.as_ref().map_err(Clone::clone)?;
@@ -113,12 +97,7 @@ impl<I: IngressPlane> DataPlane<I> {
             }
         };
         let Tunnel { local, mtu, nodes } = tunnel(tunnels);
-        Ok(MeshUnderlay::Tunnel(TunnelUnderlay {
-            netlink,
-            local,
-            mtu,
-            nodes,
-        }))
+        Ok(MeshUnderlay::Tunnel(TunnelUnderlay { netlink, local, mtu, nodes }))
     }
 
     /// Reports an error for tasks on an encrypted network without a working tunnel.
@@ -141,10 +120,7 @@ impl<I: IngressPlane> DataPlane<I> {
                 overlay.is_some_and(|overlay| overlay.encrypted) && !held
             });
             if let Some(link) = lacks {
-                let error = NetworkError::NoTunnel {
-                    network: link.network,
-                    why: why.clone(),
-                };
+                let error = NetworkError::NoTunnel { network: link.network, why: why.clone() };
                 tasks.insert(*id, Err(error_chain(&error)));
             }
         }

@@ -1,17 +1,9 @@
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::support::FakeUpstream;
-use super::support::Manner;
-use super::support::UPSTREAM_ANSWER;
-use super::support::conf;
-use super::support::serve;
-use super::support::table;
-use super::support::to;
-use crate::dns::Forwarding;
-use crate::dns::Upstreams;
+use super::support::{FakeUpstream, Manner, UPSTREAM_ANSWER, conf, serve, table, to};
 use crate::dns::forward::Patience;
+use crate::dns::{Forwarding, Upstreams};
 use tokio::sync::watch;
 
 #[tokio::test]
@@ -65,10 +57,7 @@ async fn forged_answers_are_passed_over() {
 async fn a_truncated_answer_is_fetched_over_tcp() {
     let upstream = FakeUpstream::start(Manner::TruncatedOverUdp);
     let served = serve(table(), upstream.forwarding());
-    assert_eq!(
-        served.short("+ignore example.com A").await,
-        [UPSTREAM_ANSWER]
-    );
+    assert_eq!(served.short("+ignore example.com A").await, [UPSTREAM_ANSWER]);
 }
 
 #[tokio::test]
@@ -78,13 +67,7 @@ async fn an_answer_larger_than_the_client_takes_is_truncated() {
     let text = served.dig("+noedns +ignore example.com A").await;
     let flags = text.lines().find(|line| line.contains("flags:")).unwrap();
     assert!(flags.contains(" tc"), "{text}");
-    assert_eq!(
-        served
-            .short("+bufsize=1232 +ignore example.com A")
-            .await
-            .len(),
-        60
-    );
+    assert_eq!(served.short("+bufsize=1232 +ignore example.com A").await.len(), 60);
 }
 
 #[tokio::test]
@@ -92,10 +75,7 @@ async fn the_next_resolver_is_asked_when_one_fails_or_is_silent_and_then_first()
     let silent = FakeUpstream::start(Manner::Silent);
     let failing = FakeUpstream::start(Manner::ServFail);
     let good = FakeUpstream::start(Manner::Normal);
-    let served = serve(
-        table(),
-        to(&[silent.address, failing.address, good.address]),
-    );
+    let served = serve(table(), to(&[silent.address, failing.address, good.address]));
     assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
     assert!(silent.asked() > 0);
     assert_eq!((failing.asked(), good.asked()), (1, 1));
@@ -111,10 +91,7 @@ async fn a_lost_question_is_asked_again_and_a_slow_resolver_heard_while_another_
     let served = serve(table(), late.forwarding());
     assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
     assert_eq!(late.asked(), 2);
-    let (late, silent) = (
-        FakeUpstream::start(Manner::Late),
-        FakeUpstream::start(Manner::Silent),
-    );
+    let (late, silent) = (FakeUpstream::start(Manner::Late), FakeUpstream::start(Manner::Silent));
     let patience = Patience {
         resend: Duration::from_millis(100),
         turn: Duration::from_millis(10),
@@ -129,10 +106,8 @@ async fn a_lost_question_is_asked_again_and_a_slow_resolver_heard_while_another_
 
 #[tokio::test]
 async fn a_question_goes_to_the_resolvers_that_the_node_has_now() {
-    let (before, after) = (
-        FakeUpstream::start(Manner::Normal),
-        FakeUpstream::start(Manner::Normal),
-    );
+    let (before, after) =
+        (FakeUpstream::start(Manner::Normal), FakeUpstream::start(Manner::Normal));
     let (node, seen) = watch::channel(conf(&[before.address]));
     let served = serve(table(), Forwarding::To(Arc::new(Upstreams::new(seen))));
     assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);

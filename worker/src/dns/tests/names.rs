@@ -1,10 +1,6 @@
-use crate::dns::DnsTable;
-use crate::dns::DnsTableBuilder;
-use crate::dns::Outside;
-use crate::dns::SrvTarget;
-use crate::dns::TaskNames;
-use crate::dns::load_names;
-use crate::dns::save_names;
+use crate::dns::{
+    DnsTable, DnsTableBuilder, Outside, SrvTarget, TaskNames, load_names, save_names,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::TaskId;
@@ -16,10 +12,7 @@ fn names_are_read_as_they_were_written_and_networks_are_still_shared() {
     let mut front = DnsTableBuilder::new();
     front.service("Web_1", &web).unwrap();
     front.tasks_of("Web_1", &web[..1]).unwrap();
-    let target = SrvTarget {
-        target: "web_1".to_owned(),
-        port: 80,
-    };
+    let target = SrvTarget { target: "web_1".to_owned(), port: 80 };
     front.srv("_http._tcp.web_1", &[target]).unwrap();
     front.own_subnet("10.0.1.0/24".parse().unwrap());
     let front = Arc::new(front.of_network("front.end"));
@@ -44,8 +37,7 @@ fn names_are_read_as_they_were_written_and_networks_are_still_shared() {
     save_names(dir.path(), &written).unwrap();
     let read = load_names(dir.path()).unwrap();
     assert_eq!(read, written);
-    let shared: Vec<_> = { read.values() }
-        .filter_map(|names| names.table.networks().last())
-        .collect();
+    let shared: Vec<_> =
+        { read.values() }.filter_map(|names| names.table.networks().last()).collect();
     assert!(Arc::ptr_eq(shared[0], shared[1]));
 }

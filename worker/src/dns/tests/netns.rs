@@ -2,23 +2,14 @@
 
 use std::fs::File;
 use std::io::Write;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
-use std::process::Command;
-use std::process::Stdio;
+use std::net::{SocketAddr, UdpSocket};
+use std::process::{Command, Stdio};
 use std::thread;
 
-use nix::sched::CloneFlags;
-use nix::sched::setns;
-use nix::sched::unshare;
+use nix::sched::{CloneFlags, setns, unshare};
 
-use super::support::dig;
-use super::support::table;
-use crate::dns::DnsServer;
-use crate::dns::Forwarding;
-use crate::dns::RESOLVER_ADDRESS;
-use crate::dns::RESOLVER_PORT;
-use crate::dns::bind_in;
+use super::support::{dig, table};
+use crate::dns::{DnsServer, Forwarding, RESOLVER_ADDRESS, RESOLVER_PORT, bind_in};
 use rustix::net::sockopt::set_socket_reuseport;
 
 /// The redirect the network room puts into a task's namespace.
@@ -61,17 +52,8 @@ impl Namespace {
 }
 
 fn run_with_input(program: &str, args: &[&str], input: &str) {
-    let mut child = Command::new(program)
-        .args(args)
-        .stdin(Stdio::piped())
-        .spawn()
-        .unwrap();
-    child
-        .stdin
-        .take()
-        .unwrap()
-        .write_all(input.as_bytes())
-        .unwrap();
+    let mut child = Command::new(program).args(args).stdin(Stdio::piped()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
     assert!(child.wait().unwrap().success(), "{program} {args:?}");
 }
 
@@ -103,29 +85,18 @@ async fn two_namespaces_have_each_their_own_resolver_and_the_host_has_none() {
     let (one, two) = (Namespace::new(), Namespace::new());
     let first = bind_in(&one.0).unwrap();
     let second = bind_in(&two.0).unwrap();
-    assert_eq!(
-        first.udp.local_addr().unwrap(),
-        second.udp.local_addr().unwrap()
-    );
+    assert_eq!(first.udp.local_addr().unwrap(), second.udp.local_addr().unwrap());
     let here = UdpSocket::bind("127.0.0.1:0").unwrap();
     here.connect(resolver(RESOLVER_PORT)).unwrap();
     here.send(b"x").unwrap();
-    assert!(
-        here.recv(&mut [0; 1]).is_err(),
-        "refused: nobody listens in the host's namespace"
-    );
+    assert!(here.recv(&mut [0; 1]).is_err(), "refused: nobody listens in the host's namespace");
 }
 
 /// Linux would let us bind, and the answers would come from the wrong address.
 #[test]
 fn a_namespace_whose_loopback_is_down_is_refused() {
     let namespace = Namespace::with_loopback_down();
-    assert!(
-        bind_in(&namespace.0)
-            .unwrap_err()
-            .to_string()
-            .contains("loopback is down")
-    );
+    assert!(bind_in(&namespace.0).unwrap_err().to_string().contains("loopback is down"));
 }
 
 #[test]
@@ -144,8 +115,5 @@ fn what_is_no_namespace_is_refused_and_the_caller_stays_where_it_was() {
     let before = std::fs::read_link("/proc/thread-self/ns/net").unwrap();
     let file = File::open("/dev/null").unwrap();
     assert!(bind_in(&file).unwrap_err().to_string().contains("enter"));
-    assert_eq!(
-        std::fs::read_link("/proc/thread-self/ns/net").unwrap(),
-        before
-    );
+    assert_eq!(std::fs::read_link("/proc/thread-self/ns/net").unwrap(), before);
 }

@@ -5,29 +5,17 @@ use std::time::Duration;
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use proptest::collection::vec;
-use proptest::prelude::any;
-use proptest::prelude::prop_assert;
+use proptest::prelude::{any, prop_assert};
 use proptest::proptest;
 use proptest::sample::Index;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
-use tokio::net::UdpSocket;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::support::FakeUpstream;
-use super::support::Manner;
-use super::support::ip;
-use super::support::packet;
-use super::support::serve;
-use super::support::table;
-use crate::dns::DnsTable;
-use crate::dns::Forwarding;
-use crate::dns::answer::Decision;
-use crate::dns::answer::Transport;
-use crate::dns::answer::decide;
-use crate::dns::answer::encode_reply;
+use super::support::{FakeUpstream, Manner, ip, packet, serve, table};
+use crate::dns::answer::{Decision, Transport, decide, encode_reply};
+use crate::dns::{DnsTable, Forwarding};
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -82,10 +70,8 @@ async fn ask(socket: &UdpSocket, server: SocketAddr, name: &str) -> Message {
     socket.send_to(&query, server).await.unwrap();
     let mut buffer = [0; 4096];
     loop {
-        let length = timeout(PATIENCE, socket.recv(&mut buffer))
-            .await
-            .expect("query lost")
-            .unwrap();
+        let length =
+            timeout(PATIENCE, socket.recv(&mut buffer)).await.expect("query lost").unwrap();
         let reply = Message::from_vec(&buffer[..length]).unwrap();
         if reply.metadata.id.to_be_bytes() == query[..2] {
             return reply;
@@ -121,10 +107,7 @@ async fn a_malformed_question_is_refused_under_its_id() {
     query.truncate(15);
     socket.send_to(&query, served.address).await.unwrap();
     let mut buffer = [0; 512];
-    let length = timeout(PATIENCE, socket.recv(&mut buffer))
-        .await
-        .unwrap()
-        .unwrap();
+    let length = timeout(PATIENCE, socket.recv(&mut buffer)).await.unwrap().unwrap();
     assert_eq!(length, 12);
     assert_eq!((&buffer[..2], buffer[3] & 15), (&query[..2], 1));
 }
@@ -147,9 +130,7 @@ async fn connections_beyond_the_bound_are_closed_and_free_again_later() {
         held.push(TcpStream::connect(served.address).await.unwrap());
     }
     let mut extra = TcpStream::connect(served.address).await.unwrap();
-    let closed = timeout(PATIENCE, extra.read(&mut [0; 1]))
-        .await
-        .expect("closed at once");
+    let closed = timeout(PATIENCE, extra.read(&mut [0; 1])).await.expect("closed at once");
     assert!(matches!(closed, Ok(0) | Err(_)));
     drop(held);
     let again = async { while served.short("+tcp web A").await != ["10.0.1.2"] {} };
@@ -163,12 +144,7 @@ async fn a_thousand_live_updates_lose_no_query() {
     let handle = served.server.handle();
     let version = |n: u8| {
         let mut builder = DnsTable::builder();
-        builder
-            .service(
-                "web",
-                &[ip(&format!("10.1.0.{n}")), ip(&format!("10.2.0.{n}"))],
-            )
-            .unwrap();
+        builder.service("web", &[ip(&format!("10.1.0.{n}")), ip(&format!("10.2.0.{n}"))]).unwrap();
         Arc::new(builder.build())
     };
     handle.update(version(0), Forwarding::Denied);
@@ -180,17 +156,11 @@ async fn a_thousand_live_updates_lose_no_query() {
             for _ in 0..1500 {
                 let reply = ask(&socket, server, "web").await;
                 let last = |record: &hickory_proto::rr::Record| {
-                    let std::net::IpAddr::V4(v4) = record.data.ip_addr().unwrap() else {
-                        panic!()
-                    };
+                    let std::net::IpAddr::V4(v4) = record.data.ip_addr().unwrap() else { panic!() };
                     v4.octets()[3]
                 };
                 assert_eq!(reply.answers.len(), 2);
-                assert_eq!(
-                    last(&reply.answers[0]),
-                    last(&reply.answers[1]),
-                    "half an update"
-                );
+                assert_eq!(last(&reply.answers[0]), last(&reply.answers[1]), "half an update");
             }
         });
     }

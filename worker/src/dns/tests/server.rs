@@ -1,8 +1,6 @@
 use std::collections::BTreeSet;
 
-use super::support::Served;
-use super::support::serve;
-use super::support::table;
+use super::support::{Served, serve, table};
 use crate::dns::Forwarding;
 
 fn internal() -> Served {
@@ -18,21 +16,9 @@ async fn dig_sees_the_vip_the_tasks_the_alias_and_the_way_back() {
     assert_eq!(served.short("web.3 A").await, ["10.0.1.13"]);
     assert_eq!(served.short("six AAAA").await, ["fd00::3"]);
     assert_eq!(served.short("-x 10.0.1.12").await, ["web.2."]);
-    assert_eq!(
-        served.short("_http._tcp.web SRV").await,
-        ["0 0 8000 web.1.", "0 0 8000 web.2."]
-    );
+    assert_eq!(served.short("_http._tcp.web SRV").await, ["0 0 8000 web.1.", "0 0 8000 web.2."]);
     let tasks = served.short("tasks.web A").await;
-    assert_eq!(
-        tasks,
-        [
-            "10.0.1.11",
-            "10.0.1.12",
-            "10.0.1.13",
-            "10.0.1.14",
-            "10.0.1.15"
-        ]
-    );
+    assert_eq!(tasks, ["10.0.1.11", "10.0.1.12", "10.0.1.13", "10.0.1.14", "10.0.1.15"]);
 }
 
 #[tokio::test]
@@ -62,9 +48,7 @@ async fn an_internal_task_hears_at_once_that_a_foreign_name_does_not_exist() {
 
 #[tokio::test]
 async fn tcp_answers_several_questions_on_one_connection() {
-    let text = internal()
-        .dig("+tcp +keepopen +short web A tasks.web A web.1 A")
-        .await;
+    let text = internal().dig("+tcp +keepopen +short web A tasks.web A web.1 A").await;
     assert_eq!(text.lines().count(), 7, "{text}");
 }
 
@@ -76,27 +60,11 @@ async fn a_large_set_without_edns_is_truncated_and_whole_over_tcp() {
     assert!(flags.contains(" tc"), "{cut}");
     // 12 header, 17 question, 16 a record: 30 records are 509 bytes; one is given up for EDNS.
     assert!(flags.contains("ANSWER: 29"), "{cut}");
-    assert_eq!(
-        served.short("+noedns tasks.crowd").await.len(),
-        100,
-        "dig goes on over TCP"
-    );
-    assert_eq!(
-        served
-            .short("+bufsize=4096 +ignore tasks.crowd")
-            .await
-            .len(),
-        100
-    );
+    assert_eq!(served.short("+noedns tasks.crowd").await.len(), 100, "dig goes on over TCP");
+    assert_eq!(served.short("+bufsize=4096 +ignore tasks.crowd").await.len(), 100);
     let edns = served.dig("+bufsize=600 +ignore tasks.crowd").await;
-    assert!(
-        edns.contains("EDNS: version: 0"),
-        "truncation keeps the EDNS record: {edns}"
-    );
-    assert!(
-        !edns.contains("Truncated packet") && !edns.contains("malformed"),
-        "{edns}"
-    );
+    assert!(edns.contains("EDNS: version: 0"), "truncation keeps the EDNS record: {edns}");
+    assert!(!edns.contains("Truncated packet") && !edns.contains("malformed"), "{edns}");
 }
 
 #[tokio::test]
@@ -110,10 +78,7 @@ async fn odd_questions_are_refused_by_name() {
         ("tasks.gone A", "NXDOMAIN"),
     ] {
         let text = served.dig(args).await;
-        assert!(
-            text.contains(&format!("status: {status}")),
-            "{args}: {text}"
-        );
+        assert!(text.contains(&format!("status: {status}")), "{args}: {text}");
     }
 }
 
@@ -127,7 +92,5 @@ async fn a_dropped_server_frees_its_address() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(std::time::Duration::from_secs(5), gone)
-        .await
-        .unwrap();
+    tokio::time::timeout(std::time::Duration::from_secs(5), gone).await.unwrap();
 }

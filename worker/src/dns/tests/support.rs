@@ -1,38 +1,24 @@
 //! Test support: a server on loopback, a scripted upstream resolver, and `dig` as the reference
 //! client.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use hickory_proto::op::Message;
-use hickory_proto::op::Query;
-use hickory_proto::rr::Name;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::Record;
-use hickory_proto::rr::RecordType;
+use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::rdata::A;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
-use tokio::net::UdpSocket;
+use hickory_proto::rr::{Name, RData, Record, RecordType};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::dns::DnsServer;
-use crate::dns::DnsTable;
-use crate::dns::Forwarding;
-use crate::dns::ResolvConf;
-use crate::dns::Sockets;
-use crate::dns::SrvTarget;
-use crate::dns::Upstreams;
-use crate::dns::bind;
 use crate::dns::forward::Patience;
+use crate::dns::{
+    DnsServer, DnsTable, Forwarding, ResolvConf, Sockets, SrvTarget, Upstreams, bind,
+};
 
 /// Answer of the fake upstream to every query.
 pub(super) const UPSTREAM_ANSWER: &str = "192.0.2.53";
@@ -56,12 +42,8 @@ pub(super) fn packet(name: &str, kind: RecordType) -> Vec<u8> {
 
 /// `web` with a VIP and five tasks, a sick service, an alias, a service of 100 tasks.
 pub(super) fn table() -> Arc<DnsTable> {
-    let tasks: Vec<IpAddr> = (11..16)
-        .map(|n| Ipv4Addr::new(10, 0, 1, n).into())
-        .collect();
-    let crowd: Vec<IpAddr> = (0..100)
-        .map(|n| Ipv4Addr::new(10, 0, 2, n).into())
-        .collect();
+    let tasks: Vec<IpAddr> = (11..16).map(|n| Ipv4Addr::new(10, 0, 1, n).into()).collect();
+    let crowd: Vec<IpAddr> = (0..100).map(|n| Ipv4Addr::new(10, 0, 2, n).into()).collect();
     let mut builder = DnsTable::builder();
     builder.own_subnet("10.0.0.0/16".parse().unwrap());
     builder.service("web", &[ip("10.0.1.2")]).unwrap();
@@ -69,31 +51,18 @@ pub(super) fn table() -> Arc<DnsTable> {
     for (slot, &address) in (1..).zip(&tasks) {
         builder.task(&format!("web.{slot}"), &[address]).unwrap();
     }
-    builder
-        .service("six", &[ip("10.0.1.3"), ip("fd00::3")])
-        .unwrap();
-    builder
-        .round_robin("sick", &[])
-        .unwrap()
-        .tasks_of("sick", &[])
-        .unwrap();
+    builder.service("six", &[ip("10.0.1.3"), ip("fd00::3")]).unwrap();
+    builder.round_robin("sick", &[]).unwrap().tasks_of("sick", &[]).unwrap();
     builder.name("Front-End", &[ip("10.0.1.2")]).unwrap();
     builder.tasks_of("crowd", &crowd).unwrap();
-    let target = |slot: u16| SrvTarget {
-        target: format!("web.{slot}"),
-        port: 8000,
-    };
-    builder
-        .srv("_http._tcp.web", &[target(1), target(2)])
-        .unwrap();
+    let target = |slot: u16| SrvTarget { target: format!("web.{slot}"), port: 8000 };
+    builder.srv("_http._tcp.web", &[target(1), target(2)]).unwrap();
     Arc::new(builder.build())
 }
 
 /// UDP and TCP on one free port; the port the kernel gives for UDP may be in use for TCP.
 pub(super) fn free_sockets() -> Sockets {
-    (0..50)
-        .find_map(|_| bind(Ipv4Addr::LOCALHOST, 0).ok())
-        .expect("a free port")
+    (0..50).find_map(|_| bind(Ipv4Addr::LOCALHOST, 0).ok()).expect("a free port")
 }
 
 pub(super) struct Served {
@@ -104,10 +73,7 @@ pub(super) struct Served {
 pub(super) fn serve(table: Arc<DnsTable>, forwarding: Forwarding) -> Served {
     let sockets = free_sockets();
     let address = sockets.udp.local_addr().unwrap();
-    Served {
-        server: DnsServer::start(sockets, table, forwarding).unwrap(),
-        address,
-    }
+    Served { server: DnsServer::start(sockets, table, forwarding).unwrap(), address }
 }
 
 impl Served {
@@ -115,9 +81,7 @@ impl Served {
     pub(super) async fn dig(&self, args: &str) -> String {
         let address = self.address;
         let args = args.to_owned();
-        tokio::task::spawn_blocking(move || dig(address, &args))
-            .await
-            .unwrap()
+        tokio::task::spawn_blocking(move || dig(address, &args)).await.unwrap()
     }
 
     /// Sorted `dig +short` lines.
@@ -132,13 +96,7 @@ impl Served {
 pub(super) fn dig(server: SocketAddr, args: &str) -> String {
     let output = Command::new("dig")
         .arg(format!("@{}", server.ip()))
-        .args([
-            "-p",
-            &server.port().to_string(),
-            "+tries=1",
-            "+time=5",
-            "+nocookie",
-        ])
+        .args(["-p", &server.port().to_string(), "+tries=1", "+time=5", "+nocookie"])
         .args(args.split_whitespace())
         .output()
         .unwrap();
@@ -177,11 +135,7 @@ impl FakeUpstream {
         let mut loops = JoinSet::new();
         loops.spawn(answer_udp(udp, manner, Arc::clone(&asked)));
         loops.spawn(answer_tcp(tcp));
-        Self {
-            address,
-            asked,
-            _loops: loops,
-        }
+        Self { address, asked, _loops: loops }
     }
 
     pub(super) fn asked(&self) -> usize {
@@ -210,10 +164,7 @@ pub(super) fn parsed(text: &str) -> ResolvConf {
 }
 
 pub(super) fn conf(servers: &[SocketAddr]) -> ResolvConf {
-    ResolvConf {
-        nameservers: servers.to_vec(),
-        search: Vec::new(),
-    }
+    ResolvConf { nameservers: servers.to_vec(), search: Vec::new() }
 }
 
 fn upstream_reply(query: &[u8], addresses: u8) -> Message {
@@ -222,11 +173,7 @@ fn upstream_reply(query: &[u8], addresses: u8) -> Message {
     reply.add_queries(request.queries.clone());
     for n in 0..addresses {
         let data = RData::A(A(Ipv4Addr::new(192, 0, 2, 53 + n)));
-        reply.add_answer(Record::from_rdata(
-            request.queries[0].name().clone(),
-            60,
-            data,
-        ));
+        reply.add_answer(Record::from_rdata(request.queries[0].name().clone(), 60, data));
     }
     reply
 }
@@ -257,22 +204,13 @@ async fn answer_udp(socket: UdpSocket, manner: Manner, asked: Arc<AtomicUsize>) 
             Manner::ForgedFirst => {
                 let mut forged = upstream_reply(query, 9);
                 forged.metadata.id = forged.metadata.id.wrapping_add(1);
-                socket
-                    .send_to(&forged.to_vec().unwrap(), client)
-                    .await
-                    .unwrap();
+                socket.send_to(&forged.to_vec().unwrap(), client).await.unwrap();
                 forged.metadata.id = reply.metadata.id;
                 forged.queries = vec![question("other.example", RecordType::A)];
-                socket
-                    .send_to(&forged.to_vec().unwrap(), client)
-                    .await
-                    .unwrap();
+                socket.send_to(&forged.to_vec().unwrap(), client).await.unwrap();
             }
         }
-        socket
-            .send_to(&reply.to_vec().unwrap(), client)
-            .await
-            .unwrap();
+        socket.send_to(&reply.to_vec().unwrap(), client).await.unwrap();
     }
 }
 
@@ -283,10 +221,7 @@ async fn answer_tcp(listener: TcpListener) {
         let mut query = vec![0; usize::from(length)];
         stream.read_exact(&mut query).await.unwrap();
         let reply = upstream_reply(&query, 1).to_vec().unwrap();
-        stream
-            .write_u16(u16::try_from(reply.len()).unwrap())
-            .await
-            .unwrap();
+        stream.write_u16(u16::try_from(reply.len()).unwrap()).await.unwrap();
         stream.write_all(&reply).await.unwrap();
     }
 }

@@ -1,13 +1,8 @@
 use super::support::parsed;
-use crate::dns::ResolvConf;
-use crate::dns::task_resolv_conf;
+use crate::dns::{ResolvConf, task_resolv_conf};
 
 fn servers(text: &str) -> Vec<String> {
-    parsed(text)
-        .nameservers
-        .iter()
-        .map(ToString::to_string)
-        .collect()
+    parsed(text).nameservers.iter().map(ToString::to_string).collect()
 }
 
 #[test]
@@ -16,12 +11,7 @@ fn nameservers_keep_their_order() {
                 nameserver\t127.0.0.53 # local\nnameserver 2001:db8::1\r\n";
     assert_eq!(
         servers(text),
-        [
-            "192.0.2.1:53",
-            "127.0.0.11:53",
-            "127.0.0.53:53",
-            "[2001:db8::1]:53"
-        ]
+        ["192.0.2.1:53", "127.0.0.11:53", "127.0.0.53:53", "[2001:db8::1]:53"]
     );
 }
 

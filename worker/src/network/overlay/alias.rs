@@ -1,10 +1,7 @@
 //! Defines the aliases that mark our links with the network or task they belong to.
 
-use weft_kernel::netlink::Alias;
-use weft_kernel::netlink::BadName;
-use weft_kernel::netlink::Link;
-use weft_proto::NetworkId;
-use weft_proto::TaskId;
+use weft_kernel::netlink::{Alias, BadName, Link};
+use weft_proto::{NetworkId, TaskId};
 
 /// Returns the alias of links that belong to a network.
 pub(in crate::network) fn network(id: NetworkId) -> Result<Alias, BadName> {

@@ -3,21 +3,11 @@
 
 use super::port_name;
 use crate::network::node_networks::Overlay;
-use crate::rules::Contents;
-use crate::rules::Ruleset;
+use crate::rules::{Contents, Ruleset};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_kernel::netlink::BadName;
-use weft_kernel::nft::Base;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Set;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{Base, Chain, ChainType, Expr, Family, Field, Hook, Set, Table, Value};
 use weft_proto::TaskId;
 
 const IP4: &str = "src4";
@@ -27,11 +17,7 @@ const ND: &str = "nd6";
 
 /// ICMPv6 neighbour advertisement (RFC 4861 s. 4.4), and the field with the address that it claims.
 const ADVERTISEMENT: u8 = 136;
-const CLAIMED: Field = Field::Raw {
-    base: Base::Transport,
-    offset: 8,
-    length: 16,
-};
+const CLAIMED: Field = Field::Raw { base: Base::Transport, offset: 8, length: 16 };
 
 /// Drops frames from tasks whose source is not the port's own address (IPv4, IPv6, ARP), and every
 /// other protocol. Frames from the VXLAN device pass. A neighbour advertisement may come from the
@@ -96,7 +82,5 @@ fn contents(overlay: &Overlay) -> Result<Contents, BadName> {
 /// Returns the key prefixes of these tasks' elements.
 fn ports(tasks: &BTreeSet<TaskId>) -> Result<BTreeSet<Value>, BadName> {
     let names = tasks.iter().map(|task| port_name(*task));
-    names
-        .map(|name| name.map(|name| Value::Ifname(name.to_string())))
-        .collect()
+    names.map(|name| name.map(|name| Value::Ifname(name.to_string()))).collect()
 }

@@ -1,35 +1,20 @@
 //! Creates the namespace, bridge and VXLAN device of an overlay network, and synchronizes its
 //! forwarding entries.
 
-use super::BRIDGE;
-use super::alias;
-use super::anti_spoofing;
-use super::observe;
-use super::observe::read_forwarding;
-use super::observe::tunnel_name;
-use super::plan::Step;
-use super::plan::plan;
-use super::plan::stale_ports;
-use crate::network::NetnsPaths;
-use crate::network::NetworkError;
+use super::observe::{read_forwarding, tunnel_name};
+use super::plan::{Step, plan, stale_ports};
+use super::{BRIDGE, alias, anti_spoofing, observe};
 use crate::network::node_networks::Overlay;
+use crate::network::{NetnsPaths, NetworkError};
 use crate::rules::TableSync;
 use std::collections::BTreeSet;
-use weft_kernel::netlink::BadName;
-use weft_kernel::netlink::BridgeSpec;
-use weft_kernel::netlink::Device;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Mac;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::NetlinkError;
-use weft_kernel::netlink::PortFlags;
-use weft_kernel::netlink::Vni;
-use weft_kernel::netlink::VxlanSpec;
+use weft_kernel::netlink::{
+    BadName, BridgeSpec, Device, IfName, Mac, Netlink, NetlinkError, PortFlags, Vni, VxlanSpec,
+};
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
 use weft_kernel::sysctl::SysctlError;
-use weft_proto::NetworkId;
-use weft_proto::TaskId;
+use weft_proto::{NetworkId, TaskId};
 
 /// Ethernet address of the bridge, the same on every node, since nobody talks to it. No address of
 /// a task is derived like it.
@@ -60,10 +45,7 @@ pub async fn ensure(
     keep: &BTreeSet<TaskId>,
 ) -> Result<OverlayDevices, NetworkError> {
     let of = || format!("network {}", wanted.id);
-    let failed = |cause| NetworkError::Link {
-        of: of(),
-        cause: Box::new(cause),
-    };
+    let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
     let named = |cause| NetworkError::Name { of: of(), cause };
     let netns = Netns::ensure(paths.network(wanted.id))
         .map_err(|cause| NetworkError::Namespace { of: of(), cause })?;
@@ -76,9 +58,7 @@ pub async fn ensure(
         .await
         .map_err(|cause| NetworkError::Rules { of: of(), cause })?;
     let (bridge, tunnel) = specs(wanted).map_err(named)?;
-    ensure_devices(host, netlink, &bridge, &tunnel)
-        .await
-        .map_err(failed)
+    ensure_devices(host, netlink, &bridge, &tunnel).await.map_err(failed)
 }
 
 /// Disables `br_netfilter` in the namespace, which another program may have enabled by default.
@@ -95,11 +75,7 @@ fn disable_bridge_netfilter(netns: &Netns) -> Result<(), SysctlError> {
 
 fn specs(wanted: &Overlay) -> Result<(BridgeSpec, VxlanSpec), BadName> {
     let alias = alias::network(wanted.id)?;
-    let bridge = BridgeSpec {
-        name: IfName::new(BRIDGE)?,
-        alias: alias.clone(),
-        mtu: wanted.mtu,
-    };
+    let bridge = BridgeSpec { name: IfName::new(BRIDGE)?, alias: alias.clone(), mtu: wanted.mtu };
     let tunnel = VxlanSpec {
         name: tunnel_name()?,
         alias,
@@ -145,11 +121,7 @@ async fn ensure_devices(
             device.set_up().await?;
         }
     }
-    Ok(OverlayDevices {
-        netlink,
-        bridge,
-        tunnel,
-    })
+    Ok(OverlayDevices { netlink, bridge, tunnel })
 }
 
 /// Synchronizes the forwarding and neighbour entries, and removes ports of departed tasks. Ports of
@@ -162,10 +134,8 @@ pub async fn sync_forwarding(
     wanted: &Overlay,
     keep: &BTreeSet<TaskId>,
 ) -> Result<(), NetworkError> {
-    let failed = |cause| NetworkError::Link {
-        of: format!("network {}", wanted.id),
-        cause: Box::new(cause),
-    };
+    let failed =
+        |cause| NetworkError::Link { of: format!("network {}", wanted.id), cause: Box::new(cause) };
     let seen = read_forwarding(devices).await.map_err(failed)?;
     let mut result = Ok(());
     for port in stale_ports(&seen, wanted, keep) {
@@ -209,10 +179,7 @@ pub async fn remove(paths: &NetnsPaths, network: NetworkId) -> Result<(), Networ
     let of = || format!("network {network}");
     // The namespace ends some time after its last user, but its VNI must be free now.
     if let Some(netlink) = observe::open(paths, network)? {
-        let failed = |cause| NetworkError::Link {
-            of: of(),
-            cause: Box::new(cause),
-        };
+        let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
         for link in netlink.links().await.map_err(failed)? {
             if link.purpose().is_some() {
                 netlink.delete_link(&link.name).await.map_err(failed)?;

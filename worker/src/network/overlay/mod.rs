@@ -9,19 +9,11 @@ mod observe;
 mod path_check;
 mod plan;
 
-pub use apply::OverlayDevices;
-pub use apply::delete_tunnel;
-pub use apply::ensure;
-pub use apply::remove;
-pub use apply::sync_forwarding;
-pub use observe::attached_tasks;
-pub use observe::open;
-pub use observe::traffic;
-pub use path_check::PathEnd;
-pub use path_check::missing_pieces;
+pub use apply::{OverlayDevices, delete_tunnel, ensure, remove, sync_forwarding};
+pub use observe::{attached_tasks, open, traffic};
+pub use path_check::{PathEnd, missing_pieces};
 
-use weft_kernel::netlink::BadName;
-use weft_kernel::netlink::IfName;
+use weft_kernel::netlink::{BadName, IfName};
 use weft_proto::TaskId;
 
 /// Name of the bridge, the same in every network's namespace.

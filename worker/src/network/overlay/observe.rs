@@ -1,22 +1,13 @@
 //! Reads the installed state of an overlay network, which an earlier daemon may have made.
 
-use super::TUNNEL;
-use super::alias;
 use super::apply::OverlayDevices;
-use crate::network::NetnsPaths;
-use crate::network::NetworkError;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use super::{TUNNEL, alias};
+use crate::network::{NetnsPaths, NetworkError};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use weft_kernel::netlink::Counters;
-use weft_kernel::netlink::FdbVia;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Mac;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::NetlinkError;
+use weft_kernel::netlink::{Counters, FdbVia, IfName, Mac, Netlink, NetlinkError};
 use weft_kernel::netns::Netns;
-use weft_proto::NetworkId;
-use weft_proto::TaskId;
+use weft_proto::{NetworkId, TaskId};
 
 /// Forwarding state of a network, as the kernel has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,18 +39,15 @@ pub(super) async fn read_forwarding(
     }
     let neighbours = devices.bridge.neighbours().await?.into_iter();
     let permanent = neighbours.filter(|neighbour| neighbour.permanent);
-    known.neighbours = permanent
-        .filter_map(|neighbour| Some((neighbour.ip, neighbour.mac?)))
-        .collect();
+    known.neighbours =
+        permanent.filter_map(|neighbour| Some((neighbour.ip, neighbour.mac?))).collect();
     Ok(known)
 }
 
 /// Lists the bridge ports of tasks.
 async fn task_ports(netlink: &Netlink) -> Result<BTreeMap<IfName, TaskId>, NetlinkError> {
     let links = netlink.links().await?;
-    let ports = links
-        .iter()
-        .filter_map(|link| Some((link.name.clone(), alias::task_of(link)?)));
+    let ports = links.iter().filter_map(|link| Some((link.name.clone(), alias::task_of(link)?)));
     Ok(ports.collect())
 }
 
@@ -74,10 +62,8 @@ pub fn open(paths: &NetnsPaths, network: NetworkId) -> Result<Option<Netlink>, N
     }
     let of = || format!("network {network}");
     let netns = Netns::open(&path).map_err(|cause| NetworkError::Namespace { of: of(), cause })?;
-    let netlink = Netlink::open(&netns).map_err(|cause| NetworkError::Link {
-        of: of(),
-        cause: Box::new(cause),
-    })?;
+    let netlink = Netlink::open(&netns)
+        .map_err(|cause| NetworkError::Link { of: of(), cause: Box::new(cause) })?;
     Ok(Some(netlink))
 }
 
@@ -103,10 +89,7 @@ pub async fn traffic(
     let of = || format!("network {network}");
     let name = tunnel_name().map_err(|cause| NetworkError::Name { of: of(), cause })?;
     let tunnel = netlink.link(&name).await;
-    let tunnel = tunnel.map_err(|cause| NetworkError::Link {
-        of: of(),
-        cause: Box::new(cause),
-    })?;
+    let tunnel = tunnel.map_err(|cause| NetworkError::Link { of: of(), cause: Box::new(cause) })?;
     Ok(tunnel.map(|tunnel| tunnel.counters))
 }
 

@@ -1,24 +1,14 @@
 //! Checks the path between two tasks on an overlay network, as the kernel has it now, and reports
 //! missing parts.
 
-use super::BRIDGE;
 use super::apply::OverlayDevices;
-use super::observe;
-use super::observe::ForwardingState;
-use super::observe::read_forwarding;
-use super::observe::tunnel_name;
-use super::port_name;
-use crate::network::NetnsPaths;
-use crate::network::NetworkError;
+use super::observe::{ForwardingState, read_forwarding, tunnel_name};
+use super::{BRIDGE, observe, port_name};
+use crate::network::{NetnsPaths, NetworkError};
 use std::net::IpAddr;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Link;
-use weft_kernel::netlink::Mac;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::NetlinkError;
-use weft_proto::NetworkId;
-use weft_proto::TaskId;
+use weft_kernel::netlink::{IfName, Link, Mac, Netlink, NetlinkError};
 use weft_proto::trace::PathElement;
+use weft_proto::{NetworkId, TaskId};
 
 /// Far end of the path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,15 +40,9 @@ pub async fn missing_pieces(
     if let PathEnd::Local(task) = to {
         ports.push(port_name(task).map_err(named)?);
     }
-    let names = [
-        IfName::new(BRIDGE).map_err(named)?,
-        tunnel_name().map_err(named)?,
-    ];
+    let names = [IfName::new(BRIDGE).map_err(named)?, tunnel_name().map_err(named)?];
     let checked = check(&netlink, &names, &ports, to).await;
-    checked.map_err(|cause| NetworkError::Link {
-        of: of(),
-        cause: Box::new(cause),
-    })
+    checked.map_err(|cause| NetworkError::Link { of: of(), cause: Box::new(cause) })
 }
 
 async fn check(
@@ -84,11 +68,7 @@ async fn check(
                 bridge: netlink.device(&bridge.name).await?,
                 tunnel: netlink.device(tunnel).await?,
             };
-            missing.extend(missing_entries(
-                &read_forwarding(&devices).await?,
-                (addr, mac),
-                node,
-            ));
+            missing.extend(missing_entries(&read_forwarding(&devices).await?, (addr, mac), node));
         } else {
             missing.push(PathElement::Vxlan);
         }
@@ -128,16 +108,10 @@ mod tests {
         );
         known.neighbours.insert(addr, mac);
         known.tunnels.insert(mac, node);
-        assert_eq!(
-            missing_entries(&known, (addr, mac), node),
-            [PathElement::Forwarding]
-        );
+        assert_eq!(missing_entries(&known, (addr, mac), node), [PathElement::Forwarding]);
         known.behind_tunnel.insert(mac);
         assert_eq!(missing_entries(&known, (addr, mac), node), []);
         let moved = IpAddr::from([192, 0, 2, 3]);
-        assert_eq!(
-            missing_entries(&known, (addr, mac), moved),
-            [PathElement::Forwarding]
-        );
+        assert_eq!(missing_entries(&known, (addr, mac), moved), [PathElement::Forwarding]);
     }
 }

@@ -47,12 +47,7 @@ pub(super) fn plan(known: &ForwardingState, wanted: &Overlay) -> Vec<Step> {
         .into_iter()
         .map(|(mac, node)| Step::SetTunnelEntry(mac, node))
         .chain(missing.map(Step::SetPortEntry))
-        .chain(
-            neighbours
-                .changed
-                .into_iter()
-                .map(|(ip, mac)| Step::SetNeighbour(ip, mac)),
-        );
+        .chain(neighbours.changed.into_iter().map(|(ip, mac)| Step::SetNeighbour(ip, mac)));
     removals.chain(additions).collect()
 }
 
@@ -138,10 +133,7 @@ mod tests {
         apply(&mut known, &first);
         assert_eq!(
             plan(&known, &overlay(&[("10.5.0.2", "192.168.50.9")])),
-            [Step::SetTunnelEntry(
-                mac_of(ip("10.5.0.2")),
-                ip("192.168.50.9")
-            )]
+            [Step::SetTunnelEntry(mac_of(ip("10.5.0.2")), ip("192.168.50.9"))]
         );
     }
 }

@@ -1,38 +1,25 @@
 //! Attaches a task's namespace to its networks: veth pairs, addresses and load balancing rules.
 
 use super::vip;
-use super::vip::Caller;
-use super::vip::Vips;
-use crate::network::NetnsPaths;
-use crate::network::NetworkError;
-use crate::network::node_networks::TaskLink;
-use crate::network::node_networks::TaskNet;
-use crate::network::overlay::OverlayDevices;
-use crate::network::overlay::alias;
-use crate::network::overlay::port_name;
+use super::vip::{Caller, Vips};
+use crate::network::node_networks::{TaskLink, TaskNet};
+use crate::network::overlay::{OverlayDevices, alias, port_name};
+use crate::network::{NetnsPaths, NetworkError};
 use crate::rules;
 use crate::rules::TableSync;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use weft_kernel::conntrack;
-use weft_kernel::conntrack::ConntrackError;
-use weft_kernel::conntrack::Flow;
-use weft_kernel::netlink::AddressOptions;
-use weft_kernel::netlink::Device;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::NetlinkError;
-use weft_kernel::netlink::OperState;
-use weft_kernel::netlink::PortFlags;
-use weft_kernel::netlink::VethEnd;
+use weft_kernel::conntrack::{ConntrackError, Flow};
+use weft_kernel::netlink::{
+    AddressOptions, Device, IfName, Netlink, NetlinkError, OperState, PortFlags, VethEnd,
+};
 use weft_kernel::netns::Netns;
 use weft_kernel::nft::NftError;
-use weft_kernel::sysctl;
-use weft_proto::NetworkId;
-use weft_proto::TaskId;
+use weft_kernel::{conntrack, sysctl};
 use weft_proto::object::VipBackend;
+use weft_proto::{NetworkId, TaskId};
 
 /// Polls of a link's carrier, for three seconds in all: the kernel's link watcher reports up to one
 /// second late.
@@ -76,24 +63,18 @@ pub async fn attach(
     backend: VipBackend,
 ) -> Result<bool, NetworkError> {
     let of = || format!("task {}", net.id);
-    let balancer = |cause| NetworkError::Balancer {
-        of: of(),
-        cause: Box::new(cause),
-    };
+    let balancer = |cause| NetworkError::Balancer { of: of(), cause: Box::new(cause) };
     // Load balancing first, so that the first packet already reaches a backend.
     let draining = match backend {
         VipBackend::Nftables => false,
-        VipBackend::Ipvs => vip::sync_services(netns, &net.services.vips)
-            .await
-            .map_err(balancer)?,
+        VipBackend::Ipvs => {
+            vip::sync_services(netns, &net.services.vips).await.map_err(balancer)?
+        }
     };
     sync_rules(netns, before, net, backend)
         .await
         .map_err(|cause| NetworkError::Rules { of: of(), cause })?;
-    let failed = |cause| NetworkError::Link {
-        of: of(),
-        cause: Box::new(cause),
-    };
+    let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
     let same_links = before.is_some_and(|before| before.links == net.links);
     if same_links && backend == VipBackend::Nftables {
         // Only services have changed, which happens with each task that starts or ends anywhere on
@@ -103,9 +84,7 @@ pub async fn attach(
     let inside = Netlink::open(netns).map_err(failed)?;
     for link in &net.links {
         let network = link.network;
-        let devices = overlays
-            .get(&network)
-            .ok_or(NetworkError::NoOverlay { network })?;
+        let devices = overlays.get(&network).ok_or(NetworkError::NoOverlay { network })?;
         attach_link(&inside, net.id, link, devices).await?;
     }
     // The source addresses exist by now. Routes of another balancer are removed.
@@ -182,10 +161,7 @@ pub fn flows_may_be_stale(before: &TaskNet, now: &TaskNet) -> bool {
         !vip.backends.iter().all(stays)
     });
     let served = |vips: &Vips, addr| vips.get(addr).is_some_and(|vip| !vip.backends.is_empty());
-    removed
-        || now
-            .keys()
-            .any(|addr| served(now, addr) && !served(before, addr))
+    removed || now.keys().any(|addr| served(now, addr) && !served(before, addr))
 }
 
 async fn attach_link(
@@ -196,32 +172,16 @@ async fn attach_link(
 ) -> Result<(), NetworkError> {
     let of = || format!("task {task} to network {}", link.network);
     let named = |cause| NetworkError::Name { of: of(), cause };
-    let end = |name, alias, mac| VethEnd {
-        name,
-        alias,
-        mtu: link.mtu,
-        mac,
-    };
-    let port = end(
-        port_name(task).map_err(named)?,
-        alias::port(task).map_err(named)?,
-        None,
-    );
+    let end = |name, alias, mac| VethEnd { name, alias, mtu: link.mtu, mac };
+    let port = end(port_name(task).map_err(named)?, alias::port(task).map_err(named)?, None);
     let eth = end(
         IfName::new(format!("eth{}", link.index)).map_err(named)?,
         alias::network(link.network).map_err(named)?,
         Some(link.port.mac),
     );
-    let failed = |cause| NetworkError::Link {
-        of: of(),
-        cause: Box::new(cause),
-    };
-    let (port, eth) = ensure_veth(devices, inside, &port, &eth)
-        .await
-        .map_err(failed)?;
-    attach_to_bridge(&port, devices, link)
-        .await
-        .map_err(failed)?;
+    let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
+    let (port, eth) = ensure_veth(devices, inside, &port, &eth).await.map_err(failed)?;
+    attach_to_bridge(&port, devices, link).await.map_err(failed)?;
     sync_addresses(&eth, link).await.map_err(failed)?;
     for device in [port, eth] {
         if !wait_for_carrier(&device).await.map_err(failed)? {
@@ -287,10 +247,7 @@ async fn sync_addresses(eth: &Device, link: &TaskLink) -> Result<(), NetlinkErro
         eth.delete_address(*stale).await?;
     }
     for missing in link.addresses.iter().filter(|net| !found.contains(net)) {
-        let at_once = AddressOptions {
-            nodad: true,
-            no_prefix_route: false,
-        };
+        let at_once = AddressOptions { nodad: true, no_prefix_route: false };
         eth.add_address(*missing, at_once).await?;
     }
     if !eth.observe().await?.up {

@@ -4,8 +4,5 @@ mod attach;
 mod resolver;
 pub mod vip;
 
-pub use attach::attach;
-pub use attach::drop_stale_flows;
-pub use attach::ensure_netns;
-pub use attach::flows_may_be_stale;
+pub use attach::{attach, drop_stale_flows, ensure_netns, flows_may_be_stale};
 pub use resolver::Resolver;

@@ -1,12 +1,6 @@
 //! Runs the DNS resolver of a task.
 
-use crate::dns::DnsServer;
-use crate::dns::DnsTable;
-use crate::dns::Forwarding;
-use crate::dns::Outside;
-use crate::dns::TaskNames;
-use crate::dns::Upstreams;
-use crate::dns::bind_in;
+use crate::dns::{DnsServer, DnsTable, Forwarding, Outside, TaskNames, Upstreams, bind_in};
 use crate::network::NetworkError;
 use crate::network::node_networks::TaskNet;
 use std::sync::Arc;
@@ -76,9 +70,5 @@ impl Resolver {
 }
 
 fn forwarding(net: &TaskNet, upstreams: &Arc<Upstreams>) -> Forwarding {
-    if net.asks_outside {
-        Forwarding::To(Arc::clone(upstreams))
-    } else {
-        Forwarding::Denied
-    }
+    if net.asks_outside { Forwarding::To(Arc::clone(upstreams)) } else { Forwarding::Denied }
 }

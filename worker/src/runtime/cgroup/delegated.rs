@@ -5,8 +5,7 @@
 //! So they are in a second unit, which is named after the daemon's: `weft-tasks.service` beside
 //! `weft.service`.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Replaces the root of the hierarchy by the unit of the tasks, if there is one. `own` is the
 /// content of `/proc/self/cgroup`. Groups that a daemon made in the root before there was such a

@@ -1,9 +1,6 @@
 //! Detects which cgroup version this machine uses. Pure.
 
-use super::CgroupError;
-use super::Cgroups;
-use super::CgroupsV1;
-use super::CgroupsV2;
+use super::{CgroupError, Cgroups, CgroupsV1, CgroupsV2};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -40,10 +37,7 @@ pub(super) fn parse(mountinfo: &str) -> Mounted {
             mounted.v2.get_or_insert(point);
         } else if fstype == "cgroup" {
             for controller in options.split(',').filter(|o| V1_CONTROLLERS.contains(o)) {
-                mounted
-                    .v1
-                    .entry(controller.to_owned())
-                    .or_insert_with(|| point.clone());
+                mounted.v1.entry(controller.to_owned()).or_insert_with(|| point.clone());
             }
         }
     }
@@ -54,10 +48,8 @@ pub(super) fn parse(mountinfo: &str) -> Mounted {
 /// layout it is the one with the memory controller.
 pub(super) fn choose(mounted: &Mounted, base: &str) -> Result<Cgroups, CgroupError> {
     if mounted.v1.contains_key("memory") {
-        let dirs = mounted
-            .v1
-            .iter()
-            .map(|(controller, point)| (controller.clone(), point.join(base)));
+        let dirs =
+            mounted.v1.iter().map(|(controller, point)| (controller.clone(), point.join(base)));
         return Ok(Cgroups::V1(CgroupsV1::new(dirs.collect())));
     }
     match &mounted.v2 {
@@ -82,10 +74,7 @@ mod tests {
         let Cgroups::V1(v1) = choose(&parse(HYBRID), "weft-a").unwrap() else {
             panic!("expected v1");
         };
-        assert_eq!(
-            v1.dir("memory"),
-            Some(PathBuf::from("/sys/fs/cgroup/memory/weft-a").as_path())
-        );
+        assert_eq!(v1.dir("memory"), Some(PathBuf::from("/sys/fs/cgroup/memory/weft-a").as_path()));
         assert_eq!(v1.dir("cpu"), v1.dir("cpuacct"));
         assert_eq!(v1.dir("blkio"), None);
     }
@@ -101,9 +90,6 @@ mod tests {
 
     #[test]
     fn no_control_groups_is_an_error() {
-        assert!(matches!(
-            choose(&parse(""), "weft-a"),
-            Err(CgroupError::NotMounted)
-        ));
+        assert!(matches!(choose(&parse(""), "weft-a"), Err(CgroupError::NotMounted)));
     }
 }

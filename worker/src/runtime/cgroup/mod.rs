@@ -6,21 +6,17 @@ mod usage;
 mod v1;
 mod v2;
 
-pub use usage::ContainerGroups;
-pub use usage::Usage;
+pub use usage::{ContainerGroups, Usage};
 pub use v1::CgroupsV1;
 pub use v2::CgroupsV2;
 
 use crate::runtime::Limits;
 use crate::runtime::pidfd::Process;
 use rustix::process::Signal;
-use serde::Deserialize;
-use serde::Serialize;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 use weft_proto::TaskId;
 
 /// Time for killed processes to end. Tearing down a large address space takes seconds at worst; a
@@ -210,9 +206,7 @@ fn kill_listed(list: impl Fn() -> Result<Vec<u32>, CgroupError>) -> Result<(), C
     }
     let listed = list()?;
     for (pid, process) in held.iter().filter(|(pid, _)| listed.contains(pid)) {
-        process
-            .signal(Signal::KILL)
-            .map_err(io_error("kill process", &proc_path(*pid)))?;
+        process.signal(Signal::KILL).map_err(io_error("kill process", &proc_path(*pid)))?;
     }
     Ok(())
 }
@@ -223,11 +217,7 @@ fn proc_path(pid: u32) -> PathBuf {
 
 fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> CgroupError {
     let path = path.to_owned();
-    move |source| CgroupError::Io {
-        operation,
-        path,
-        source,
-    }
+    move |source| CgroupError::Io { operation, path, source }
 }
 
 fn write(path: &Path, value: &str) -> Result<(), CgroupError> {
@@ -321,13 +311,7 @@ mod tests {
 
     #[test]
     fn a_base_name_that_climbs_is_refused() {
-        assert!(matches!(
-            Cgroups::detect("../x"),
-            Err(CgroupError::BaseName(_))
-        ));
-        assert!(matches!(
-            Cgroups::detect(".."),
-            Err(CgroupError::BaseName(_))
-        ));
+        assert!(matches!(Cgroups::detect("../x"), Err(CgroupError::BaseName(_))));
+        assert!(matches!(Cgroups::detect(".."), Err(CgroupError::BaseName(_))));
     }
 }

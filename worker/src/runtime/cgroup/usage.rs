@@ -3,8 +3,7 @@
 use super::detect;
 use super::detect::Mounted;
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// What the processes of a cgroup use.
@@ -26,10 +25,7 @@ impl Usage {
             let cached = field(&dir.join("memory.stat"), "total_inactive_file")?;
             Some(all.saturating_sub(cached))
         });
-        Usage {
-            cpu: cpu.map(Duration::from_nanos),
-            memory_bytes: memory,
-        }
+        Usage { cpu: cpu.map(Duration::from_nanos), memory_bytes: memory }
     }
 
     /// Reads the cgroup's directory in the unified hierarchy (v2).
@@ -117,10 +113,7 @@ mod tests {
 
     #[test]
     fn both_versions_tell_the_processor_time_and_the_memory_in_use() {
-        let expected = Usage {
-            cpu: Some(Duration::from_millis(1500)),
-            memory_bytes: Some(700),
-        };
+        let expected = Usage { cpu: Some(Duration::from_millis(1500)), memory_bytes: Some(700) };
         let v1 = group(&[
             ("cpuacct.usage", "1500000000\n"),
             ("memory.usage_in_bytes", "1000\n"),

@@ -1,23 +1,13 @@
 //! Implements cgroup v1: one hierarchy per controller.
 
-use super::CPU_PERIOD_US;
-use super::CgroupError;
-use super::Hierarchy;
-use super::Usage;
-use super::cpu_quota_us;
-use super::kill_listed;
-use super::make_dir;
-use super::read_counter;
-use super::read_processes;
-use super::remove_dir;
-use super::write;
+use super::{
+    CPU_PERIOD_US, CgroupError, Hierarchy, Usage, cpu_quota_us, kill_listed, make_dir,
+    read_counter, read_processes, remove_dir, write,
+};
 use crate::runtime::Limits;
-use serde::Deserialize;
-use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::path::Path;
-use std::path::PathBuf;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 /// The base group in every hierarchy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,10 +47,7 @@ impl Hierarchy for CgroupsV1 {
         if let Some(cpu) = limits.cpu {
             let dir = self.needed("cpu", group)?;
             write(&dir.join("cpu.cfs_period_us"), &CPU_PERIOD_US.to_string())?;
-            write(
-                &dir.join("cpu.cfs_quota_us"),
-                &cpu_quota_us(cpu).to_string(),
-            )?;
+            write(&dir.join("cpu.cfs_quota_us"), &cpu_quota_us(cpu).to_string())?;
         }
         if let Some(bytes) = limits.memory_bytes {
             let dir = self.needed("memory", group)?;
@@ -116,9 +103,7 @@ impl Hierarchy for CgroupsV1 {
     }
 
     fn remove(&self, group: &str) -> Result<(), CgroupError> {
-        self.bases()
-            .into_iter()
-            .try_for_each(|base| remove_dir(&base.join(group)))
+        self.bases().into_iter().try_for_each(|base| remove_dir(&base.join(group)))
     }
 
     fn remove_base(&self) -> Result<(), CgroupError> {

@@ -1,24 +1,14 @@
 //! Implements cgroup v2: one unified hierarchy for all controllers.
 
-use super::CPU_PERIOD_US;
-use super::CgroupError;
-use super::Hierarchy;
-use super::Usage;
-use super::cpu_quota_us;
-use super::io_error;
-use super::kill_listed;
-use super::make_dir;
-use super::read_counter;
-use super::read_processes;
-use super::remove_dir;
-use super::write;
+use super::{
+    CPU_PERIOD_US, CgroupError, Hierarchy, Usage, cpu_quota_us, io_error, kill_listed, make_dir,
+    read_counter, read_processes, remove_dir, write,
+};
 use crate::runtime::Limits;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::error::Error;
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use tracing::debug;
 
 /// Controllers that are delegated to the tasks' groups.
@@ -50,11 +40,7 @@ impl CgroupsV2 {
         for controller in CONTROLLERS.iter().filter(|c| available.contains(c)) {
             let path = dir.join("cgroup.subtree_control");
             if let Err(error) = write(&path, &format!("+{controller}")) {
-                debug!(
-                    controller,
-                    error = &error as &(dyn Error + 'static),
-                    "not for tasks"
-                );
+                debug!(controller, error = &error as &(dyn Error + 'static), "not for tasks");
             }
         }
         Ok(())
@@ -121,10 +107,7 @@ impl Hierarchy for CgroupsV2 {
     }
 
     fn add(&self, group: &str, pid: u32) -> Result<(), CgroupError> {
-        write(
-            &self.base.join(group).join("cgroup.procs"),
-            &pid.to_string(),
-        )
+        write(&self.base.join(group).join("cgroup.procs"), &pid.to_string())
     }
 
     fn processes(&self, group: &str) -> Result<Vec<u32>, CgroupError> {
@@ -133,11 +116,7 @@ impl Hierarchy for CgroupsV2 {
 
     fn oom_kills(&self, group: &str) -> Result<u64, CgroupError> {
         let path = self.base.join(group).join("memory.events");
-        if path.exists() {
-            read_counter(&path, "oom_kill")
-        } else {
-            Ok(0)
-        }
+        if path.exists() { read_counter(&path, "oom_kill") } else { Ok(0) }
     }
 
     fn usage(&self, group: &str) -> Usage {
@@ -165,9 +144,7 @@ impl Hierarchy for CgroupsV2 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Cgroups;
-    use super::super::Group;
-    use super::super::detect;
+    use super::super::{Cgroups, Group, detect};
     use super::*;
     use crate::runtime::NanoCpus;
     use std::os::unix::process::ExitStatusExt;
@@ -189,18 +166,10 @@ mod tests {
         fake_cgroup(root.path(), &[]);
         fake_cgroup(&root.path().join("weft-x"), &[]);
         let group = root.path().join("weft-x/g");
-        fake_cgroup(
-            &group,
-            &["cpu.max", "memory.max", "memory.swap.max", "pids.max"],
-        );
-        let limits = Limits {
-            cpu: Some(NanoCpus(250_000_000)),
-            memory_bytes: Some(1 << 20),
-            pids: Some(7),
-        };
-        CgroupsV2::new(root.path().to_owned(), "weft-x")
-            .create("g", &limits)
-            .unwrap();
+        fake_cgroup(&group, &["cpu.max", "memory.max", "memory.swap.max", "pids.max"]);
+        let limits =
+            Limits { cpu: Some(NanoCpus(250_000_000)), memory_bytes: Some(1 << 20), pids: Some(7) };
+        CgroupsV2::new(root.path().to_owned(), "weft-x").create("g", &limits).unwrap();
         let read = |file: &str| fs::read_to_string(group.join(file)).unwrap();
         assert_eq!(read("cpu.max"), "25000 100000");
         assert_eq!(read("memory.max"), "1048576");
@@ -227,15 +196,9 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         fake_cgroup(root.path(), &[]);
         fake_cgroup(&root.path().join("weft-x"), &[]);
-        let limits = Limits {
-            pids: Some(7),
-            ..Limits::default()
-        };
+        let limits = Limits { pids: Some(7), ..Limits::default() };
         let refused = CgroupsV2::new(root.path().to_owned(), "weft-x").create("g", &limits);
-        assert!(matches!(
-            refused,
-            Err(CgroupError::MissingController { controller: "pids" })
-        ));
+        assert!(matches!(refused, Err(CgroupError::MissingController { controller: "pids" })));
     }
 
     #[test]
@@ -250,15 +213,9 @@ mod tests {
         }
         let cgroups = CgroupsV2::new(root.path().to_owned(), "weft-x");
         cgroups.create("g", &Limits::default()).unwrap();
-        let limits = Limits {
-            cpu: Some(NanoCpus(250_000_000)),
-            ..Limits::default()
-        };
+        let limits = Limits { cpu: Some(NanoCpus(250_000_000)), ..Limits::default() };
         let refused = cgroups.create("g", &limits);
-        assert!(matches!(
-            refused,
-            Err(CgroupError::MissingController { controller: "cpu" })
-        ));
+        assert!(matches!(refused, Err(CgroupError::MissingController { controller: "cpu" })));
     }
 
     /// Returns the mount point of the unified hierarchy on this machine, with or without
@@ -274,13 +231,10 @@ mod tests {
         let cgroups = Cgroups::V2(CgroupsV2::new(unified(), &name));
         let group = Group::Supervisors;
         cgroups.create(group, &Limits::default()).unwrap();
-        let Cgroups::V2(v2) = &cgroups else {
-            unreachable!()
-        };
+        let Cgroups::V2(v2) = &cgroups else { unreachable!() };
         let dir = v2.base.join("supervisors");
-        let mut children: Vec<_> = (0..3)
-            .map(|_| Command::new("sleep").arg("1000").spawn().unwrap())
-            .collect();
+        let mut children: Vec<_> =
+            (0..3).map(|_| Command::new("sleep").arg("1000").spawn().unwrap()).collect();
         for child in &children {
             fs::write(dir.join("cgroup.procs"), child.id().to_string()).unwrap();
         }

@@ -2,13 +2,11 @@
 //! for the head of a frame.
 
 use crate::runtime::ProgramEvent;
-use bytes::Buf;
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use std::io;
 use std::path::Path;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
@@ -126,13 +124,7 @@ mod tests {
 
     #[test]
     fn output_and_errors_are_told_apart_wherever_the_bytes_are_cut() {
-        let all = [
-            frame(1, "out"),
-            frame(2, ""),
-            frame(2, "err"),
-            frame(1, "\u{1}x"),
-        ]
-        .concat();
+        let all = [frame(1, "out"), frame(2, ""), frame(2, "err"), frame(1, "\u{1}x")].concat();
         for size in 1..=all.len() {
             let (mut streams, mut out, mut errors) =
                 (Multiplexed::default(), Vec::new(), Vec::new());
@@ -147,10 +139,7 @@ mod tests {
                 }
                 assert!(piece.is_empty());
             }
-            assert_eq!(
-                (out.as_slice(), errors.as_slice()),
-                (&b"out\x01x"[..], &b"err"[..])
-            );
+            assert_eq!((out.as_slice(), errors.as_slice()), (&b"out\x01x"[..], &b"err"[..]));
         }
     }
 
@@ -166,14 +155,8 @@ mod tests {
                 request.push(stream.read_u8().await.unwrap());
             }
             let request = String::from_utf8(request).unwrap();
-            assert!(
-                request.starts_with("POST /exec/e1/start HTTP/1.1\r\n"),
-                "{request}"
-            );
-            assert!(
-                request.ends_with(r#"{"Detach":false,"Tty":true}"#),
-                "{request}"
-            );
+            assert!(request.starts_with("POST /exec/e1/start HTTP/1.1\r\n"), "{request}");
+            assert!(request.ends_with(r#"{"Detach":false,"Tty":true}"#), "{request}");
             stream.write_all(answer.as_bytes()).await.unwrap();
             stream
         };
@@ -182,9 +165,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_output_begins_right_after_the_answer() {
-        let mut stream = engine("HTTP/1.1 101 UPGRADED\r\nUpgrade: tcp\r\n\r\n\u{1}hello")
-            .await
-            .unwrap();
+        let mut stream =
+            engine("HTTP/1.1 101 UPGRADED\r\nUpgrade: tcp\r\n\r\n\u{1}hello").await.unwrap();
         let mut output = String::new();
         stream.read_to_string(&mut output).await.unwrap();
         assert_eq!(output, "\u{1}hello");

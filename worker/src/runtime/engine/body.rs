@@ -1,35 +1,19 @@
 //! Translates a launch configuration into the engine's request to create a container. Pure.
 
 use crate::runtime::TaskLaunch;
-use crate::runtime::engine::ImageLaunch;
-use crate::runtime::engine::RUNTIME;
 use crate::runtime::engine::client::EngineKind;
 use crate::runtime::engine::files::FileMount;
 use crate::runtime::engine::image::ImageFacts;
-use bollard::models::ContainerCreateBody;
-use bollard::models::DeviceMapping;
-use bollard::models::DeviceRequest;
-use bollard::models::HealthConfig;
-use bollard::models::HostConfig;
-use bollard::models::HostConfigLogConfig;
-use bollard::models::Mount as EngineMount;
-use bollard::models::MountBindOptions;
-use bollard::models::MountBindOptionsPropagationEnum;
-use bollard::models::MountTmpfsOptions;
-use bollard::models::MountType;
-use bollard::models::MountVolumeOptions;
-use bollard::models::MountVolumeOptionsDriverConfig;
-use bollard::models::ResourcesUlimits;
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use crate::runtime::engine::{ImageLaunch, RUNTIME};
+use bollard::models::{
+    ContainerCreateBody, DeviceMapping, DeviceRequest, HealthConfig, HostConfig,
+    HostConfigLogConfig, Mount as EngineMount, MountBindOptions, MountBindOptionsPropagationEnum,
+    MountTmpfsOptions, MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig,
+    ResourcesUlimits,
+};
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
-use weft_proto::spec::Device;
-use weft_proto::spec::Labels;
-use weft_proto::spec::Mount;
-use weft_proto::spec::MountSource;
-use weft_proto::spec::Propagation;
-use weft_proto::spec::RUN_LABEL;
-use weft_proto::spec::VolumeSource;
+use weft_proto::spec::{Device, Labels, Mount, MountSource, Propagation, RUN_LABEL, VolumeSource};
 
 /// Label with the task's ID, by which its container is found.
 pub(super) const TASK_LABEL: &str = "weft.task";
@@ -52,10 +36,7 @@ pub(super) fn create_body(
 ) -> ContainerCreateBody {
     let image = &container.image;
     let options = &container.options;
-    let labels = [
-        (TASK_LABEL, launch.id.to_string()),
-        (NODE_LABEL, node.to_owned()),
-    ];
+    let labels = [(TASK_LABEL, launch.id.to_string()), (NODE_LABEL, node.to_owned())];
     let labels = labels.map(|(key, value)| (key.to_owned(), value));
     let all = container.labels.iter().chain(&options.labels);
     let all = all.map(|(key, value)| (key.clone(), value.clone()));
@@ -64,20 +45,13 @@ pub(super) fn create_body(
         user: launch.user.clone(),
         tty: Some(options.tty),
         open_stdin: Some(options.open_stdin),
-        env: Some(
-            { launch.env.iter() }
-                .map(|(name, value)| format!("{name}={value}"))
-                .collect(),
-        ),
+        env: Some({ launch.env.iter() }.map(|(name, value)| format!("{name}={value}")).collect()),
         cmd: Some(launch.command.clone()).filter(|command| !command.is_empty()),
         // Docker takes an empty list for the image's own, and one empty word for none.
-        entrypoint: image
-            .entrypoint
-            .clone()
-            .map(|words| match words.is_empty() {
-                true => vec![String::new()],
-                false => words,
-            }),
+        entrypoint: image.entrypoint.clone().map(|words| match words.is_empty() {
+            true => vec![String::new()],
+            false => words,
+        }),
         // The reconciler checks health, for containers and processes alike.
         healthcheck: Some(HealthConfig {
             test: Some(vec!["NONE".to_owned()]),
@@ -174,13 +148,10 @@ fn host_config(
                 ..DeviceRequest::default()
             }]
         }),
-        log_config: options
-            .log_driver
-            .as_ref()
-            .map(|driver| HostConfigLogConfig {
-                typ: Some(driver.name.clone()),
-                config: Some(map(&driver.options)),
-            }),
+        log_config: options.log_driver.as_ref().map(|driver| HostConfigLogConfig {
+            typ: Some(driver.name.clone()),
+            config: Some(map(&driver.options)),
+        }),
         storage_opt: (options.disk_bytes > 0)
             .then(|| HashMap::from([("size".to_owned(), options.disk_bytes.to_string())])),
         mounts: Some(mounts(container, facts, files)),
@@ -196,20 +167,14 @@ fn mounts(container: &ImageLaunch, facts: &ImageFacts, files: &[FileMount]) -> V
         read_only: Some(true),
         ..EngineMount::default()
     });
-    let asked = container
-        .mounts
-        .iter()
-        .map(|mount| engine_mount(mount, container));
+    let asked = container.mounts.iter().map(|mount| engine_mount(mount, container));
     // What the image declares as a volume would else get a new one with every task. That is right for one
     // that runs once: the engine removes it with the container.
     let once = container.options.labels.contains_key(RUN_LABEL);
     let declared = { facts.volumes.iter() }
         .filter(|_| !once)
         .filter(|path| {
-            !container
-                .mounts
-                .iter()
-                .any(|mount| Path::new(&mount.target) == Path::new(path))
+            !container.mounts.iter().any(|mount| Path::new(&mount.target) == Path::new(path))
         })
         .map(|path| Mount {
             target: path.clone(),

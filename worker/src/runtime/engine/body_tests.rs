@@ -1,12 +1,8 @@
 use super::*;
 use crate::fixture::task_id;
-use crate::runtime::Limits;
-use crate::runtime::NanoCpus;
+use crate::runtime::{Limits, NanoCpus};
 use std::time::Duration;
-use weft_proto::spec::BindSource;
-use weft_proto::spec::ContainerOptions;
-use weft_proto::spec::Image;
-use weft_proto::spec::TmpfsSource;
+use weft_proto::spec::{BindSource, ContainerOptions, Image, TmpfsSource};
 
 fn container(mounts: Vec<Mount>) -> ImageLaunch {
     ImageLaunch {
@@ -51,10 +47,7 @@ fn host(body: &ContainerCreateBody) -> &HostConfig {
 fn mounted(body: &ContainerCreateBody) -> Vec<(String, String)> {
     let mounts = host(body).mounts.clone().unwrap();
     let text = |text: Option<String>| text.unwrap_or_default();
-    mounts
-        .into_iter()
-        .map(|mount| (text(mount.target), text(mount.source)))
-        .collect()
+    mounts.into_iter().map(|mount| (text(mount.target), text(mount.source))).collect()
 }
 
 #[test]
@@ -75,28 +68,19 @@ fn a_task_in_its_nodes_network_is_in_that_of_the_engine() {
     launch.netns = None;
     let docker = body(&launch, &container(Vec::new()), EngineKind::Docker);
     assert_eq!(host(&docker).network_mode.as_deref(), Some("host"));
-    assert_eq!(
-        (docker.network_disabled, &host(&docker).runtime),
-        (None, &None)
-    );
+    assert_eq!((docker.network_disabled, &host(&docker).runtime), (None, &None));
 }
 
 #[test]
 fn what_the_service_does_not_say_is_left_to_the_image() {
     let body = body(&launch(), &container(Vec::new()), EngineKind::Docker);
     assert_eq!((&body.cmd, &body.entrypoint), (&None, &None));
-    assert_eq!(
-        (&body.user, &body.working_dir, &body.stop_signal),
-        (&None, &None, &None)
-    );
+    assert_eq!((&body.user, &body.working_dir, &body.stop_signal), (&None, &None, &None));
     let health = body.healthcheck.unwrap();
     assert_eq!(health.test.unwrap(), ["NONE"], "the node checks it instead");
     let labels = body.labels.unwrap();
     assert_eq!(labels[TASK_LABEL], task_id(1).to_string());
-    assert_eq!(
-        (labels[NODE_LABEL].as_str(), labels["weft.service"].as_str()),
-        ("n1", "web")
-    );
+    assert_eq!((labels[NODE_LABEL].as_str(), labels["weft.service"].as_str()), ("n1", "web"));
 }
 
 #[test]
@@ -112,10 +96,7 @@ fn volumes_that_the_image_declares_belong_to_the_slot_unless_something_is_mounte
     let bind = Mount {
         target: "/data".to_owned(),
         read_only: true,
-        source: MountSource::Bind(BindSource {
-            path: "/srv".to_owned(),
-            ..BindSource::default()
-        }),
+        source: MountSource::Bind(BindSource { path: "/srv".to_owned(), ..BindSource::default() }),
     };
     let tmpfs = Mount {
         target: "/tmp".to_owned(),
@@ -139,30 +120,19 @@ fn volumes_of_an_image_that_runs_once_go_with_the_container() {
     let label = (RUN_LABEL.to_owned(), "web".to_owned());
     once.options.labels = [label].into();
     let body = body(&launch(), &once, EngineKind::Docker);
-    let targets: Vec<String> = { mounted(&body).into_iter() }
-        .map(|(target, _)| target)
-        .collect();
+    let targets: Vec<String> = { mounted(&body).into_iter() }.map(|(target, _)| target).collect();
     assert_eq!(targets, ["/etc/resolv.conf"]);
 }
 
 #[test]
 fn limits_leave_no_way_around_by_swap() {
     let mut launch = launch();
-    launch.limits = Limits {
-        cpu: Some(NanoCpus(500_000_000)),
-        memory_bytes: Some(64 << 20),
-        pids: None,
-    };
+    launch.limits =
+        Limits { cpu: Some(NanoCpus(500_000_000)), memory_bytes: Some(64 << 20), pids: None };
     let mut container = container(Vec::new());
     container.options.pids_limit = 50;
     let body = body(&launch, &container, EngineKind::Docker);
     let host = host(&body);
-    assert_eq!(
-        (host.memory, host.memory_swap),
-        (Some(64 << 20), Some(64 << 20))
-    );
-    assert_eq!(
-        (host.nano_cpus, host.pids_limit),
-        (Some(500_000_000), Some(50))
-    );
+    assert_eq!((host.memory, host.memory_swap), (Some(64 << 20), Some(64 << 20)));
+    assert_eq!((host.nano_cpus, host.pids_limit), (Some(500_000_000), Some(50)));
 }

@@ -2,17 +2,14 @@
 
 use crate::runtime::engine::disk_space;
 use crate::runtime::engine::setup::Setup;
-use bollard::API_DEFAULT_VERSION;
-use bollard::Docker;
 use bollard::errors::Error;
+use bollard::{API_DEFAULT_VERSION, Docker};
 use http::HeaderValue;
 use nix::sys::socket::getsockopt;
 use nix::sys::socket::sockopt::PeerCredentials;
-use procfs::process::LimitValue;
-use procfs::process::Process;
+use procfs::process::{LimitValue, Process};
 use std::os::unix::net::UnixStream;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -96,18 +93,11 @@ fn lower_limits(socket: &Path) -> Vec<(&'static str, i64)> {
     let Some(limits) = limits else {
         return Vec::new();
     };
-    let all = [
-        ("nofile", limits.max_open_files),
-        ("nproc", limits.max_processes),
-    ];
-    let lower = all
-        .into_iter()
-        .filter_map(|(name, limit)| match limit.hard_limit {
-            LimitValue::Value(most) if most < PODMAN_LIMIT => {
-                Some((name, i64::try_from(most).ok()?))
-            }
-            LimitValue::Value(_) | LimitValue::Unlimited => None,
-        });
+    let all = [("nofile", limits.max_open_files), ("nproc", limits.max_processes)];
+    let lower = all.into_iter().filter_map(|(name, limit)| match limit.hard_limit {
+        LimitValue::Value(most) if most < PODMAN_LIMIT => Some((name, i64::try_from(most).ok()?)),
+        LimitValue::Value(_) | LimitValue::Unlimited => None,
+    });
     lower.collect()
 }
 
@@ -149,9 +139,7 @@ const PODMAN: &str = "/usr/bin/podman";
 
 /// Checks whether the node has an engine, even if that is off.
 pub(super) fn is_installed() -> bool {
-    [DOCKER, PODMAN]
-        .iter()
-        .any(|program| Path::new(program).exists())
+    [DOCKER, PODMAN].iter().any(|program| Path::new(program).exists())
 }
 
 /// Says how a node gets a container engine: often one is there, and only off.
@@ -177,19 +165,14 @@ impl EngineError {
                 false => Self::Refused(said),
             };
         }
-        Self::Silent {
-            socket: socket.to_owned(),
-            source: error,
-        }
+        Self::Silent { socket: socket.to_owned(), source: error }
     }
 }
 
 /// Removes what Docker puts in front of its messages for its own users.
 fn in_words(message: &str) -> String {
     let message = message.trim();
-    let inner = message
-        .strip_prefix("Error response from daemon: ")
-        .unwrap_or(message);
+    let inner = message.strip_prefix("Error response from daemon: ").unwrap_or(message);
     inner.to_owned()
 }
 
@@ -228,24 +211,14 @@ async fn agree(socket: &Path) -> Result<Engine, EngineError> {
     let docker = docker.negotiate_version().await.map_err(failed)?;
     let version = docker.version().await.map_err(failed)?;
     let components = version.components.unwrap_or_default();
-    let podman = components
-        .iter()
-        .any(|component| component.name.starts_with("Podman"));
+    let podman = components.iter().any(|component| component.name.starts_with("Podman"));
     let info = docker.info().await;
     Ok(Engine {
         docker,
         root: { info.ok() }.and_then(|info| info.docker_root_dir.map(PathBuf::from)),
-        kind: if podman {
-            EngineKind::Podman
-        } else {
-            EngineKind::Docker
-        },
+        kind: if podman { EngineKind::Podman } else { EngineKind::Docker },
         socket: socket.to_owned(),
-        limits: if podman {
-            lower_limits(socket)
-        } else {
-            Vec::new()
-        },
+        limits: if podman { lower_limits(socket) } else { Vec::new() },
     })
 }
 

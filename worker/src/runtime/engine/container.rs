@@ -1,16 +1,10 @@
 //! Starts, stops and removes single containers.
 
-use crate::runtime::RuntimeError;
-use crate::runtime::StopPolicy;
-use crate::runtime::TaskObservation;
-use crate::runtime::engine::Shared;
-use crate::runtime::engine::client::Engine;
-use crate::runtime::engine::client::EngineError;
-use crate::runtime::engine::client::status;
-use crate::runtime::engine::state;
+use crate::runtime::engine::client::{Engine, EngineError, status};
+use crate::runtime::engine::{Shared, state};
+use crate::runtime::{RuntimeError, StopPolicy, TaskObservation};
 use bollard::errors::Error;
-use bollard::query_parameters::KillContainerOptionsBuilder;
-use bollard::query_parameters::RemoveContainerOptionsBuilder;
+use bollard::query_parameters::{KillContainerOptionsBuilder, RemoveContainerOptionsBuilder};
 use std::time::Duration;
 use tokio::time::sleep;
 use tracing::info;
@@ -28,11 +22,7 @@ const CONFLICT_WORDS: [&str; 2] = ["already in use", "container state improper"]
 
 /// Whether a call does not fit the state of a container: its name is taken, or it does not run.
 pub(super) fn is_conflict(error: &Error) -> bool {
-    let Error::DockerResponseServerError {
-        status_code,
-        message,
-    } = error
-    else {
+    let Error::DockerResponseServerError { status_code, message } = error else {
         return false;
     };
     *status_code == CONFLICT || CONFLICT_WORDS.iter().any(|words| message.contains(words))
@@ -70,9 +60,7 @@ pub(super) async fn stop_signal(
         Err(error) if status(&error) == Some(NOT_FOUND) => None,
         found => found?.config,
     };
-    let own = found
-        .and_then(|config| config.stop_signal)
-        .filter(|signal| !signal.is_empty());
+    let own = found.and_then(|config| config.stop_signal).filter(|signal| !signal.is_empty());
     Ok(own.unwrap_or_else(|| policy.signal.to_string()))
 }
 
@@ -83,9 +71,7 @@ pub(super) async fn kill(
     container: &str,
     signal: &str,
 ) -> Result<(), RuntimeError> {
-    let options = KillContainerOptionsBuilder::default()
-        .signal(signal)
-        .build();
+    let options = KillContainerOptionsBuilder::default().signal(signal).build();
     match engine.docker.kill_container(container, Some(options)).await {
         Ok(()) => Ok(()),
         // It has just ended, which its event tells.
@@ -96,15 +82,8 @@ pub(super) async fn kill(
 
 pub(super) async fn remove_container(engine: &Engine, container: &str) -> Result<(), Error> {
     // Volumes without a name, which nobody can use again, go with it.
-    let options = RemoveContainerOptionsBuilder::default()
-        .force(true)
-        .v(true)
-        .build();
-    match engine
-        .docker
-        .remove_container(container, Some(options))
-        .await
-    {
+    let options = RemoveContainerOptionsBuilder::default().force(true).v(true).build();
+    match engine.docker.remove_container(container, Some(options)).await {
         Err(error) if status(&error) == Some(NOT_FOUND) => Ok(()),
         // Another call, of ours or of somebody else, removes it at this moment.
         Err(error) if is_conflict(&error) => gone(engine, container).await.ok_or(error),
@@ -138,10 +117,7 @@ mod tests {
         };
         assert!(said(409, "Conflict. The container name is already in use"));
         assert!(said(500, "container create: that name is already in use"));
-        assert!(said(
-            500,
-            "can only kill running containers: container state improper"
-        ));
+        assert!(said(500, "can only kill running containers: container state improper"));
         assert!(!said(500, "no space left on device"));
     }
 }

@@ -1,21 +1,11 @@
 //! Creates the container of a task: its image, its files, then the container itself.
 
-use crate::runtime::RuntimeError;
-use crate::runtime::TaskLaunch;
-use crate::runtime::TaskObservation;
-use crate::runtime::engine::ImageLaunch;
-use crate::runtime::engine::Preparation;
-use crate::runtime::engine::Shared;
-use crate::runtime::engine::body;
-use crate::runtime::engine::client;
-use crate::runtime::engine::client::Engine;
-use crate::runtime::engine::client::EngineError;
-use crate::runtime::engine::client::EngineState;
-use crate::runtime::engine::container::is_conflict;
-use crate::runtime::engine::container::remove_container;
-use crate::runtime::engine::image;
+use crate::runtime::engine::client::{Engine, EngineError, EngineState};
+use crate::runtime::engine::container::{is_conflict, remove_container};
 use crate::runtime::engine::image::ImageFacts;
 use crate::runtime::engine::registry::Entry;
+use crate::runtime::engine::{ImageLaunch, Preparation, Shared, body, client, image};
+use crate::runtime::{RuntimeError, TaskLaunch, TaskObservation};
 use bollard::models::ContainerCreateBody;
 use bollard::query_parameters::CreateContainerOptionsBuilder;
 use std::collections::BTreeSet;
@@ -23,8 +13,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 use weft_proto::TaskId;
 use weft_proto::spec::MountSource;
 
@@ -98,16 +87,12 @@ impl Shared {
         }
         let cancel = CancellationToken::new();
         self.tell(task, &cancel, "waits for the container engine".to_owned());
-        self.unless_stopped(task, &cancel, client::ready(&self.state))
-            .await
+        self.unless_stopped(task, &cancel, client::ready(&self.state)).await
     }
 
     /// Tells what a task waits for. From then on it can be stopped by `cancel`.
     pub(super) fn tell(&self, task: TaskId, cancel: &CancellationToken, message: String) {
-        let preparation = Preparation {
-            message,
-            cancel: cancel.clone(),
-        };
+        let preparation = Preparation { message, cancel: cancel.clone() };
         self.preparing.lock().insert(task, preparation);
         self.registry.announce();
     }
@@ -187,15 +172,11 @@ fn create_directories(container: &ImageLaunch) -> Result<(), EngineError> {
 mod tests {
     use super::volume_drivers;
     use crate::fixture::task_id;
-    use crate::runtime::Runtime;
-    use crate::runtime::TaskFile;
-    use crate::runtime::engine::fake_engine::FakeEngine;
-    use crate::runtime::engine::fake_engine::launch;
+    use crate::runtime::engine::fake_engine::{FakeEngine, launch};
+    use crate::runtime::{Runtime, TaskFile};
     use serde_json::json;
     use weft_proto::object::Data;
-    use weft_proto::spec::Mount;
-    use weft_proto::spec::MountSource;
-    use weft_proto::spec::VolumeSource;
+    use weft_proto::spec::{Mount, MountSource, VolumeSource};
 
     #[test]
     fn only_drivers_that_may_be_missing_are_waited_for() {
@@ -233,21 +214,13 @@ mod tests {
         let refusal = json!({ "message": "invalid mount config" });
         engine.answer(CREATE, 400, refusal);
         let error = runtime.prepare(launch.clone()).await.unwrap_err();
-        assert!(
-            error.to_string().contains("invalid mount config"),
-            "{error}"
-        );
+        assert!(error.to_string().contains("invalid mount config"), "{error}");
         assert_eq!(std::fs::read_dir(engine.files()).unwrap().count(), 0);
         assert!(runtime.observe().is_empty());
 
         engine.answer(CREATE, 201, json!({ "Id": "c1", "Warnings": [] }));
         runtime.prepare(launch).await.unwrap();
         assert_eq!(std::fs::read_dir(engine.files()).unwrap().count(), 1);
-        assert!(
-            !engine
-                .calls()
-                .iter()
-                .any(|call| call.contains("/images/create"))
-        );
+        assert!(!engine.calls().iter().any(|call| call.contains("/images/create")));
     }
 }

@@ -3,8 +3,7 @@
 
 use crate::runtime::engine::RUNTIME;
 use crate::runtime::engine::oci::OCI_RUNTIME;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::path::Path;
 
 const RUNTIMES: &str = "runtimes";
@@ -77,21 +76,15 @@ pub(super) fn remove(text: &str, program: &Path, added: Missing) -> Result<Strin
     let entry = runtime_entry(program);
     let mut shorter = text.to_owned();
     for member in [
-        added
-            .runtime
-            .then(|| format!("\"{RUNTIMES}\": {{{entry}}}")),
+        added.runtime.then(|| format!("\"{RUNTIMES}\": {{{entry}}}")),
         added.runtime.then_some(entry),
-        added
-            .live_restore
-            .then(|| format!("\"{LIVE_RESTORE}\": true")),
+        added.live_restore.then(|| format!("\"{LIVE_RESTORE}\": true")),
     ]
     .into_iter()
     .flatten()
     {
         let line = format!("\n  {member}");
-        shorter = shorter
-            .replacen(&format!("{line},"), "", 1)
-            .replacen(&line, "", 1);
+        shorter = shorter.replacen(&format!("{line},"), "", 1).replacen(&line, "", 1);
     }
     // Somebody may have written the file anew since.
     let same = serde_json::from_str::<Value>(&shorter).is_ok_and(|left| left == wanted);
@@ -109,11 +102,7 @@ fn runtime_entry(program: &Path) -> String {
 /// Puts a member in front of the others of the object whose brace is at `open`.
 fn insert(text: &str, open: usize, member: &str) -> String {
     let (head, tail) = text.split_at(open + 1);
-    let comma = if tail.trim_start().starts_with('}') {
-        ""
-    } else {
-        ","
-    };
+    let comma = if tail.trim_start().starts_with('}') { "" } else { "," };
     format!("{head}\n  {member}{comma}{tail}")
 }
 
@@ -152,10 +141,7 @@ fn object_at(text: &str, name: Option<&str>) -> Option<usize> {
 mod tests {
     use super::*;
 
-    const ALL: Missing = Missing {
-        runtime: true,
-        live_restore: true,
-    };
+    const ALL: Missing = Missing { runtime: true, live_restore: true };
 
     fn added(text: &str) -> String {
         merge(text, Path::new("/usr/bin/weft"), ALL).unwrap().0
@@ -209,9 +195,6 @@ mod tests {
     fn entries_are_removed_from_a_file_that_was_written_anew() {
         let value: Value = serde_json::from_str(&added("{\"debug\":true}")).unwrap();
         let back = remove(&value.to_string(), Path::new("/usr/bin/weft"), ALL).unwrap();
-        assert_eq!(
-            serde_json::from_str::<Value>(&back).unwrap(),
-            json!({ "debug": true })
-        );
+        assert_eq!(serde_json::from_str::<Value>(&back).unwrap(), json!({ "debug": true }));
     }
 }

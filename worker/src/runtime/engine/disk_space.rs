@@ -1,14 +1,11 @@
 //! Lets tasks wait while the engine's disk is full, and go on when there is room again.
 
 use crate::runtime::engine::Shared;
-use crate::runtime::engine::client::Engine;
-use crate::runtime::engine::client::EngineError;
-use crate::runtime::engine::client::EngineKind;
+use crate::runtime::engine::client::{Engine, EngineError, EngineKind};
 use nix::sys::statvfs::statvfs;
 use std::path::Path;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use weft_proto::TaskId;
@@ -120,15 +117,10 @@ fn waits(engine: EngineKind, why: &str) -> String {
 mod tests {
     use super::*;
     use crate::fixture::task_id;
-    use crate::runtime::Runtime;
-    use crate::runtime::RuntimeError;
-    use crate::runtime::StopPolicy;
-    use crate::runtime::TaskObservation;
     use crate::runtime::engine::EngineRuntime;
-    use crate::runtime::engine::fake_engine::FakeEngine;
-    use crate::runtime::engine::fake_engine::launch;
-    use serde_json::Value;
-    use serde_json::json;
+    use crate::runtime::engine::fake_engine::{FakeEngine, launch};
+    use crate::runtime::{Runtime, RuntimeError, StopPolicy, TaskObservation};
+    use serde_json::{Value, json};
     use std::sync::Arc;
 
     const CREATE: &str = "POST /containers/create";
@@ -175,10 +167,7 @@ mod tests {
         engine.answer(START, 204, Value::Null);
         engine.set_free(2 * MORE_ROOM);
         let seen = start.await.unwrap().unwrap();
-        assert!(
-            matches!(seen, TaskObservation::Running { pid: 7, .. }),
-            "{seen:?}"
-        );
+        assert!(matches!(seen, TaskObservation::Running { pid: 7, .. }), "{seen:?}");
         assert_eq!(runtime.progress(task), None);
     }
 
@@ -194,10 +183,7 @@ mod tests {
             tokio::spawn(async move { runtime.prepare(launch(task)).await })
         };
         waits(&runtime, task).await;
-        let policy = StopPolicy {
-            signal: 15,
-            grace: Duration::ZERO,
-        };
+        let policy = StopPolicy { signal: 15, grace: Duration::ZERO };
         runtime.stop(task, policy).await.unwrap();
         let error = prepare.await.unwrap().unwrap_err();
         assert!(matches!(error, RuntimeError::Engine { .. }), "{error}");
@@ -207,10 +193,7 @@ mod tests {
     #[test]
     fn the_used_part_is_the_one_that_df_says() {
         let percent = |used, free| DiskSpace { used, free }.used_percent();
-        assert_eq!(
-            (percent(0, 0), percent(1, 99), percent(801, 199)),
-            (0, 1, 81)
-        );
+        assert_eq!((percent(0, 0), percent(1, 99), percent(801, 199)), (0, 1, 81));
         assert_eq!(percent(u64::MAX, 0), 100);
     }
 }

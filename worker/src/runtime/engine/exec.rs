@@ -2,12 +2,9 @@
 
 use crate::runtime::engine::client::Engine;
 use bollard::errors::Error;
-use bollard::exec::CreateExecOptions;
-use bollard::exec::StartExecOptions;
-use bollard::exec::StartExecResults;
+use bollard::exec::{CreateExecOptions, StartExecOptions, StartExecResults};
 use futures::StreamExt;
-use nix::sys::signal::Signal;
-use nix::sys::signal::kill;
+use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::time::Duration;
 
@@ -58,10 +55,7 @@ pub(super) async fn check(
     };
     let exec = engine.docker.create_exec(container, options).await?.id;
     let run = async {
-        let started = engine
-            .docker
-            .start_exec(&exec, None::<StartExecOptions>)
-            .await?;
+        let started = engine.docker.start_exec(&exec, None::<StartExecOptions>).await?;
         let StartExecResults::Attached { mut output, .. } = started else {
             return Ok::<_, CheckError>(Vec::new());
         };
@@ -127,9 +121,6 @@ mod tests {
         assert_eq!(describe_failure(Some(1), b" \n"), "exit code 1");
         let long = ["x".repeat(300), "refused\n".to_owned()].concat();
         let text = describe_failure(Some(7), long.as_bytes());
-        assert!(
-            text.starts_with("exit code 7: xxx") && text.ends_with("xrefused"),
-            "{text}"
-        );
+        assert!(text.starts_with("exit code 7: xxx") && text.ends_with("xrefused"), "{text}");
     }
 }

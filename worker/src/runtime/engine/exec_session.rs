@@ -1,34 +1,23 @@
 //! Reaches into containers for people: commands by the engine, files by a process of our own.
 
-use crate::runtime::AccessError;
-use crate::runtime::FilesOrder;
-use crate::runtime::OpenProgram;
-use crate::runtime::Program;
-use crate::runtime::ProgramEvent;
-use crate::runtime::TaskAccess;
-use crate::runtime::TaskObservation;
-use crate::runtime::access::Ending;
-use crate::runtime::access::NOT_EXECUTABLE;
-use crate::runtime::access::NOT_FOUND;
+use crate::runtime::access::{Ending, NOT_EXECUTABLE, NOT_FOUND};
 use crate::runtime::byte_source::ByteSource;
-use crate::runtime::engine::EngineRuntime;
-use crate::runtime::engine::attach::Multiplexed;
-use crate::runtime::engine::attach::attach;
-use crate::runtime::engine::client;
+use crate::runtime::engine::attach::{Multiplexed, attach};
 use crate::runtime::engine::client::EngineError;
 use crate::runtime::engine::watch::runs_in;
+use crate::runtime::engine::{EngineRuntime, client};
 use crate::runtime::pidfd::start_ticks;
-use crate::runtime::session_process;
 use crate::runtime::session_process::HelperOrder;
 use crate::runtime::task_dir::ProcessRecord;
+use crate::runtime::{
+    AccessError, FilesOrder, OpenProgram, Program, ProgramEvent, TaskAccess, TaskObservation,
+    session_process,
+};
 use async_trait::async_trait;
 use bollard::Docker;
-use bollard::exec::CreateExecOptions;
-use bollard::exec::ResizeExecOptions;
+use bollard::exec::{CreateExecOptions, ResizeExecOptions};
 use bytes::Bytes;
-use nix::sys::signal::Signal;
-use nix::sys::signal::kill;
-use nix::sys::signal::killpg;
+use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use std::time::Duration;
 use tokio::net::unix::OwnedReadHalf;
@@ -36,8 +25,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use weft_proto::TaskId;
-use weft_proto::access::ExecOrder;
-use weft_proto::access::TerminalSize;
+use weft_proto::access::{ExecOrder, TerminalSize};
 
 /// The engine answers before a command has started, and tells its end before the exit code: it is asked
 /// again in this interval, so many times.
@@ -49,15 +37,8 @@ const HANG_UP: Duration = Duration::from_secs(2);
 #[async_trait]
 impl TaskAccess for EngineRuntime {
     async fn exec(&self, task: TaskId, order: &ExecOrder) -> Result<OpenProgram, AccessError> {
-        let container = self
-            .shared
-            .registry
-            .get(task)
-            .map_err(AccessError::new)?
-            .container;
-        let engine = client::ready(&self.shared.state)
-            .await
-            .map_err(AccessError::new)?;
+        let container = self.shared.registry.get(task).map_err(AccessError::new)?.container;
+        let engine = client::ready(&self.shared.state).await.map_err(AccessError::new)?;
         let refused = |error| AccessError::new(EngineError::of(error, &engine.socket));
         let exec = engine.docker.create_exec(&container, create(order)).await;
         let exec = exec.map_err(refused)?.id;
@@ -104,10 +85,7 @@ impl TaskAccess for EngineRuntime {
     fn is_of_task(&self, task: TaskId, pid: u32) -> bool {
         let entry = self.shared.registry.get(task);
         let launch = entry.ok().and_then(|entry| entry.launch);
-        runs_in(
-            pid,
-            launch.and_then(|launch| launch.netns.clone()).as_deref(),
-        )
+        runs_in(pid, launch.and_then(|launch| launch.netns.clone()).as_deref())
     }
 }
 
@@ -151,10 +129,7 @@ impl ContainerProgram {
                 && let Some(code) = seen.exit_code
             {
                 let code = i32::try_from(code).unwrap_or(i32::MAX);
-                return Ending {
-                    code: told_apart(code, &self.last),
-                    message: String::new(),
-                };
+                return Ending { code: told_apart(code, &self.last), message: String::new() };
             }
             sleep(ASK_AGAIN).await;
         }
@@ -172,10 +147,7 @@ impl ContainerProgram {
         let (docker, exec) = (self.docker.clone(), self.exec.clone());
         self.sizing.spawn(async move {
             for _ in 0..ATTEMPTS {
-                let size = ResizeExecOptions {
-                    height: size.rows,
-                    width: size.columns,
-                };
+                let size = ResizeExecOptions { height: size.rows, width: size.columns };
                 if docker.resize_exec(&exec, size).await.is_ok() {
                     return;
                 }

@@ -2,28 +2,20 @@
 //! would be set up for tasks, and this machine may have a real one.
 
 use crate::runtime::TaskLaunch;
-use crate::runtime::engine::DiskSpace;
-use crate::runtime::engine::EngineChoice;
-use crate::runtime::engine::EngineConfig;
-use crate::runtime::engine::EngineRuntime;
-use crate::runtime::engine::ImageLaunch;
-use crate::runtime::engine::ImageLimits;
+use crate::runtime::engine::{
+    DiskSpace, EngineChoice, EngineConfig, EngineRuntime, ImageLaunch, ImageLimits,
+};
 use parking_lot::Mutex;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::UNIX_EPOCH;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
-use tokio::net::UnixListener;
-use tokio::net::UnixStream;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinSet;
 use weft_proto::TaskId;
-use weft_proto::spec::ContainerOptions;
-use weft_proto::spec::Image;
+use weft_proto::spec::{ContainerOptions, Image};
 
 /// A call, as `GET /containers/x/json`, without the version and the query.
 type Calls = Arc<Mutex<Vec<String>>>;
@@ -62,9 +54,7 @@ impl FakeEngine {
 
     /// Sets the answer to a call; others are answered with 404.
     pub(super) fn answer(&self, call: &str, status: u16, answer: Value) {
-        self.answers
-            .lock()
-            .insert(call.to_owned(), (status, answer));
+        self.answers.lock().insert(call.to_owned(), (status, answer));
     }
 
     /// Starts to listen.
@@ -159,11 +149,7 @@ async fn serve(mut stream: UnixStream, answers: Answers, calls: Calls) {
         return std::future::pending().await;
     }
     let (status, body) = answer.unwrap_or((404, json!({ "message": "no such thing" })));
-    let body = if status == 204 {
-        String::new()
-    } else {
-        body.to_string()
-    };
+    let body = if status == 204 { String::new() } else { body.to_string() };
     let text = format!(
         "HTTP/1.1 {status} X\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: \
          close\r\n\r\n{body}",

@@ -4,26 +4,16 @@
 //! The directory is in memory: the engine keeps a container's description on disk for good, so
 //! secrets must not be in it, only the paths of these files.
 
-use crate::runtime::TaskFile;
-use crate::runtime::TaskLaunch;
+use crate::runtime::{TaskFile, TaskLaunch};
 use nix::mount::MsFlags;
-use nix::sys::statfs::TMPFS_MAGIC;
-use nix::sys::statfs::statfs;
-use serde::Deserialize;
-use serde::Serialize;
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::fs::Permissions;
-use std::io;
+use nix::sys::statfs::{TMPFS_MAGIC, statfs};
+use serde::{Deserialize, Serialize};
+use std::fs::{File, OpenOptions, Permissions};
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::fs::chown;
-use std::os::unix::fs::symlink;
-use std::path::Path;
-use std::path::PathBuf;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, chown, symlink};
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use std::{fs, io};
 use weft_proto::TaskId;
 
 /// Name of the link to the network namespace.
@@ -99,24 +89,15 @@ impl TaskFiles {
             let source = dir.join(name);
             fs::write(&source, text)?;
             fs::set_permissions(&source, Permissions::from_mode(0o644))?;
-            mounts.push(FileMount {
-                source,
-                target: target.into(),
-            });
+            mounts.push(FileMount { source, target: target.into() });
         }
         for (number, file) in launch.files.iter().enumerate() {
             let source = dir.join(format!("{FILE}{number}"));
             write_file(&source, file)?;
-            mounts.push(FileMount {
-                source,
-                target: file.target.clone(),
-            });
+            mounts.push(FileMount { source, target: file.target.clone() });
         }
         // Last: without it, the task counts as not prepared.
-        fs::write(
-            dir.join(LAUNCH),
-            serde_json::to_vec(&launch.without_files())?,
-        )?;
+        fs::write(dir.join(LAUNCH), serde_json::to_vec(&launch.without_files())?)?;
         Ok(mounts)
     }
 
@@ -166,11 +147,7 @@ impl TaskFiles {
 /// Writes a secret or config. It has its final owner and permissions before it has its data.
 fn write_file(path: &Path, file: &TaskFile) -> io::Result<()> {
     let mut options = OpenOptions::new();
-    let mut target: File = options
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut target: File = options.write(true).create_new(true).mode(0o600).open(path)?;
     chown(path, Some(file.uid), Some(file.gid))?;
     target.set_permissions(Permissions::from_mode(file.mode))?;
     target.write_all(file.data.bytes())

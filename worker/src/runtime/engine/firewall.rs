@@ -9,8 +9,7 @@ use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::timeout;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 
 /// Programs by which Docker changes the firewall. They know which of the kernel's two it uses.
 pub const IPTABLES: &[&str] = &["iptables", "ip6tables"];
@@ -35,10 +34,9 @@ pub(super) async fn accept_mesh(programs: &[&str]) {
                 continue;
             }
             match succeeds(program, &rule("-A", direction)).await {
-                true => info!(
-                    program,
-                    direction, "Docker's firewall lets the routing mesh through"
-                ),
+                true => {
+                    info!(program, direction, "Docker's firewall lets the routing mesh through")
+                }
                 false => warn!(
                     program,
                     "published ports may not be reachable from outside: Docker's firewall cannot be changed; see \
@@ -77,10 +75,7 @@ async fn succeeds(program: &str, args: &[&str]) -> bool {
     let mut command = Command::new(program);
     // Others change the firewall too: it waits for them.
     command.args(["-w", "5"]).args(args);
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     command.kill_on_drop(true);
     let ended = timeout(TIMEOUT, command.status()).await;
     let ended = ended.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));

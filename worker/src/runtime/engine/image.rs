@@ -1,28 +1,20 @@
 //! Finds or pulls the image of a task.
 
 use crate::runtime::engine::ImageLaunch;
-use crate::runtime::engine::client::Engine;
-use crate::runtime::engine::client::EngineError;
-use crate::runtime::engine::client::status;
+use crate::runtime::engine::client::{Engine, EngineError, status};
 use crate::runtime::engine::state::health_check;
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
-use bollard::models::CreateImageInfo;
-use bollard::models::ImageInspect;
-use bollard::query_parameters::CreateImageOptionsBuilder;
-use bollard::query_parameters::RemoveImageOptions;
+use bollard::models::{CreateImageInfo, ImageInspect};
+use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
 use futures::StreamExt;
 use std::collections::BTreeMap;
 use std::env::consts::ARCH;
 use weft_proto::object::Data;
-use weft_proto::spec::Digest;
-use weft_proto::spec::HealthCheck;
-use weft_proto::spec::Image;
-use weft_proto::spec::ImageRef;
-use weft_proto::spec::PullPolicy;
-use weft_proto::spec::WRONG_PROCESSOR;
-use weft_proto::spec::image_processor;
-use weft_proto::spec::runs_images_for;
+use weft_proto::spec::{
+    Digest, HealthCheck, Image, ImageRef, PullPolicy, WRONG_PROCESSOR, image_processor,
+    runs_images_for,
+};
 
 /// Status code for an image that the engine does not have.
 const NOT_FOUND: u16 = 404;
@@ -71,13 +63,9 @@ pub(super) async fn ensure(
             ))),
         };
     }
-    if let Err(error) = pull(
-        engine,
-        &name,
-        credentials(&image.reference, container.login.as_ref()),
-        &progress,
-    )
-    .await
+    if let Err(error) =
+        pull(engine, &name, credentials(&image.reference, container.login.as_ref()), &progress)
+            .await
     {
         return Err(match EngineError::of(error, &engine.socket) {
             EngineError::Refused(why) => explain(image, container.login.is_some(), &why),
@@ -96,12 +84,7 @@ pub(super) async fn ensure(
     let facts = facts(name.clone(), found, pulled);
     if facts.is_err() && pulled {
         // It is of no use here. If it cannot be removed, it is only in the way.
-        drop(
-            engine
-                .docker
-                .remove_image(&name, None::<RemoveImageOptions>, None)
-                .await,
-        );
+        drop(engine.docker.remove_image(&name, None::<RemoveImageOptions>, None).await);
     }
     facts
 }
@@ -129,10 +112,7 @@ pub(super) async fn ask_registry(
 /// Login for the engine; `None` if there is none, or if it is damaged.
 pub(super) fn credentials(image: &ImageRef, login: Option<&Data>) -> Option<DockerCredentials> {
     let login: DockerCredentials = serde_json::from_slice(login?.bytes()).ok()?;
-    Some(DockerCredentials {
-        serveraddress: Some(image.registry().to_owned()),
-        ..login
-    })
+    Some(DockerCredentials { serveraddress: Some(image.registry().to_owned()), ..login })
 }
 
 async fn pull(
@@ -142,9 +122,7 @@ async fn pull(
     progress: &impl Fn(String),
 ) -> Result<(), Error> {
     progress(format!("pulling {name}"));
-    let options = CreateImageOptionsBuilder::default()
-        .from_image(name)
-        .build();
+    let options = CreateImageOptionsBuilder::default().from_image(name).build();
     let mut steps = Box::pin(engine.docker.create_image(Some(options), None, login));
     let mut layers = Layers::default();
     while let Some(step) = steps.next().await {
@@ -188,15 +166,8 @@ fn explain(image: &Image, has_login: bool, why: &str) -> EngineError {
     let lower = why.to_lowercase();
     let says = |words: &[&str]| words.iter().any(|word| lower.contains(word));
     let login = format!("weft registry login {registry}");
-    let meaning = if says(&[
-        "no matching manifest",
-        "no match for platform",
-        "no image found in",
-    ]) {
-        format!(
-            "image {name} {WRONG_PROCESSOR}, {}: {FOR_OTHERS}",
-            image_processor(ARCH)
-        )
+    let meaning = if says(&["no matching manifest", "no match for platform", "no image found in"]) {
+        format!("image {name} {WRONG_PROCESSOR}, {}: {FOR_OTHERS}", image_processor(ARCH))
     } else if says(&["toomanyrequests", "rate limit"]) {
         format!("registry {registry} allows no more pulls of {name} for now: run \"{login}\"")
     } else if says(&["unauthorized", "no basic auth", "authentication required"]) {
@@ -209,25 +180,13 @@ fn explain(image: &Image, has_login: bool, why: &str) -> EngineError {
                 format!("registry {registry} wants a login for image {name}: run \"{login}\"")
             }
         }
-    } else if says(&[
-        "denied",
-        "not found",
-        "manifest unknown",
-        "does not exist",
-        "name unknown",
-    ]) {
+    } else if says(&["denied", "not found", "manifest unknown", "does not exist", "name unknown"]) {
         // Docker Hub says so of images that do not exist, too.
         format!(
             "there is no image {name} on this node or in registry {registry}: check its name; push \
              it if it was only built on another node; if it is private, run \"{login}\""
         )
-    } else if says(&[
-        "timeout",
-        "refused",
-        "no such host",
-        "unreachable",
-        "deadline exceeded",
-    ]) {
+    } else if says(&["timeout", "refused", "no such host", "unreachable", "deadline exceeded"]) {
         format!("registry {registry} cannot be reached for image {name}")
     } else {
         format!("image {name} cannot be pulled")
@@ -280,10 +239,7 @@ mod tests {
         let step = |id: &str, status: &str, current| CreateImageInfo {
             id: Some(id.to_owned()),
             status: Some(status.to_owned()),
-            progress_detail: Some(ProgressDetail {
-                current: Some(current),
-                total: Some(100),
-            }),
+            progress_detail: Some(ProgressDetail { current: Some(current), total: Some(100) }),
             ..CreateImageInfo::default()
         };
         let mut layers = Layers::default();
@@ -291,33 +247,17 @@ mod tests {
         assert_eq!(layers.add(&step("a", "Downloading", 12)), None);
         assert_eq!(layers.add(&step("a", "Extracting", 0)), None);
         assert_eq!(layers.add(&step("a", "Downloading", 100)), Some(100));
-        assert_eq!(
-            layers.add(&step("b", "Downloading", 0)),
-            None,
-            "it never falls"
-        );
+        assert_eq!(layers.add(&step("b", "Downloading", 0)), None, "it never falls");
     }
 
     #[test]
     fn a_failed_pull_says_what_it_means_and_what_to_do() {
         for (why, words) in [
-            (
-                "manifest for a:1 not found: manifest unknown",
-                "check its name",
-            ),
-            (
-                "Get https://r/v2/: unauthorized: authentication required",
-                "weft registry login",
-            ),
-            (
-                "no matching manifest for linux/arm64/v8",
-                "not made for this node",
-            ),
+            ("manifest for a:1 not found: manifest unknown", "check its name"),
+            ("Get https://r/v2/: unauthorized: authentication required", "weft registry login"),
+            ("no matching manifest for linux/arm64/v8", "not made for this node"),
             ("dial tcp: i/o timeout", "docker.io cannot be reached"),
-            (
-                "something else",
-                "image a:1 cannot be pulled (something else)",
-            ),
+            ("something else", "image a:1 cannot be pulled (something else)"),
         ] {
             let text = explain(&image("a:1"), false, why).to_string();
             assert!(text.contains(words) && text.contains(why), "{text}");
@@ -338,10 +278,7 @@ mod tests {
         assert!(made_for(image_processor(ARCH)).is_ok() && made_for("").is_ok());
         if !emulates() {
             let error = made_for("s390x").unwrap_err().to_string();
-            assert!(
-                error.contains(WRONG_PROCESSOR) && error.contains("for s390x"),
-                "{error}"
-            );
+            assert!(error.contains(WRONG_PROCESSOR) && error.contains("for s390x"), "{error}");
         }
     }
 }

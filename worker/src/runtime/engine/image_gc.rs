@@ -4,20 +4,15 @@
 //! An image stays while a task has it, while a service may need it for a rollback or when it is started
 //! again, and if it was not pulled for a task.
 
-use crate::runtime::engine::Shared;
-use crate::runtime::engine::client;
-use crate::runtime::engine::client::Engine;
-use crate::runtime::engine::client::status;
+use crate::runtime::engine::client::{Engine, status};
 use crate::runtime::engine::pulled_images::Images;
+use crate::runtime::engine::{Shared, client};
 use bollard::errors::Error;
 use bollard::query_parameters::RemoveImageOptions;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::SystemTime;
-use tracing::debug;
-use tracing::info;
-use tracing::warn;
+use std::time::{Duration, SystemTime};
+use tracing::{debug, info, warn};
 
 /// Pause between two looks for old images, as in Kubernetes.
 const EVERY: Duration = Duration::from_secs(5 * 60);
@@ -42,11 +37,7 @@ pub struct ImageLimits {
 impl Default for ImageLimits {
     /// A week, since a rollback is rarely later; and the thresholds of Kubernetes.
     fn default() -> Self {
-        Self {
-            max_age: Duration::from_secs(7 * 24 * 60 * 60),
-            high: 85,
-            low: 80,
-        }
+        Self { max_age: Duration::from_secs(7 * 24 * 60 * 60), high: 85, low: 80 }
     }
 }
 
@@ -130,12 +121,7 @@ impl Shared {
             match remove(engine, &name, &image.id).await {
                 Ok(()) => {
                     let disk = self.used_disk(engine);
-                    info!(
-                        image = name,
-                        unused_hours,
-                        disk_percent = disk,
-                        "old image removed"
-                    );
+                    info!(image = name, unused_hours, disk_percent = disk, "old image removed");
                     pressure = pressure.update(disk, limits);
                     removed += 1;
                 }
@@ -181,24 +167,17 @@ mod tests {
     use serde_json::json;
     use std::time::UNIX_EPOCH;
 
-    const LIMITS: ImageLimits = ImageLimits {
-        max_age: Duration::from_secs(7 * 24 * 60 * 60),
-        high: 85,
-        low: 80,
-    };
+    const LIMITS: ImageLimits =
+        ImageLimits { max_age: Duration::from_secs(7 * 24 * 60 * 60), high: 85, low: 80 };
 
     fn hour(n: u64) -> SystemTime {
         UNIX_EPOCH + Duration::from_secs(n * 60 * 60)
     }
 
     fn images(used: &[(&str, u64)]) -> Images {
-        let image = |used| Pulled {
-            id: String::new(),
-            used_at: hour(used),
-        };
+        let image = |used| Pulled { id: String::new(), used_at: hour(used) };
         let all = used.iter();
-        all.map(|(name, used)| ((*name).to_owned(), image(*used)))
-            .collect()
+        all.map(|(name, used)| ((*name).to_owned(), image(*used))).collect()
     }
 
     #[test]
@@ -207,16 +186,9 @@ mod tests {
         let next = |now, pressure| super::next(&images, hour(now), LIMITS, pressure);
         assert_eq!(next(201, Pressure::None), None);
         assert_eq!(next(100 + 7 * 24, Pressure::None), Some("old"));
-        assert_eq!(
-            next(201, Pressure::High),
-            Some("old"),
-            "the older one first"
-        );
+        assert_eq!(next(201, Pressure::High), Some("old"), "the older one first");
         assert_eq!(next(100, Pressure::Full), None, "a task had it just now");
-        let never = ImageLimits {
-            max_age: Duration::ZERO,
-            ..LIMITS
-        };
+        let never = ImageLimits { max_age: Duration::ZERO, ..LIMITS };
         let kept = super::next(&images, hour(10_000), never, Pressure::None);
         assert_eq!(kept, None);
     }
@@ -258,10 +230,7 @@ mod tests {
         assert_eq!(update(Pressure::High, 81), Pressure::High);
         assert_eq!(update(Pressure::High, 80), Pressure::None);
         assert_eq!(update(Pressure::Full, 10), Pressure::Full);
-        let off = ImageLimits {
-            high: 100,
-            ..LIMITS
-        };
+        let off = ImageLimits { high: 100, ..LIMITS };
         assert_eq!(Pressure::None.update(Some(100), off), Pressure::None);
         assert_eq!(Pressure::None.update(None, LIMITS), Pressure::None);
     }

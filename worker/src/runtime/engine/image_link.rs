@@ -56,20 +56,14 @@ mod tests {
         let link = ImageLink::default();
         let images = BTreeSet::from(["a:1".to_owned()]);
         assert_eq!(link.needed(images.clone()).await, None, "nobody answers");
-        link.answer.send_replace(ImageAnswer {
-            number: 1,
-            needed: BTreeSet::new(),
-        });
+        link.answer.send_replace(ImageAnswer { number: 1, needed: BTreeSet::new() });
         assert_eq!(link.needed(images.clone()).await, None);
         let answers = link.answer.clone();
         let mut questions = link.question.subscribe();
         tokio::spawn(async move {
             questions.changed().await.unwrap();
             let asked = questions.borrow().clone();
-            answers.send_replace(ImageAnswer {
-                number: asked.number,
-                needed: asked.images,
-            });
+            answers.send_replace(ImageAnswer { number: asked.number, needed: asked.images });
         });
         assert_eq!(link.needed(images.clone()).await, Some(images));
     }

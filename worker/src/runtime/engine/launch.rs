@@ -1,13 +1,10 @@
 //! Defines what a task with a container image needs beyond the launch configuration of a process.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_proto::object::Data;
-use weft_proto::spec::ContainerOptions;
-use weft_proto::spec::Image;
-use weft_proto::spec::Mount;
+use weft_proto::spec::{ContainerOptions, Image, Mount};
 
 /// Image and options of a task's container. Where something is `None`, the image's own holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

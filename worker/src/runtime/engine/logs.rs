@@ -1,20 +1,14 @@
 //! Reads the output of a task from the engine.
 
-use crate::runtime::LogLine;
-use crate::runtime::LogLines;
-use crate::runtime::LogQuery;
-use crate::runtime::LogStream;
-use crate::runtime::RuntimeError;
-use crate::runtime::Tail;
 use crate::runtime::engine::client::Engine;
 use crate::runtime::log::parse_time;
+use crate::runtime::{LogLine, LogLines, LogQuery, LogStream, RuntimeError, Tail};
 use bollard::container::LogOutput;
 use bollard::query_parameters::LogsOptionsBuilder;
 use bytes::Bytes;
 use futures::StreamExt;
 use std::io;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 use weft_proto::TaskId;
 
 /// Streams the output of a container.
@@ -34,10 +28,8 @@ pub(super) fn stream(engine: Engine, container: &str, task: TaskId, query: LogQu
         .build();
     let output = engine.docker.logs(container, Some(options));
     let lines = output.map(move |piece| {
-        let piece = piece.map_err(|error| RuntimeError::Logs {
-            task,
-            source: io::Error::other(error),
-        })?;
+        let piece =
+            piece.map_err(|error| RuntimeError::Logs { task, source: io::Error::other(error) })?;
         Ok(line(piece))
     });
     // The engine knows whole seconds only.
@@ -63,12 +55,7 @@ fn line(piece: LogOutput) -> Option<LogLine> {
     let space = message.iter().position(|byte| *byte == b' ')?;
     let time = parse_time(std::str::from_utf8(&message[..space]).ok()?)?;
     let (bytes, partial) = without_newline(message.slice(space + 1..));
-    Some(LogLine {
-        time,
-        stream,
-        bytes,
-        partial,
-    })
+    Some(LogLine { time, stream, bytes, partial })
 }
 
 /// Removes the newline, or tells that the line continues. A terminal ends lines with two characters.
@@ -87,26 +74,15 @@ mod tests {
     #[test]
     fn lines_have_the_time_and_stream_that_the_engine_gives() {
         let message = |text: &'static str| Bytes::from_static(text.as_bytes());
-        let err = LogOutput::StdErr {
-            message: message("2026-12-21T22:00:00.5Z no answer\n"),
-        };
+        let err = LogOutput::StdErr { message: message("2026-12-21T22:00:00.5Z no answer\n") };
         let err = line(err).unwrap();
-        assert_eq!(
-            (err.stream, &err.bytes[..]),
-            (LogStream::Stderr, &b"no answer"[..])
-        );
+        assert_eq!((err.stream, &err.bytes[..]), (LogStream::Stderr, &b"no answer"[..]));
         assert!(!err.partial);
-        let console = LogOutput::Console {
-            message: message("2026-12-21T22:00:00Z $ \r\n"),
-        };
+        let console = LogOutput::Console { message: message("2026-12-21T22:00:00Z $ \r\n") };
         assert_eq!(line(console).unwrap().bytes, &b"$ "[..]);
-        let long = LogOutput::StdOut {
-            message: message("2026-12-21T22:00:00Z xxx"),
-        };
+        let long = LogOutput::StdOut { message: message("2026-12-21T22:00:00Z xxx") };
         assert!(line(long).unwrap().partial);
-        let rubbish = LogOutput::StdOut {
-            message: message("rubbish\n"),
-        };
+        let rubbish = LogOutput::StdOut { message: message("rubbish\n") };
         assert_eq!(line(rubbish), None);
     }
 }

@@ -36,52 +36,33 @@ mod support;
 mod volume;
 mod watch;
 
-pub use client::Engine;
-pub use client::EngineChoice;
-pub use client::EngineError;
-pub use client::EngineKind;
+pub use client::{Engine, EngineChoice, EngineError, EngineKind};
 pub use disk_space::DiskSpace;
 pub use firewall::IPTABLES;
 pub use image_gc::ImageLimits;
-pub use image_link::ImageAnswer;
-pub use image_link::ImageLink;
-pub use image_link::ImageQuestion;
+pub use image_link::{ImageAnswer, ImageLink, ImageQuestion};
 pub use launch::ImageLaunch;
 pub use support::ImageSupport;
 
-use crate::runtime::Exit;
-use crate::runtime::ExitReason;
-use crate::runtime::LogLines;
-use crate::runtime::LogQuery;
-use crate::runtime::Port;
-use crate::runtime::Runtime;
-use crate::runtime::RuntimeError;
-use crate::runtime::StopPolicy;
-use crate::runtime::TaskAccess;
-use crate::runtime::TaskLaunch;
-use crate::runtime::TaskObservation;
-use crate::runtime::cgroup::ContainerGroups;
-use crate::runtime::cgroup::Usage;
+use crate::runtime::cgroup::{ContainerGroups, Usage};
 use crate::runtime::engine::client::EngineState;
-use crate::runtime::engine::container::kill;
-use crate::runtime::engine::container::remove_container;
-use crate::runtime::engine::container::start_container;
-use crate::runtime::engine::container::stop_signal;
+use crate::runtime::engine::container::{kill, remove_container, start_container, stop_signal};
 use crate::runtime::engine::exec::CheckError;
 use crate::runtime::engine::files::TaskFiles;
 use crate::runtime::engine::pulled_images::PulledImages;
-use crate::runtime::engine::registry::Entry;
-use crate::runtime::engine::registry::Registry;
+use crate::runtime::engine::registry::{Entry, Registry};
 use crate::runtime::engine::setup::SetupRecord;
 use crate::runtime::process::open_ports;
 use crate::runtime::shim::Clock;
+use crate::runtime::{
+    Exit, ExitReason, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess,
+    TaskLaunch, TaskObservation,
+};
 use async_trait::async_trait;
 use bollard::errors::Error;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::path::Path;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch as channel;
@@ -92,9 +73,7 @@ use tracing::warn;
 use weft_proto::TaskId;
 use weft_proto::finding::Finding;
 use weft_proto::object::Data;
-use weft_proto::spec::Digest;
-use weft_proto::spec::HealthCheck;
-use weft_proto::spec::ImageRef;
+use weft_proto::spec::{Digest, HealthCheck, ImageRef};
 
 /// Name of the runtime in Docker's configuration.
 pub const RUNTIME: &str = "weft";
@@ -186,10 +165,7 @@ impl EngineRuntime {
         let mut watcher = JoinSet::new();
         watcher.spawn(watch::follow(Arc::clone(&shared)));
         watcher.spawn(image_gc::collect_regularly(Arc::clone(&shared)));
-        Ok(Self {
-            shared,
-            _watcher: watcher,
-        })
+        Ok(Self { shared, _watcher: watcher })
     }
 
     /// Whether this node runs container images.
@@ -249,18 +225,13 @@ impl Shared {
                 continue;
             };
             let observation = match self.files.running(task) {
-                Some(record) => TaskObservation::Running {
-                    pid: record.pid,
-                    started_at: record.started_at,
-                },
+                Some(record) => {
+                    TaskObservation::Running { pid: record.pid, started_at: record.started_at }
+                }
                 None => TaskObservation::Prepared,
             };
-            let entry = Entry {
-                container,
-                launch: Some(Arc::new(launch)),
-                health: None,
-                observation,
-            };
+            let entry =
+                Entry { container, launch: Some(Arc::new(launch)), health: None, observation };
             self.registry.insert(task, entry);
         }
     }
@@ -305,17 +276,12 @@ impl Shared {
 impl Runtime for EngineRuntime {
     async fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError> {
         let (task, shared) = (launch.id, &self.shared);
-        launch
-            .check()
-            .map_err(|source| RuntimeError::Launch { task, source })?;
+        launch.check().map_err(|source| RuntimeError::Launch { task, source })?;
         let Some(container) = launch.image.as_deref() else {
             return Err(RuntimeError::UnknownTask(task));
         };
         if let Ok(entry) = shared.registry.get(task) {
-            return match entry
-                .launch
-                .is_some_and(|known| *known == launch.without_files())
-            {
+            return match entry.launch.is_some_and(|known| *known == launch.without_files()) {
                 true => Ok(()),
                 false => Err(RuntimeError::Conflict(task)),
             };
@@ -383,10 +349,7 @@ impl Runtime for EngineRuntime {
         kill(shared, &engine, task, &entry.container, "SIGKILL").await?;
         match timeout(KILL_TIMEOUT, shared.registry.wait(task, ended)).await {
             Ok(seen) => seen,
-            Err(_) => Err(RuntimeError::Unkillable {
-                task,
-                waited_s: KILL_TIMEOUT.as_secs(),
-            }),
+            Err(_) => Err(RuntimeError::Unkillable { task, waited_s: KILL_TIMEOUT.as_secs() }),
         }
     }
 
@@ -402,14 +365,11 @@ impl Runtime for EngineRuntime {
                 Err(_) => {}
             }
         }
-        shared
-            .files
-            .remove(task)
-            .map_err(|source| RuntimeError::Remove {
-                task,
-                path: shared.config.files_dir.clone(),
-                source,
-            })?;
+        shared.files.remove(task).map_err(|source| RuntimeError::Remove {
+            task,
+            path: shared.config.files_dir.clone(),
+            source,
+        })?;
         shared.registry.remove(task);
         Ok(())
     }
@@ -439,9 +399,7 @@ impl Runtime for EngineRuntime {
 
     fn progress(&self, task: TaskId) -> Option<String> {
         let preparing = self.shared.preparing.lock();
-        preparing
-            .get(&task)
-            .map(|preparation| preparation.message.clone())
+        preparing.get(&task).map(|preparation| preparation.message.clone())
     }
 
     fn image_health(&self, task: TaskId) -> Option<HealthCheck> {
@@ -449,12 +407,7 @@ impl Runtime for EngineRuntime {
     }
 
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {
-        match self
-            .shared
-            .registry
-            .get(task)
-            .map(|entry| entry.observation)
-        {
+        match self.shared.registry.get(task).map(|entry| entry.observation) {
             Ok(TaskObservation::Running { pid, .. }) => open_ports(pid),
             Ok(_) | Err(_) => BTreeSet::new(),
         }

@@ -5,16 +5,12 @@
 //! a container before anything in it runs.
 
 use crate::runtime::engine::files::NETNS;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::ffi::OsString;
-use std::fs;
-use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Command;
-use std::process::ExitCode;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::{fs, io};
 
 /// Name of the subcommand.
 pub const OCI_RUNTIME: &str = "oci-runtime";
@@ -79,9 +75,7 @@ fn netns(spec: &Value, link: impl Fn(&Path) -> Option<PathBuf>) -> Option<PathBu
 
 fn join(spec: &mut Value, netns: &Path) -> Option<()> {
     let all = spec["linux"]["namespaces"].as_array_mut()?;
-    let network = all
-        .iter_mut()
-        .find(|namespace| namespace["type"] == "network")?;
+    let network = all.iter_mut().find(|namespace| namespace["type"] == "network")?;
     network["path"] = netns.to_str()?.into();
     Some(())
 }
@@ -123,10 +117,7 @@ mod tests {
         let args = args.into_iter().chain(dir.path().to_str());
         main(args.map(OsString::from));
         let told = fs::read_to_string(log).unwrap();
-        assert!(
-            told.contains("weft: this runtime is only for tasks of a cluster"),
-            "{told}"
-        );
+        assert!(told.contains("weft: this runtime is only for tasks of a cluster"), "{told}");
     }
 
     #[test]

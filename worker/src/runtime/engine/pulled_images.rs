@@ -4,14 +4,11 @@
 use crate::durable;
 use crate::runtime::engine::image::ImageFacts;
 use parking_lot::Mutex;
-use serde::Deserialize;
-use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use tracing::warn;
 
 /// Interval of writing the record if only times have changed: the disk need not know them exactly.
@@ -51,10 +48,7 @@ impl PulledImages {
             images: serde_json::from_slice(&text).unwrap_or_default(),
             saved_at: fs::metadata(&path).and_then(|found| found.modified()).ok(),
         };
-        Self {
-            path,
-            known: Mutex::new(known),
-        }
+        Self { path, known: Mutex::new(known) }
     }
 
     /// Does not count the time for which the node was off: its tasks return, and need their images.
@@ -76,10 +70,7 @@ impl PulledImages {
     pub(super) fn note(&self, facts: &ImageFacts, now: SystemTime) {
         let mut known = self.known.lock();
         if facts.pulled {
-            let image = Pulled {
-                id: facts.id.clone(),
-                used_at: now,
-            };
+            let image = Pulled { id: facts.id.clone(), used_at: now };
             known.images.insert(facts.name.clone(), image);
             self.save(&mut known, now);
         } else if let Some(image) = known.images.get_mut(&facts.name) {
@@ -99,9 +90,7 @@ impl PulledImages {
         self.save_later(&mut known, now);
         let all = known.images.iter();
         let unused = all.filter(|(name, _)| !in_use.contains(*name));
-        unused
-            .map(|(name, image)| (name.clone(), image.clone()))
-            .collect()
+        unused.map(|(name, image)| (name.clone(), image.clone())).collect()
     }
 
     /// Takes an image out of the record. Returns false if a task has come for it since it was `seen`.
@@ -149,12 +138,7 @@ mod tests {
     }
 
     fn facts(name: &str, id: &str, pulled: bool) -> ImageFacts {
-        ImageFacts {
-            name: name.to_owned(),
-            id: id.to_owned(),
-            pulled,
-            ..ImageFacts::default()
-        }
+        ImageFacts { name: name.to_owned(), id: id.to_owned(), pulled, ..ImageFacts::default() }
     }
 
     fn record(dir: &tempfile::TempDir) -> PulledImages {

@@ -3,9 +3,7 @@
 //!
 //! An engine that does not answer says nothing about its containers: they keep their last state.
 
-use crate::runtime::RuntimeError;
-use crate::runtime::TaskLaunch;
-use crate::runtime::TaskObservation;
+use crate::runtime::{RuntimeError, TaskLaunch, TaskObservation};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,9 +74,7 @@ impl Registry {
     /// Claims a prepared task for starting. Returns false if it was started before.
     pub(super) fn begin_start(&self, task: TaskId) -> Result<bool, RuntimeError> {
         let mut tasks = self.tasks.lock();
-        let entry = tasks
-            .get_mut(&task)
-            .ok_or(RuntimeError::UnknownTask(task))?;
+        let entry = tasks.get_mut(&task).ok_or(RuntimeError::UnknownTask(task))?;
         let prepared = entry.observation == TaskObservation::Prepared;
         if prepared {
             entry.observation = TaskObservation::Starting;
@@ -107,10 +103,7 @@ impl Registry {
 
     pub(super) fn get(&self, task: TaskId) -> Result<Entry, RuntimeError> {
         let tasks = self.tasks.lock();
-        tasks
-            .get(&task)
-            .cloned()
-            .ok_or(RuntimeError::UnknownTask(task))
+        tasks.get(&task).cloned().ok_or(RuntimeError::UnknownTask(task))
     }
 
     pub(super) fn tasks(&self) -> Vec<TaskId> {
@@ -127,17 +120,13 @@ impl Registry {
     /// Launch configurations of all tasks.
     pub(super) fn launches(&self) -> Vec<Arc<TaskLaunch>> {
         let tasks = self.tasks.lock();
-        tasks
-            .values()
-            .filter_map(|entry| entry.launch.clone())
-            .collect()
+        tasks.values().filter_map(|entry| entry.launch.clone()).collect()
     }
 
     pub(super) fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
         let tasks = self.tasks.lock();
         let seen = tasks.iter();
-        seen.map(|(task, entry)| (*task, entry.observation.clone()))
-            .collect()
+        seen.map(|(task, entry)| (*task, entry.observation.clone())).collect()
     }
 
     pub(super) fn changes(&self) -> watch::Receiver<u64> {
@@ -146,7 +135,6 @@ impl Registry {
 
     /// Tells waiters to look again.
     pub(super) fn announce(&self) {
-        self.changes
-            .send_modify(|count| *count = count.wrapping_add(1));
+        self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
 }

@@ -6,27 +6,16 @@
 
 use crate::durable;
 use crate::runtime::engine::RUNTIME;
-use crate::runtime::engine::client::Engine;
-use crate::runtime::engine::client::EngineError;
-use crate::runtime::engine::client::EngineKind;
-use crate::runtime::engine::client::peer;
-use crate::runtime::engine::daemon_json::Missing;
-use crate::runtime::engine::daemon_json::merge;
-use crate::runtime::engine::daemon_json::remove;
-use bollard::models::LocalNodeState;
-use bollard::models::SystemInfo;
-use nix::sys::signal::Signal;
-use nix::sys::signal::kill;
+use crate::runtime::engine::client::{Engine, EngineError, EngineKind, peer};
+use crate::runtime::engine::daemon_json::{Missing, merge, remove};
+use bollard::models::{LocalNodeState, SystemInfo};
+use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use serde::Deserialize;
-use serde::Serialize;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tracing::info;
-use tracing::warn;
+use std::{fs, io};
+use tracing::{info, warn};
 
 /// Configuration of Docker, unless it was started with another.
 const DAEMON_JSON: &str = "/etc/docker/daemon.json";
@@ -103,25 +92,17 @@ impl SetupRecord {
 
 async fn look_at(engine: &Engine) -> Result<Found, EngineError> {
     if engine.kind == EngineKind::Podman {
-        return Ok(Found {
-            setup: Setup::Complete,
-            in_swarm: false,
-        });
+        return Ok(Found { setup: Setup::Complete, in_swarm: false });
     }
     let info = engine.docker.info().await;
-    Ok(judge(
-        &info.map_err(|error| EngineError::of(error, &engine.socket))?,
-    ))
+    Ok(judge(&info.map_err(|error| EngineError::of(error, &engine.socket))?))
 }
 
 fn judge(info: &SystemInfo) -> Found {
     let swarm = info.swarm.as_ref().and_then(|swarm| swarm.local_node_state);
     let runtimes = info.runtimes.as_ref();
     let knows_runtime = runtimes.is_some_and(|known| known.contains_key(RUNTIME));
-    let in_swarm = !matches!(
-        swarm,
-        Some(LocalNodeState::INACTIVE | LocalNodeState::EMPTY) | None
-    );
+    let in_swarm = !matches!(swarm, Some(LocalNodeState::INACTIVE | LocalNodeState::EMPTY) | None);
     let setup = match info.live_restore_enabled {
         _ if !knows_runtime => Setup::WithoutRuntime,
         _ if in_swarm => Setup::InSwarm,
@@ -189,19 +170,13 @@ async fn change(
     }
     daemon.reload()?;
     let applied = async {
-        while look_at(engine)
-            .await
-            .is_ok_and(|found| found.setup == Setup::WithoutRuntime)
-        {
+        while look_at(engine).await.is_ok_and(|found| found.setup == Setup::WithoutRuntime) {
             tokio::time::sleep(APPLY_POLL).await;
         }
     };
     let applied = tokio::time::timeout(APPLY_TIMEOUT, applied).await;
     applied.map_err(|_| {
-        format!(
-            "it has not applied {} yet: run \"systemctl restart docker\"",
-            path.display()
-        )
+        format!("it has not applied {} yet: run \"systemctl restart docker\"", path.display())
     })
 }
 
@@ -210,10 +185,7 @@ pub(super) async fn undo(record: &SetupRecord) -> Result<(), EngineError> {
     let Some(changes) = record.load() else {
         return Ok(());
     };
-    let added = Missing {
-        runtime: changes.runtime,
-        live_restore: changes.live_restore,
-    };
+    let added = Missing { runtime: changes.runtime, live_restore: changes.live_restore };
     if let Some(path) = &changes.config {
         let failed = |why: String| EngineError::NotReady(format!("{}: {why}", path.display()));
         let text = read_or_empty(path).map_err(|error| failed(error.to_string()))?;
@@ -321,10 +293,7 @@ mod tests {
         SystemInfo {
             runtimes: Some(HashMap::from_iter(runtimes)),
             live_restore_enabled: Some(live_restore),
-            swarm: Some(SwarmInfo {
-                local_node_state: Some(swarm),
-                ..SwarmInfo::default()
-            }),
+            swarm: Some(SwarmInfo { local_node_state: Some(swarm), ..SwarmInfo::default() }),
             ..SystemInfo::default()
         }
     }
@@ -335,10 +304,8 @@ mod tests {
         assert_eq!(swarm(LocalNodeState::ACTIVE), Setup::InSwarm);
         assert_eq!(swarm(LocalNodeState::LOCKED), Setup::InSwarm);
         assert_eq!(swarm(LocalNodeState::INACTIVE), Setup::WithoutLiveRestore);
-        for (state, in_swarm) in [
-            (LocalNodeState::INACTIVE, false),
-            (LocalNodeState::ACTIVE, true),
-        ] {
+        for (state, in_swarm) in [(LocalNodeState::INACTIVE, false), (LocalNodeState::ACTIVE, true)]
+        {
             let setup = Setup::WithoutRuntime;
             assert_eq!(judge(&info(false, false, state)), Found { setup, in_swarm });
         }

@@ -1,16 +1,10 @@
 //! Translates the engine's description of a container into the observed state of its task. Pure.
 
-use crate::runtime::Exit;
-use crate::runtime::ExitReason;
-use crate::runtime::TaskObservation;
 use crate::runtime::log::parse_time;
-use bollard::models::ContainerState;
-use bollard::models::ContainerStateStatusEnum as Status;
-use bollard::models::HealthConfig;
+use crate::runtime::{Exit, ExitReason, TaskObservation};
+use bollard::models::{ContainerState, ContainerStateStatusEnum as Status, HealthConfig};
 use std::num::NonZeroU32;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use weft_proto::defaults;
 use weft_proto::spec::HealthCheck;
 
@@ -23,10 +17,7 @@ pub(super) fn observation(state: &ContainerState) -> TaskObservation {
         Some(Status::CREATED) => TaskObservation::Prepared,
         Some(Status::RUNNING | Status::PAUSED | Status::RESTARTING | Status::STOPPING) => {
             TaskObservation::Running {
-                pid: state
-                    .pid
-                    .and_then(|pid| u32::try_from(pid).ok())
-                    .unwrap_or(0),
+                pid: state.pid.and_then(|pid| u32::try_from(pid).ok()).unwrap_or(0),
                 started_at: time(state.started_at.as_deref()).unwrap_or(UNIX_EPOCH),
             }
         }
@@ -49,9 +40,7 @@ fn exit(state: &ContainerState) -> Exit {
             _ => ExitReason::Code(i32::try_from(code).unwrap_or(i32::MAX)),
         },
         oom_killed: state.oom_killed.unwrap_or(false) && code != 0,
-        at: time(state.finished_at.as_deref())
-            .or(started)
-            .unwrap_or(UNIX_EPOCH),
+        at: time(state.finished_at.as_deref()).or(started).unwrap_or(UNIX_EPOCH),
     }
 }
 
@@ -72,17 +61,12 @@ pub(super) fn health_check(config: &HealthConfig) -> Option<HealthCheck> {
     };
     let span = |nanos: Option<i64>| nanos.and_then(|n| u64::try_from(n).ok()).filter(|n| *n > 0);
     let or = |nanos, default| span(nanos).map_or(default, Duration::from_nanos);
-    let retries = config
-        .retries
-        .and_then(|n| u32::try_from(n).ok())
-        .and_then(NonZeroU32::new);
+    let retries = config.retries.and_then(|n| u32::try_from(n).ok()).and_then(NonZeroU32::new);
     Some(HealthCheck {
         command,
         interval: or(config.interval, defaults::HEALTH_INTERVAL),
         timeout: or(config.timeout, defaults::HEALTH_TIMEOUT),
-        retries: retries
-            .or(NonZeroU32::new(defaults::HEALTH_RETRIES))
-            .unwrap_or(NonZeroU32::MIN),
+        retries: retries.or(NonZeroU32::new(defaults::HEALTH_RETRIES)).unwrap_or(NonZeroU32::MIN),
         start_period: or(config.start_period, Duration::ZERO),
     })
 }
@@ -136,10 +120,7 @@ mod tests {
         assert_eq!(shell.command, ["/bin/sh", "-c", "curl -f localhost"]);
         assert_eq!(shell.interval, Duration::from_secs(5));
         assert_eq!(shell.timeout, defaults::HEALTH_TIMEOUT);
-        assert_eq!(
-            check(&["CMD", "pg_isready"]).unwrap().command,
-            ["pg_isready"]
-        );
+        assert_eq!(check(&["CMD", "pg_isready"]).unwrap().command, ["pg_isready"]);
         assert_eq!(check(&["NONE"]), None);
         assert_eq!(check(&[]), None);
     }

@@ -22,20 +22,14 @@ pub struct ImageSupport {
 impl ImageSupport {
     /// A node that shall not run images.
     pub fn off() -> Self {
-        Self {
-            usable: false,
-            note: "none: switched off with --container-engine none".to_owned(),
-        }
+        Self { usable: false, note: "none: switched off with --container-engine none".to_owned() }
     }
 
     /// Judges the state of the engine. A silent one changes nothing: it may be restarting.
     pub(super) fn of(state: &EngineState) -> Option<Self> {
         Some(match state {
             EngineState::Unknown => return None,
-            EngineState::Unusable(why) => Self {
-                usable: false,
-                note: format!("none: {why}"),
-            },
+            EngineState::Unusable(why) => Self { usable: false, note: format!("none: {why}") },
             EngineState::Ready(engine, setup) => Self {
                 usable: true,
                 note: match setup {
@@ -77,10 +71,7 @@ pub(super) fn judge(state: &EngineState) -> Finding {
         ),
         EngineState::Ready(engine, _) => {
             let socket = engine.socket.display();
-            Finding::ok(
-                ABOUT,
-                format!("container images run on {:?} at {socket}", engine.kind),
-            )
+            Finding::ok(ABOUT, format!("container images run on {:?} at {socket}", engine.kind))
         }
     }
 }

@@ -1,10 +1,7 @@
 //! Lists and removes the volumes of the container engine.
 
-use crate::runtime::engine::client::EngineError;
-use crate::runtime::engine::client::EngineState;
-use crate::runtime::engine::client::status;
-use bollard::query_parameters::ListVolumesOptions;
-use bollard::query_parameters::RemoveVolumeOptions;
+use crate::runtime::engine::client::{EngineError, EngineState, status};
+use bollard::query_parameters::{ListVolumesOptions, RemoveVolumeOptions};
 use std::collections::BTreeSet;
 
 /// Status code of an answer about a volume that does not exist.
@@ -35,9 +32,7 @@ pub(super) async fn remove(
         EngineState::Unusable(_) => return Ok(()),
         EngineState::Ready(engine, _) => engine,
     };
-    let removed = engine
-        .docker
-        .remove_volume(name, None::<RemoveVolumeOptions>);
+    let removed = engine.docker.remove_volume(name, None::<RemoveVolumeOptions>);
     match removed.await {
         Err(error) if status(&error) == Some(MISSING) => Ok(()),
         removed => removed.map_err(|error| EngineError::of(error, &engine.socket).to_string()),

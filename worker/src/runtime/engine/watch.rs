@@ -4,43 +4,28 @@
 //! all tasks keep their last known state until it answers again. After two minutes the node no longer
 //! counts as having an engine, and tasks that wait for it fail; those that run go on.
 
-use crate::runtime::Exit;
-use crate::runtime::ExitReason;
-use crate::runtime::TaskObservation;
-use crate::runtime::engine::Shared;
-use crate::runtime::engine::body::NODE_LABEL;
-use crate::runtime::engine::body::TASK_LABEL;
-use crate::runtime::engine::client::Engine;
-use crate::runtime::engine::client::EngineError;
-use crate::runtime::engine::client::EngineKind;
-use crate::runtime::engine::client::EngineState;
-use crate::runtime::engine::client::connect;
-use crate::runtime::engine::client::status;
+use crate::runtime::engine::body::{NODE_LABEL, TASK_LABEL};
+use crate::runtime::engine::client::{
+    Engine, EngineError, EngineKind, EngineState, connect, status,
+};
 use crate::runtime::engine::files::RunningRecord;
-use crate::runtime::engine::firewall;
 use crate::runtime::engine::registry::Entry;
-use crate::runtime::engine::setup;
 use crate::runtime::engine::setup::Setup;
-use crate::runtime::engine::state::health_check;
-use crate::runtime::engine::state::observation;
+use crate::runtime::engine::state::{health_check, observation};
+use crate::runtime::engine::{Shared, firewall, setup};
+use crate::runtime::{Exit, ExitReason, TaskObservation};
 use bollard::errors::Error;
 use bollard::models::ContainerInspectResponse;
-use bollard::query_parameters::EventsOptionsBuilder;
-use bollard::query_parameters::ListContainersOptionsBuilder;
+use bollard::query_parameters::{EventsOptionsBuilder, ListContainersOptionsBuilder};
 use futures::StreamExt;
-use std::collections::BTreeSet;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
-use tokio::time::Instant;
-use tokio::time::timeout;
-use tracing::info;
-use tracing::warn;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::time::{Instant, timeout};
+use tracing::{info, warn};
 use weft_proto::TaskId;
 use weft_proto::spec::HealthCheck;
 
@@ -93,10 +78,9 @@ fn verdict(why: &EngineError, had_engine: bool, silent_for: Duration) -> Option<
     match silent && had_engine {
         true if silent_for < GONE_AFTER => None,
         // Without the exact time, since managers keep this text.
-        true => Some(format!(
-            "{why} (no answer for more than {} minutes)",
-            GONE_AFTER.as_secs() / 60
-        )),
+        true => {
+            Some(format!("{why} (no answer for more than {} minutes)", GONE_AFTER.as_secs() / 60))
+        }
         false => Some(why.to_string()),
     }
 }
@@ -117,19 +101,15 @@ async fn find(shared: &Shared, heard: Instant) -> Result<(Engine, Setup), Engine
 /// Follows an engine until it stops answering.
 async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error {
     let label = format!("{NODE_LABEL}={}", shared.config.node);
-    let now = (shared.config.now)()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
+    let now = (shared.config.now)().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut filters = HashMap::from([("label", vec![label.as_str()]), ("type", vec!["container"])]);
     // Podman's filter has other names for some of them.
     if engine.kind == EngineKind::Docker {
         filters.insert("event", EVENTS.to_vec());
     }
     // From before the list, so that nothing between the two is missed.
-    let options = EventsOptionsBuilder::default()
-        .since(&now.as_secs().to_string())
-        .filters(&filters)
-        .build();
+    let options =
+        EventsOptionsBuilder::default().since(&now.as_secs().to_string()).filters(&filters).build();
     let mut events = Box::pin(engine.docker.events(Some(options)));
     if let Err(error) = sync(shared, engine, &label).await {
         return error;
@@ -147,10 +127,7 @@ async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error 
             },
         };
         // Each health check is an event, too.
-        if !event
-            .action
-            .is_some_and(|action| EVENTS.contains(&action.as_str()))
-        {
+        if !event.action.is_some_and(|action| EVENTS.contains(&action.as_str())) {
             continue;
         }
         let Some(container) = event.actor.and_then(|actor| actor.id) else {
@@ -169,10 +146,7 @@ fn closed() -> Error {
 /// Compares all containers of this node with the registry.
 async fn sync(shared: &Shared, engine: &Engine, label: &str) -> Result<(), Error> {
     let filters = HashMap::from([("label", vec![label])]);
-    let options = ListContainersOptionsBuilder::default()
-        .all(true)
-        .filters(&filters)
-        .build();
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
     let mut seen = BTreeSet::new();
     for container in engine.docker.list_containers(Some(options)).await? {
         if let Some(id) = container.id {
@@ -283,11 +257,7 @@ fn after_reboot(seen: TaskObservation, now: SystemTime) -> TaskObservation {
         // So Podman describes those that ran.
         TaskObservation::Prepared => now,
     };
-    TaskObservation::Exited(Exit {
-        reason: ExitReason::Rebooted,
-        oom_killed: false,
-        at,
-    })
+    TaskObservation::Exited(Exit { reason: ExitReason::Rebooted, oom_killed: false, at })
 }
 
 fn task_of(found: &ContainerInspectResponse) -> Option<(TaskId, String, TaskObservation)> {
@@ -302,9 +272,7 @@ async fn image_health(engine: &Engine, image: Option<&str>) -> Result<Option<Hea
         return Ok(None);
     };
     match engine.docker.inspect_image(image).await {
-        Ok(found) => Ok(found
-            .config
-            .and_then(|config| health_check(&config.healthcheck?))),
+        Ok(found) => Ok(found.config.and_then(|config| health_check(&config.healthcheck?))),
         Err(error) if status(&error) == Some(NOT_FOUND) => Ok(None),
         Err(error) => Err(error),
     }
@@ -357,10 +325,7 @@ impl Shared {
 pub(super) fn runs_in(pid: u32, netns: Option<&Path>) -> bool {
     let inode = |path: &Path| fs::metadata(path).map(|found| found.ino()).ok();
     let own = inode(Path::new(&format!("/proc/{pid}/ns/net")));
-    own.is_some()
-        && netns
-            .and_then(inode)
-            .is_none_or(|wanted| own == Some(wanted))
+    own.is_some() && netns.and_then(inode).is_none_or(|wanted| own == Some(wanted))
 }
 
 #[cfg(test)]

@@ -1,11 +1,9 @@
 use super::*;
 use crate::fixture::task_id;
-use crate::runtime::Runtime;
-use crate::runtime::RuntimeError;
 use crate::runtime::engine::client;
-use crate::runtime::engine::fake_engine::FakeEngine;
-use crate::runtime::engine::fake_engine::launch;
+use crate::runtime::engine::fake_engine::{FakeEngine, launch};
 use crate::runtime::engine::files::TaskFiles;
+use crate::runtime::{Runtime, RuntimeError};
 use serde_json::json;
 
 /// Files of a task as an earlier daemon left them; it ran if it has a PID.
@@ -20,11 +18,7 @@ fn left_by_earlier_daemon(engine: &FakeEngine, task: TaskId, pid: Option<u32>) {
 }
 
 fn exited(reason: ExitReason) -> TaskObservation {
-    TaskObservation::Exited(Exit {
-        reason,
-        oom_killed: false,
-        at: UNIX_EPOCH,
-    })
+    TaskObservation::Exited(Exit { reason, oom_killed: false, at: UNIX_EPOCH })
 }
 
 #[tokio::test(start_paused = true)]
@@ -53,10 +47,7 @@ async fn a_node_whose_engine_is_gone_takes_no_tasks_and_keeps_those_that_run() {
         changes.changed().await.unwrap();
     }
     let seen = runtime.observe().remove(&alive);
-    assert!(
-        matches!(seen, Some(TaskObservation::Running { .. })),
-        "{seen:?}"
-    );
+    assert!(matches!(seen, Some(TaskObservation::Running { .. })), "{seen:?}");
 }
 
 #[tokio::test]
@@ -73,27 +64,17 @@ async fn a_container_is_known_by_its_id_and_made_again_if_it_was_removed_before_
     client::answering(&runtime.shared.state).await;
     let entry = runtime.shared.registry.get(here).unwrap();
     assert_eq!(entry.container, "c1");
-    assert!(matches!(
-        entry.observation,
-        TaskObservation::Running { pid: 7, .. }
-    ));
+    assert!(matches!(entry.observation, TaskObservation::Running { pid: 7, .. }));
 
     // Removed by hand while the daemon was away, and again while it watches.
     removed(&runtime.shared, "c1");
     assert!(runtime.observe()[&here].exit().is_some());
     drop(runtime);
     left_by_earlier_daemon(&engine, gone, None);
-    engine.answer(
-        "GET /containers/web.1.id/json",
-        404,
-        json!({ "message": "" }),
-    );
+    engine.answer("GET /containers/web.1.id/json", 404, json!({ "message": "" }));
     let runtime = engine.runtime();
     client::answering(&runtime.shared.state).await;
-    assert!(
-        !runtime.observe().contains_key(&gone),
-        "it is prepared again"
-    );
+    assert!(!runtime.observe().contains_key(&gone), "it is prepared again");
 }
 
 #[test]

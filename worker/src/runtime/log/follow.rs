@@ -1,15 +1,11 @@
 //! Streams the log lines of a task, and follows them while it runs.
 
-use super::LogLine;
-use super::LogLines;
-use super::LogQuery;
 use super::reader::LogReader;
+use super::{LogLine, LogLines, LogQuery};
 use crate::runtime::RuntimeError;
 use crate::runtime::dir_watch::DirWatch;
 use crate::runtime::task_dir::TaskDir;
-use futures::StreamExt;
-use futures::TryStreamExt;
-use futures::stream;
+use futures::{StreamExt, TryStreamExt, stream};
 use std::io;
 use weft_proto::TaskId;
 
@@ -61,7 +57,5 @@ async fn next_batch(mut state: State) -> io::Result<Option<(Vec<LogLine>, State)
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(io::Error::other)?
+    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
 }

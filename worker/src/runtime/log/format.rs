@@ -1,8 +1,6 @@
 //! Encodes and decodes log records.
 
-use super::LogLine;
-use super::LogStream;
-use super::timestamp;
+use super::{LogLine, LogStream, timestamp};
 use bytes::Bytes;
 
 /// Encodes a line as a record, with a newline.
@@ -34,12 +32,7 @@ pub(super) fn decode(record: &[u8]) -> Option<LogLine> {
         b"P" => true,
         _ => return None,
     };
-    Some(LogLine {
-        time,
-        stream,
-        bytes: Bytes::copy_from_slice(parts.next()?),
-        partial,
-    })
+    Some(LogLine { time, stream, bytes: Bytes::copy_from_slice(parts.next()?), partial })
 }
 
 #[cfg(test)]

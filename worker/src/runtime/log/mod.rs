@@ -18,11 +18,9 @@ pub(crate) use writer::LogWriter;
 use crate::runtime::RuntimeError;
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use std::{fs, io};
 
 /// Maximum size of a log file in bytes, before the next one is started (rotation). With
 /// [`FILES_KEPT`] it limits the disk space of a task's logs.

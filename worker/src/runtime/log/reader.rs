@@ -1,12 +1,7 @@
 //! Reads log lines: joins the records of long ones, and finds the last lines.
 
-use super::LINE_BYTES;
-use super::LogLine;
-use super::LogQuery;
-use super::LogStream;
-use super::Tail;
-use super::records::Position;
-use super::records::RecordReader;
+use super::records::{Position, RecordReader};
+use super::{LINE_BYTES, LogLine, LogQuery, LogStream, Tail};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::io;
@@ -47,12 +42,7 @@ impl Joiner {
         let (first, begun, mut bytes) = open.take().unwrap_or((at, time, Vec::new()));
         bytes.extend_from_slice(&record.bytes);
         let mut line = |first, time, bytes: Vec<u8>, partial| {
-            let line = LogLine {
-                time,
-                stream,
-                bytes: Bytes::from(bytes),
-                partial,
-            };
+            let line = LogLine { time, stream, bytes: Bytes::from(bytes), partial };
             let last = at;
             self.ready.push_back(Line { first, last, line });
         };
@@ -189,40 +179,30 @@ impl LogReader {
 
 #[cfg(test)]
 mod tests {
-    use super::super::LogStream;
-    use super::super::LogWriter;
+    use super::super::{LogStream, LogWriter};
     use super::*;
     use crate::runtime::log::RECORD_BYTES;
-    use std::time::Duration;
-    use std::time::UNIX_EPOCH;
+    use std::time::{Duration, UNIX_EPOCH};
 
     fn written(lines: u64) -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = LogWriter::open(dir.path()).unwrap();
         for n in 0..lines {
             let at = UNIX_EPOCH + Duration::from_secs(n);
-            writer
-                .write(LogStream::Stdout, at, format!("{n}\n").as_bytes())
-                .unwrap();
+            writer.write(LogStream::Stdout, at, format!("{n}\n").as_bytes()).unwrap();
         }
         dir
     }
 
     fn read(dir: &Path, query: LogQuery) -> Vec<String> {
         let lines = LogReader::open(dir, query).unwrap().batch().unwrap();
-        lines
-            .iter()
-            .map(|line| String::from_utf8_lossy(&line.bytes).into_owned())
-            .collect()
+        lines.iter().map(|line| String::from_utf8_lossy(&line.bytes).into_owned()).collect()
     }
 
     #[test]
     fn the_tail_is_the_last_lines() {
         let dir = written(10);
-        let tail = |wanted| LogQuery {
-            tail: Tail::Last(wanted),
-            ..LogQuery::default()
-        };
+        let tail = |wanted| LogQuery { tail: Tail::Last(wanted), ..LogQuery::default() };
         assert_eq!(read(dir.path(), tail(2)), ["8", "9"]);
         assert_eq!(read(dir.path(), tail(0)), [""; 0]);
         assert_eq!(read(dir.path(), tail(99)).len(), 10);
@@ -242,15 +222,10 @@ mod tests {
     #[test]
     fn a_tail_of_nothing_goes_on_with_what_comes_next() {
         let dir = written(3);
-        let query = LogQuery {
-            tail: Tail::Last(0),
-            ..LogQuery::default()
-        };
+        let query = LogQuery { tail: Tail::Last(0), ..LogQuery::default() };
         let mut reader = LogReader::open(dir.path(), query).unwrap();
         let mut writer = LogWriter::open(dir.path()).unwrap();
-        writer
-            .write(LogStream::Stderr, UNIX_EPOCH, b"new\n")
-            .unwrap();
+        writer.write(LogStream::Stderr, UNIX_EPOCH, b"new\n").unwrap();
         assert_eq!(reader.batch().unwrap()[0].bytes, "new");
     }
 
@@ -275,10 +250,7 @@ mod tests {
         let all = ["first", "between", &whole, "last"];
         assert_eq!(read(dir.path(), LogQuery::default()), all);
         for wanted in 0..=all.len() {
-            let query = LogQuery {
-                tail: Tail::Last(wanted),
-                ..LogQuery::default()
-            };
+            let query = LogQuery { tail: Tail::Last(wanted), ..LogQuery::default() };
             assert_eq!(read(dir.path(), query), all[all.len() - wanted..]);
         }
     }
@@ -289,16 +261,12 @@ mod tests {
         let mut writer = LogWriter::open(dir.path()).unwrap();
         let text = "€".repeat(LINE_BYTES);
         let line = format!("{text}\n");
-        writer
-            .write(LogStream::Stdout, UNIX_EPOCH, line.as_bytes())
-            .unwrap();
+        writer.write(LogStream::Stdout, UNIX_EPOCH, line.as_bytes()).unwrap();
         let mut reader = LogReader::open(dir.path(), LogQuery::default()).unwrap();
         let batches =
             std::iter::from_fn(|| Some(reader.batch().unwrap()).filter(|b| !b.is_empty()));
         let lines: Vec<_> = batches.flatten().collect();
-        let parts = lines
-            .iter()
-            .map(|line| std::str::from_utf8(&line.bytes).unwrap());
+        let parts = lines.iter().map(|line| std::str::from_utf8(&line.bytes).unwrap());
         assert_eq!(parts.collect::<String>(), text);
         assert!(lines.iter().all(|line| line.bytes.len() <= LINE_BYTES));
         let partial: Vec<_> = lines.iter().map(|line| line.partial).collect();
@@ -316,10 +284,7 @@ mod tests {
             };
             write(LogStream::Stdout, &text);
             write(LogStream::Stderr, &text);
-            let query = LogQuery {
-                tail: Tail::Last(wanted),
-                ..LogQuery::default()
-            };
+            let query = LogQuery { tail: Tail::Last(wanted), ..LogQuery::default() };
             let mut reader = LogReader::open(dir.path(), query).unwrap();
             assert_eq!(reader.batch().unwrap(), []);
             write(LogStream::Stderr, "end\n");
@@ -335,9 +300,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = LogWriter::open(dir.path()).unwrap();
         let text = "x".repeat(RECORD_BYTES + 1);
-        writer
-            .write(LogStream::Stdout, UNIX_EPOCH, text.as_bytes())
-            .unwrap();
+        writer.write(LogStream::Stdout, UNIX_EPOCH, text.as_bytes()).unwrap();
         let mut reader = LogReader::open(dir.path(), LogQuery::default()).unwrap();
         assert_eq!(reader.batch().unwrap(), []);
         assert_eq!(reader.incomplete()[0].bytes.len(), RECORD_BYTES);

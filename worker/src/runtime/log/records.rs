@@ -1,17 +1,11 @@
 //! Reads log records in order, across files, while they are written and rotated.
 
-use super::LogLine;
-use super::file;
 use super::format::decode;
-use super::numbers;
+use super::{LogLine, file, numbers};
 use std::fs::File;
 use std::io;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Seek;
-use std::io::SeekFrom;
-use std::path::Path;
-use std::path::PathBuf;
+use std::io::{BufRead, BufReader, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
 
 /// The number of a log file, and the offset of a record in it.
 pub(super) type Position = (u64, u64);
@@ -28,11 +22,7 @@ pub(super) struct RecordReader {
 impl RecordReader {
     /// Starts with the oldest record that is kept.
     pub(super) fn new(dir: &Path) -> Self {
-        Self {
-            dir: dir.to_owned(),
-            current: None,
-            unfinished: Vec::new(),
-        }
+        Self { dir: dir.to_owned(), current: None, unfinished: Vec::new() }
     }
 
     /// Goes to a position; if its file was rotated away, to the oldest record that is kept.

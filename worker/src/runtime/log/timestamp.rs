@@ -1,9 +1,7 @@
 //! Formats and parses RFC 3339 times in UTC with nanoseconds: always 30 characters, so they also
 //! sort as text.
 
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const DAY_S: u64 = 86_400;
 
@@ -39,10 +37,7 @@ pub(crate) fn parse_any(text: &str) -> Option<SystemTime> {
     let (seconds, rest) = text.split_at_checked(19)?;
     let zone = rest.find(['Z', '+', '-'])?;
     let (fraction, zone) = rest.split_at(zone);
-    let utc = parse(&format!(
-        "{seconds}.{:0<9}Z",
-        fraction.trim_start_matches('.')
-    ))?;
+    let utc = parse(&format!("{seconds}.{:0<9}Z", fraction.trim_start_matches('.')))?;
     if zone == "Z" {
         return Some(utc);
     }
@@ -66,11 +61,7 @@ fn civil(days_since_1970: u64) -> (u64, u64, u64) {
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     let month_from_march = (5 * day_of_year + 2) / 153;
     let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 {
-        month_from_march + 3
-    } else {
-        month_from_march - 9
-    };
+    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
     (era * 400 + year_of_era + u64::from(month <= 2), month, day)
 }
 

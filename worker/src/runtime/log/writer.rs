@@ -1,23 +1,14 @@
 //! Writes the output of a task as log records, and rotates the log files by size.
 
-use super::FILE_BYTES;
-use super::FILES_KEPT;
-use super::LogLine;
-use super::LogStream;
-use super::RECORD_BYTES;
-use super::file;
 use super::format::encode;
-use super::numbers;
+use super::{FILE_BYTES, FILES_KEPT, LogLine, LogStream, RECORD_BYTES, file, numbers};
 use bytes::Bytes;
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use std::{fs, io};
 
 /// Appends records to the newest log file, and rotates the files.
 #[derive(Debug)]
@@ -98,12 +89,7 @@ impl LogWriter {
                 self.rotate()?;
             }
             let bytes = Bytes::from(text);
-            let mut record = encode(&LogLine {
-                time,
-                stream,
-                bytes,
-                partial,
-            });
+            let mut record = encode(&LogLine { time, stream, bytes, partial });
             if self.torn {
                 // Terminates the truncated record, so that this one is not taken for its
                 // continuation.
@@ -139,11 +125,7 @@ fn index(stream: LogStream) -> usize {
 }
 
 fn append(dir: &Path, number: u64) -> io::Result<File> {
-    OpenOptions::new()
-        .create(true)
-        .append(true)
-        .mode(0o600)
-        .open(file(dir, number))
+    OpenOptions::new().create(true).append(true).mode(0o600).open(file(dir, number))
 }
 
 #[cfg(test)]
@@ -155,12 +137,7 @@ mod tests {
     fn texts(dir: &Path) -> Vec<(String, bool)> {
         let mut reader = RecordReader::new(dir);
         std::iter::from_fn(|| reader.next().unwrap())
-            .map(|(_, line)| {
-                (
-                    String::from_utf8_lossy(&line.bytes).into_owned(),
-                    line.partial,
-                )
-            })
+            .map(|(_, line)| (String::from_utf8_lossy(&line.bytes).into_owned(), line.partial))
             .collect()
     }
 
@@ -169,12 +146,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = LogWriter::open(dir.path()).unwrap();
         writer.write(LogStream::Stdout, UNIX_EPOCH, b"hel").unwrap();
-        writer
-            .write(LogStream::Stderr, UNIX_EPOCH, b"other\n")
-            .unwrap();
-        writer
-            .write(LogStream::Stdout, UNIX_EPOCH, b"lo\n\nend")
-            .unwrap();
+        writer.write(LogStream::Stderr, UNIX_EPOCH, b"other\n").unwrap();
+        writer.write(LogStream::Stdout, UNIX_EPOCH, b"lo\n\nend").unwrap();
         writer.finish(LogStream::Stdout, UNIX_EPOCH).unwrap();
         let expected = ["other", "hello", "", "end"].map(|text| (text.to_owned(), false));
         assert_eq!(texts(dir.path()), expected);
@@ -187,14 +160,9 @@ mod tests {
         let mut long = vec![b'x'; RECORD_BYTES * 2 + 1];
         long.push(b'\n');
         writer.write(LogStream::Stdout, UNIX_EPOCH, &long).unwrap();
-        let lengths: Vec<_> = texts(dir.path())
-            .into_iter()
-            .map(|(text, partial)| (text.len(), partial))
-            .collect();
-        assert_eq!(
-            lengths,
-            [(RECORD_BYTES, true), (RECORD_BYTES, true), (1, false)]
-        );
+        let lengths: Vec<_> =
+            texts(dir.path()).into_iter().map(|(text, partial)| (text.len(), partial)).collect();
+        assert_eq!(lengths, [(RECORD_BYTES, true), (RECORD_BYTES, true), (1, false)]);
     }
 
     #[test]
@@ -218,9 +186,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = LogWriter::with_file_size(dir.path(), 500).unwrap();
         for n in 0..100 {
-            writer
-                .write(LogStream::Stdout, UNIX_EPOCH, format!("{n}\n").as_bytes())
-                .unwrap();
+            writer.write(LogStream::Stdout, UNIX_EPOCH, format!("{n}\n").as_bytes()).unwrap();
         }
         assert_eq!(numbers(dir.path()).unwrap().len(), FILES_KEPT);
         let texts = texts(dir.path());

@@ -1,14 +1,10 @@
 //! Reaches into running tasks with processes of their own.
 
 use super::ProcessRuntime;
-use crate::runtime::AccessError;
-use crate::runtime::FilesOrder;
-use crate::runtime::OpenProgram;
-use crate::runtime::TaskAccess;
-use crate::runtime::session_process;
 use crate::runtime::session_process::HelperOrder;
 use crate::runtime::shim::proxy_protocol_header;
 use crate::runtime::task_dir::TaskDir;
+use crate::runtime::{AccessError, FilesOrder, OpenProgram, TaskAccess, session_process};
 use async_trait::async_trait;
 use std::io;
 use weft_proto::TaskId;
@@ -18,10 +14,7 @@ use weft_proto::access::ExecOrder;
 impl TaskAccess for ProcessRuntime {
     async fn exec(&self, task: TaskId, order: &ExecOrder) -> Result<OpenProgram, AccessError> {
         let dir = self.shared.registry.dir(task).map_err(AccessError::new)?;
-        let order = HelperOrder::Exec {
-            dir: dir.path().to_owned(),
-            order: order.clone(),
-        };
+        let order = HelperOrder::Exec { dir: dir.path().to_owned(), order: order.clone() };
         session_process::start(&self.shared.config.shim_program, order).await
     }
 

@@ -2,22 +2,15 @@
 
 use super::Shared;
 use super::registry::Entry;
-use crate::runtime::Exit;
-use crate::runtime::ExitReason;
-use crate::runtime::Limits;
-use crate::runtime::RuntimeError;
-use crate::runtime::TaskLaunch;
-use crate::runtime::TaskObservation;
 use crate::runtime::cgroup::Group;
 use crate::runtime::task_dir::TaskDir;
+use crate::runtime::{Exit, ExitReason, Limits, RuntimeError, TaskLaunch, TaskObservation};
 use std::error::Error;
-use std::fs;
 use std::fs::TryLockError;
-use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
-use tracing::info;
-use tracing::warn;
+use std::{fs, io};
+use tracing::{info, warn};
 use weft_proto::TaskId;
 
 /// The state of a task's directory.
@@ -53,24 +46,11 @@ enum Adoption {
 
 fn classify(found: DirState) -> Adoption {
     match found {
-        DirState {
-            launched: LaunchRecordState::Never,
-            ..
-        } => Adoption::Discard,
-        DirState {
-            exit: Some(exit), ..
-        } => Adoption::Ended(exit),
-        DirState {
-            supervisor_lives: true,
-            ..
-        } => Adoption::Living,
-        DirState {
-            supervised: true, ..
-        } => Adoption::Lost,
-        DirState {
-            launched: LaunchRecordState::Known,
-            ..
-        } => Adoption::Prepared,
+        DirState { launched: LaunchRecordState::Never, .. } => Adoption::Discard,
+        DirState { exit: Some(exit), .. } => Adoption::Ended(exit),
+        DirState { supervisor_lives: true, .. } => Adoption::Living,
+        DirState { supervised: true, .. } => Adoption::Lost,
+        DirState { launched: LaunchRecordState::Known, .. } => Adoption::Prepared,
         DirState { .. } => Adoption::Discard,
     }
 }
@@ -96,17 +76,9 @@ impl Shared {
     /// Adopts the tasks in all directories. Returns those that must be watched.
     pub(super) fn adopt_all(&self) -> Result<Vec<TaskId>, RuntimeError> {
         let path = &self.config.tasks_dir;
-        let failed = |source| RuntimeError::Open {
-            path: path.clone(),
-            source,
-        };
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(path)
-            .map_err(failed)?;
-        self.cgroups
-            .create(Group::Supervisors, &Limits::default())?;
+        let failed = |source| RuntimeError::Open { path: path.clone(), source };
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
+        self.cgroups.create(Group::Supervisors, &Limits::default())?;
         let mut living = Vec::new();
         for entry in fs::read_dir(path).map_err(failed)? {
             let name = entry.map_err(failed)?.file_name();
@@ -165,12 +137,9 @@ impl Shared {
                 Err(_) => alive()?,
             },
         };
-        let living = matches!(
-            observation,
-            TaskObservation::Starting | TaskObservation::Running { .. }
-        );
-        self.registry
-            .insert(task, Entry::new(dir, Arc::new(launch), observation));
+        let living =
+            matches!(observation, TaskObservation::Starting | TaskObservation::Running { .. });
+        self.registry.insert(task, Entry::new(dir, Arc::new(launch), observation));
         Ok(living)
     }
 
@@ -197,11 +166,7 @@ impl Shared {
             }
             ExitReason::Lost(message)
         };
-        let exit = Exit {
-            reason,
-            oom_killed: false,
-            at: (self.config.now)(),
-        };
+        let exit = Exit { reason, oom_killed: false, at: (self.config.now)() };
         record(dir, task, &exit);
         exit
     }
@@ -211,11 +176,9 @@ impl Shared {
         self.cgroups.remove(Group::Task(task))?;
         let dir = self.task_dir(task);
         let gone = |done: io::Result<()>| match done {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(RuntimeError::Remove {
-                task,
-                path: dir.path().to_owned(),
-                source: error,
-            }),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(RuntimeError::Remove { task, path: dir.path().to_owned(), source: error })
+            }
             Ok(()) | Err(_) => Ok(()),
         };
         // The launch record goes first: without it an interrupted removal is completed at the next
@@ -263,70 +226,41 @@ mod tests {
     #[test]
     fn a_living_supervisor_means_a_living_task() {
         assert_eq!(classify(RUNS), Adoption::Living);
-        let early = DirState {
-            supervised: false,
-            ..RUNS
-        };
+        let early = DirState { supervised: false, ..RUNS };
         assert_eq!(classify(early), Adoption::Living);
     }
 
     #[test]
     fn an_exit_record_is_believed_whatever_else_is_there() {
-        let exit = Exit {
-            reason: ExitReason::Code(3),
-            oom_killed: false,
-            at: UNIX_EPOCH,
-        };
-        let found = DirState {
-            exit: Some(exit.clone()),
-            ..RUNS
-        };
+        let exit = Exit { reason: ExitReason::Code(3), oom_killed: false, at: UNIX_EPOCH };
+        let found = DirState { exit: Some(exit.clone()), ..RUNS };
         assert_eq!(classify(found), Adoption::Ended(exit));
     }
 
     #[test]
     fn a_task_whose_supervisor_is_gone_without_a_record_is_lost() {
-        assert_eq!(
-            classify(DirState {
-                supervisor_lives: false,
-                ..RUNS
-            }),
-            Adoption::Lost
-        );
+        assert_eq!(classify(DirState { supervisor_lives: false, ..RUNS }), Adoption::Lost);
     }
 
     #[test]
     fn a_task_that_never_had_a_supervisor_is_prepared() {
-        let found = DirState {
-            supervisor_lives: false,
-            supervised: false,
-            ..RUNS
-        };
+        let found = DirState { supervisor_lives: false, supervised: false, ..RUNS };
         assert_eq!(classify(found), Adoption::Prepared);
     }
 
     #[test]
     fn a_directory_without_a_launch_is_discarded() {
-        let found = DirState {
-            launched: LaunchRecordState::Never,
-            supervisor_lives: false,
-            ..RUNS
-        };
+        let found =
+            DirState { launched: LaunchRecordState::Never, supervisor_lives: false, ..RUNS };
         assert_eq!(classify(found), Adoption::Discard);
     }
 
     #[test]
     fn the_exit_of_a_task_is_known_although_its_launch_record_was_lost_in_a_reboot() {
-        let found = DirState {
-            launched: LaunchRecordState::Forgotten,
-            supervisor_lives: false,
-            ..RUNS
-        };
+        let found =
+            DirState { launched: LaunchRecordState::Forgotten, supervisor_lives: false, ..RUNS };
         assert_eq!(classify(found.clone()), Adoption::Lost);
-        let never_ran = DirState {
-            supervised: false,
-            ..found
-        };
+        let never_ran = DirState { supervised: false, ..found };
         assert_eq!(classify(never_ran), Adoption::Discard);
     }
 }

@@ -5,8 +5,7 @@ use super::blocking;
 use crate::runtime::RuntimeError;
 use std::num::NonZero;
 use std::time::Duration;
-use tokio::sync::Semaphore;
-use tokio::sync::SemaphorePermit;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 /// Number of tasks that end at the same time for each CPU.

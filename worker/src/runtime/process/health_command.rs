@@ -3,11 +3,9 @@
 use super::Shared;
 use crate::runtime::shim::TASK_EXEC;
 use std::io;
-use std::process::Output;
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 use weft_proto::TaskId;
 
@@ -55,11 +53,7 @@ async fn run_to_end(mut command: Command) -> io::Result<Output> {
     let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
     let (status, stdout, stderr) =
         tokio::try_join!(child.wait(), read_tail(stdout), read_tail(stderr))?;
-    Ok(Output {
-        status,
-        stdout,
-        stderr,
-    })
+    Ok(Output { status, stdout, stderr })
 }
 
 /// Reads a stream to its end, and returns its last bytes.
@@ -97,9 +91,7 @@ mod tests {
     #[tokio::test]
     async fn of_a_check_that_prints_without_end_only_the_end_is_held() {
         let noise = tokio::io::repeat(b'x').take(8 << 20);
-        let held = read_tail(Some(noise.chain(&b"no answer"[..])))
-            .await
-            .unwrap();
+        let held = read_tail(Some(noise.chain(&b"no answer"[..]))).await.unwrap();
         assert!(held.ends_with(b"xno answer"));
         assert_eq!(held.len(), TAIL_BYTES);
         assert!(held.capacity() <= 4 * TAIL_BYTES, "{}", held.capacity());

@@ -42,48 +42,25 @@ impl Shared {
 
 fn switches(pid: u32) -> Option<u64> {
     let process = Process::new(i32::try_from(pid).ok()?).ok()?;
-    let threads = process
-        .tasks()
-        .ok()?
-        .filter_map(|thread| thread.ok()?.status().ok());
-    Some(
-        threads
-            .filter_map(|status| status.voluntary_ctxt_switches)
-            .sum(),
-    )
+    let threads = process.tasks().ok()?.filter_map(|thread| thread.ok()?.status().ok());
+    Some(threads.filter_map(|status| status.voluntary_ctxt_switches).sum())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const ASLEEP: Activity = Activity {
-        processes: 1,
-        connections: 0,
-        switches: 7,
-    };
+    const ASLEEP: Activity = Activity { processes: 1, connections: 0, switches: 7 };
 
     #[test]
     fn only_a_sleeping_task_without_children_and_connections_is_idle() {
         assert!(ASLEEP.is_idle(Some(&ASLEEP)));
         assert!(!ASLEEP.is_idle(None), "one look cannot tell");
-        let busy = [
-            Activity {
-                processes: 2,
-                ..ASLEEP
-            },
-            Activity {
-                connections: 1,
-                ..ASLEEP
-            },
-        ];
+        let busy = [Activity { processes: 2, ..ASLEEP }, Activity { connections: 1, ..ASLEEP }];
         for busy in busy {
             assert!(!busy.is_idle(Some(&busy)), "{busy:?}");
         }
-        let awake = Activity {
-            switches: 8,
-            ..ASLEEP
-        };
+        let awake = Activity { switches: 8, ..ASLEEP };
         assert!(!awake.is_idle(Some(&ASLEEP)));
     }
 

@@ -12,36 +12,25 @@ mod start_turns;
 mod stop;
 mod supervise;
 
-use crate::runtime::LogLines;
-use crate::runtime::LogQuery;
-use crate::runtime::Port;
-use crate::runtime::Runtime;
-use crate::runtime::RuntimeError;
-use crate::runtime::StopPolicy;
-use crate::runtime::TaskAccess;
-use crate::runtime::TaskLaunch;
-use crate::runtime::TaskObservation;
-use crate::runtime::cgroup::Cgroups;
-use crate::runtime::cgroup::Group;
-use crate::runtime::cgroup::Usage;
-use crate::runtime::log;
+use crate::runtime::cgroup::{Cgroups, Group, Usage};
 use crate::runtime::shim::Clock;
 use crate::runtime::task_dir::LaunchRecord;
+use crate::runtime::{
+    LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess, TaskLaunch,
+    TaskObservation, log,
+};
 use async_recursion::async_recursion as boxed;
 use async_trait::async_trait;
 use end_turns::EndTurns;
 use parking_lot::Mutex;
-use registry::Entry;
-use registry::Registry;
+use registry::{Entry, Registry};
 use start_turns::StartTurns;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::fs;
-use std::io;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -225,18 +214,14 @@ impl Runtime for ProcessRuntime {
 
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {
         let dir = self.shared.registry.dir(task)?;
-        log::stream(task, dir, query)
-            .await
-            .map_err(|source| RuntimeError::Logs { task, source })
+        log::stream(task, dir, query).await.map_err(|source| RuntimeError::Logs { task, source })
     }
 }
 
 impl Shared {
     fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError> {
         let task = launch.id;
-        launch
-            .check()
-            .map_err(|source| RuntimeError::Launch { task, source })?;
+        launch.check().map_err(|source| RuntimeError::Launch { task, source })?;
         if let Some(known) = self.registry.launch(task) {
             return if *known == launch.without_files() {
                 self.registry.hold_files(task, launch.files);
@@ -246,19 +231,11 @@ impl Shared {
             };
         }
         let dir = self.task_dir(task);
-        let failed = |source| RuntimeError::Prepare {
-            task,
-            path: dir.path().to_owned(),
-            source,
-        };
+        let failed = |source| RuntimeError::Prepare { task, path: dir.path().to_owned(), source };
         let limits = launch.limits;
         let files = launch.files.clone();
         let launch = launch.without_files();
-        let record = LaunchRecord {
-            launch,
-            cgroups: self.cgroups.clone(),
-            files: files.len(),
-        };
+        let record = LaunchRecord { launch, cgroups: self.cgroups.clone(), files: files.len() };
         let prepared = dir
             .create()
             .map_err(failed)
@@ -275,8 +252,7 @@ impl Shared {
             return Err(error);
         }
         let launch = Arc::new(record.launch);
-        self.registry
-            .insert(task, Entry::new(dir, launch, TaskObservation::Prepared));
+        self.registry.insert(task, Entry::new(dir, launch, TaskObservation::Prepared));
         self.registry.hold_files(task, files);
         Ok(())
     }
@@ -300,9 +276,7 @@ async fn blocking<T: Send + 'static>(
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
         Err(error) => std::panic::resume_unwind(
-            error
-                .try_into_panic()
-                .unwrap_or_else(|error| Box::new(io::Error::other(error))),
+            error.try_into_panic().unwrap_or_else(|error| Box::new(io::Error::other(error))),
         ),
     }
 }

@@ -1,16 +1,12 @@
 //! Lists the ports that a task listens on, from `/proc`.
 
 use crate::runtime::Port;
-use procfs::ProcError;
-use procfs::ProcResult;
-use procfs::net::TcpNetEntry;
-use procfs::net::TcpState;
-use procfs::process::FDTarget;
-use procfs::process::Process;
+use procfs::net::{TcpNetEntry, TcpState};
+use procfs::process::{FDTarget, Process};
+use procfs::{ProcError, ProcResult};
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use weft_kernel::netns::Netns;
 use weft_kernel::tcp_listeners;
@@ -85,10 +81,7 @@ fn open_in(dir: &Path) -> ProcResult<BTreeSet<Port>> {
 
 fn listeners(dir: &Path) -> ProcResult<Vec<SocketAddr>> {
     let netns = Netns::open(dir.join("ns/net"));
-    if let Some(listening) = netns
-        .ok()
-        .and_then(|netns| tcp_listeners::list(&netns).ok())
-    {
+    if let Some(listening) = netns.ok().and_then(|netns| tcp_listeners::list(&netns).ok()) {
         return Ok(listening);
     }
     // A kernel that cannot list sockets otherwise.
@@ -142,9 +135,7 @@ fn listed(endpoints: &str) -> impl Iterator<Item = u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::TcpListener;
-    use std::net::TcpStream;
-    use std::net::UdpSocket;
+    use std::net::{TcpListener, TcpStream, UdpSocket};
 
     #[test]
     fn sockets_that_others_reach_are_open_ports() {
@@ -189,11 +180,7 @@ mod tests {
         let net = proc.path().join("net");
         fs::create_dir(&net).unwrap();
         assert_eq!(sockets(proc.path()), None);
-        fs::write(
-            net.join("sockstat"),
-            "sockets: used 7\nTCP: inuse 2 orphan 0 tw 9\n",
-        )
-        .unwrap();
+        fs::write(net.join("sockstat"), "sockets: used 7\nTCP: inuse 2 orphan 0 tw 9\n").unwrap();
         assert_eq!(sockets(proc.path()), Some(2));
         fs::write(net.join("sockstat6"), "TCP6: inuse 10\nUDP6: inuse 4\n").unwrap();
         assert_eq!(sockets(proc.path()), Some(12));

@@ -1,10 +1,7 @@
 //! Registers the tasks of this node with their observed states, and notifies waiters of changes.
 
-use crate::runtime::RuntimeError;
-use crate::runtime::TaskFile;
-use crate::runtime::TaskLaunch;
-use crate::runtime::TaskObservation;
 use crate::runtime::task_dir::TaskDir;
+use crate::runtime::{RuntimeError, TaskFile, TaskLaunch, TaskObservation};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,12 +20,7 @@ pub(super) struct Entry {
 
 impl Entry {
     pub(super) fn new(dir: TaskDir, launch: Arc<TaskLaunch>, observation: TaskObservation) -> Self {
-        Self {
-            dir,
-            launch,
-            observation,
-            files: Vec::new(),
-        }
+        Self { dir, launch, observation, files: Vec::new() }
     }
 }
 
@@ -58,9 +50,7 @@ impl Registry {
     pub(super) fn take_files(&self, task: TaskId) -> Vec<TaskFile> {
         let mut tasks = self.tasks.lock();
         let entry = tasks.get_mut(&task);
-        entry
-            .map(|entry| std::mem::take(&mut entry.files))
-            .unwrap_or_default()
+        entry.map(|entry| std::mem::take(&mut entry.files)).unwrap_or_default()
     }
 
     pub(super) fn remove(&self, task: TaskId) {
@@ -90,9 +80,7 @@ impl Registry {
         next: TaskObservation,
     ) -> Result<bool, RuntimeError> {
         let mut tasks = self.tasks.lock();
-        let entry = tasks
-            .get_mut(&task)
-            .ok_or(RuntimeError::UnknownTask(task))?;
+        let entry = tasks.get_mut(&task).ok_or(RuntimeError::UnknownTask(task))?;
         let prepared = entry.observation == TaskObservation::Prepared;
         if prepared {
             entry.observation = next;
@@ -136,10 +124,7 @@ impl Registry {
 
     pub(super) fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
         let tasks = self.tasks.lock();
-        tasks
-            .iter()
-            .map(|(task, entry)| (*task, entry.observation.clone()))
-            .collect()
+        tasks.iter().map(|(task, entry)| (*task, entry.observation.clone())).collect()
     }
 
     pub(super) fn changes(&self) -> watch::Receiver<u64> {
@@ -147,15 +132,10 @@ impl Registry {
     }
 
     fn read<T>(&self, task: TaskId, get: impl FnOnce(&Entry) -> T) -> Result<T, RuntimeError> {
-        self.tasks
-            .lock()
-            .get(&task)
-            .map(get)
-            .ok_or(RuntimeError::UnknownTask(task))
+        self.tasks.lock().get(&task).map(get).ok_or(RuntimeError::UnknownTask(task))
     }
 
     fn announce(&self) {
-        self.changes
-            .send_modify(|count| *count = count.wrapping_add(1));
+        self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
 }

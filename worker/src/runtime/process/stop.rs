@@ -2,24 +2,15 @@
 
 use super::Shared;
 use super::adopt::record;
-use crate::runtime::Exit;
-use crate::runtime::ExitReason;
-use crate::runtime::RuntimeError;
-use crate::runtime::StopPolicy;
-use crate::runtime::TaskObservation;
-use crate::runtime::cgroup::Group;
-use crate::runtime::cgroup::KILL_DEADLINE;
-use crate::runtime::pidfd::Disposition;
-use crate::runtime::pidfd::Process;
-use crate::runtime::pidfd::disposition;
+use crate::runtime::cgroup::{Group, KILL_DEADLINE};
+use crate::runtime::pidfd::{Disposition, Process, disposition};
+use crate::runtime::{Exit, ExitReason, RuntimeError, StopPolicy, TaskObservation};
 use rustix::process::Signal;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use tracing::info;
-use tracing::warn;
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
 use weft_proto::TaskId;
 
 /// Time to wait for the supervisor before the cgroup is killed again: a task that was just being
@@ -114,10 +105,7 @@ impl Shared {
             // Asked again and again: a program that is still starting sets its handler later.
             while !self.send_stop_signal(task, pid, signal)? {
                 let shared = Arc::clone(self);
-                let seen = self
-                    .ends
-                    .run(move || Ok(shared.activity(task, pid)))
-                    .await?;
+                let seen = self.ends.run(move || Ok(shared.activity(task, pid))).await?;
                 if signal == SIGKILL || seen.is_some_and(|seen| seen.is_idle(before.as_ref())) {
                     return Ok(());
                 }
@@ -134,11 +122,7 @@ impl Shared {
 
     /// Signals the init process of a task. Returns false if it cannot hear the signal.
     fn send_stop_signal(&self, task: TaskId, pid: u32, signal: i32) -> Result<bool, RuntimeError> {
-        let failed = |source| RuntimeError::Signal {
-            task,
-            signal,
-            source,
-        };
+        let failed = |source| RuntimeError::Signal { task, signal, source };
         let named = Signal::from_named_raw(signal)
             .ok_or_else(|| failed(io::Error::from(io::ErrorKind::InvalidInput)))?;
         let record = self.registry.dir(task)?.running().map_err(failed)?;
@@ -161,29 +145,20 @@ impl Shared {
         let rounds = KILL_DEADLINE.as_millis() / KILL_ROUND.as_millis();
         for _ in 0..rounds {
             let shared = Arc::clone(self);
-            self.ends
-                .run(move || Ok(shared.cgroups.kill_all(Group::Task(task))?))
-                .await?;
+            self.ends.run(move || Ok(shared.cgroups.kill_all(Group::Task(task))?)).await?;
             let exited = self.registry.wait(task, |seen| seen.exit().is_some());
             if let Ok(ended) = timeout(KILL_ROUND, exited).await {
                 return ended;
             }
         }
-        Err(RuntimeError::Unkillable {
-            task,
-            waited_s: KILL_DEADLINE.as_secs(),
-        })
+        Err(RuntimeError::Unkillable { task, waited_s: KILL_DEADLINE.as_secs() })
     }
 
     /// Kills the supervisor as a last resort. The task's result is unknown then, and what is left
     /// of it is killed.
     async fn kill_supervisor(self: &Arc<Self>, task: TaskId) -> Result<(), RuntimeError> {
         let signal = Signal::KILL.as_raw();
-        let failed = |source| RuntimeError::Signal {
-            task,
-            signal,
-            source,
-        };
+        let failed = |source| RuntimeError::Signal { task, signal, source };
         if let Some(record) = self.registry.dir(task)?.shim().map_err(failed)?
             && let Some(process) = Process::reopen(record).map_err(failed)?
         {
@@ -192,10 +167,7 @@ impl Shared {
         let exited = self.registry.wait(task, |seen| seen.exit().is_some());
         match timeout(KILL_DEADLINE, exited).await {
             Ok(ended) => ended.map(|_| ()),
-            Err(_) => Err(RuntimeError::Unkillable {
-                task,
-                waited_s: KILL_DEADLINE.as_secs(),
-            }),
+            Err(_) => Err(RuntimeError::Unkillable { task, waited_s: KILL_DEADLINE.as_secs() }),
         }
     }
 }

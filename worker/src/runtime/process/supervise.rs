@@ -2,29 +2,22 @@
 
 use super::Shared;
 use super::adopt::supervisor_lives;
-use crate::runtime::RuntimeError;
-use crate::runtime::TaskFile;
-use crate::runtime::TaskObservation;
 use crate::runtime::dir_watch::DirWatch;
 use crate::runtime::pidfd::Process;
 use crate::runtime::shim::SHIM;
-use crate::runtime::task_dir::RunningRecord;
-use crate::runtime::task_dir::TaskDir;
-use crate::runtime::task_file;
+use crate::runtime::task_dir::{RunningRecord, TaskDir};
+use crate::runtime::{RuntimeError, TaskFile, TaskObservation, task_file};
 use std::error::Error;
 use std::fs::OpenOptions;
 use std::io;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::CommandExt;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 use weft_proto::TaskId;
 
 /// Polling interval for the record of an adopted supervisor that has not written it yet.
@@ -39,11 +32,8 @@ pub(super) fn spawn(shared: &Shared, task: TaskId) -> Result<Process, RuntimeErr
     let dir = shared.registry.dir(task)?;
     let files = shared.registry.take_files(task);
     let spawned = || -> io::Result<Process> {
-        let stderr = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .mode(0o600)
-            .open(dir.shim_stderr())?;
+        let stderr =
+            OpenOptions::new().create(true).append(true).mode(0o600).open(dir.shim_stderr())?;
         let stdin = match files.is_empty() {
             true => Stdio::null(),
             false => Stdio::piped(),
@@ -66,11 +56,7 @@ pub(super) fn spawn(shared: &Shared, task: TaskId) -> Result<Process, RuntimeErr
         }
         handed
     };
-    spawned().map_err(|source| RuntimeError::Supervisor {
-        task,
-        program: program.clone(),
-        source,
-    })
+    spawned().map_err(|source| RuntimeError::Supervisor { task, program: program.clone(), source })
 }
 
 /// Sends a task's secrets and configs to its supervisor, and returns a handle to that.

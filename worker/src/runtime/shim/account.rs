@@ -3,10 +3,8 @@
 //! They are read from the task's own `/etc/passwd` and `/etc/group`, not through the C library:
 //! that would query directory services over the task's network.
 
-use super::setup_error::SetupError;
-use super::setup_error::step;
-use std::fs;
-use std::io;
+use super::setup_error::{SetupError, step};
+use std::{fs, io};
 
 /// A user with its groups and home directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,12 +20,7 @@ pub(super) struct Account {
 pub(super) fn find(wanted: Option<&str>, groups: &[String]) -> Result<Account, SetupError> {
     let read = || Accounts::read().map_err(step("cannot read the task's users and groups"));
     let mut account = match wanted {
-        None => Account {
-            uid: 0,
-            gid: 0,
-            groups: Vec::new(),
-            home: "/root".to_owned(),
-        },
+        None => Account { uid: 0, gid: 0, groups: Vec::new(), home: "/root".to_owned() },
         Some(wanted) => {
             let accounts = read()?;
             resolve(wanted, &accounts.passwd, &accounts.group)?
@@ -72,9 +65,7 @@ impl Accounts {
 
 fn find_number(table: &str, name: &str) -> Option<u32> {
     let named = || {
-        let line = table
-            .lines()
-            .find(|line| line.split(':').next() == Some(name))?;
+        let line = table.lines().find(|line| line.split(':').next() == Some(name))?;
         line.split(':').nth(2)?.parse().ok()
     };
     name.parse().ok().or_else(named)
@@ -95,53 +86,29 @@ fn resolve(wanted: &str, passwd: &str, group: &str) -> Result<Account, SetupErro
     let uid = by_number
         .or_else(|| number(entry.as_ref()?, 2))
         .ok_or_else(|| SetupError::NoSuchUser(user.to_owned()))?;
-    let own_gid = entry
-        .as_ref()
-        .and_then(|entry| number(entry, 3))
-        .unwrap_or(0);
+    let own_gid = entry.as_ref().and_then(|entry| number(entry, 3)).unwrap_or(0);
     let home = entry.as_ref().and_then(|entry| entry.get(5).cloned());
-    let home = home
-        .filter(|home| !home.is_empty())
-        .unwrap_or_else(|| "/".to_owned());
+    let home = home.filter(|home| !home.is_empty()).unwrap_or_else(|| "/".to_owned());
 
     let group_entries: Vec<_> = group.lines().map(fields).collect();
     if let Some(named) = named_group {
         let gid = named.parse().ok().or_else(|| {
-            let entry = group_entries
-                .iter()
-                .find(|e| e.first().is_some_and(|g| g == named))?;
+            let entry = group_entries.iter().find(|e| e.first().is_some_and(|g| g == named))?;
             number(entry, 2)
         });
         let gid = gid.ok_or_else(|| SetupError::NoSuchGroup(named.to_owned()))?;
-        return Ok(Account {
-            uid,
-            gid,
-            groups: vec![gid],
-            home,
-        });
+        return Ok(Account { uid, gid, groups: vec![gid], home });
     }
     // Supplementary groups. They are dropped on purpose when a group is given.
     let name = entry.as_ref().and_then(|entry| entry.first());
     let member = |entry: &&Vec<String>| {
-        entry.get(3).is_some_and(|members| {
-            members
-                .split(',')
-                .any(|m| Some(m) == name.map(String::as_str))
-        })
+        entry
+            .get(3)
+            .is_some_and(|members| members.split(',').any(|m| Some(m) == name.map(String::as_str)))
     };
     let mut groups = vec![own_gid];
-    groups.extend(
-        group_entries
-            .iter()
-            .filter(member)
-            .filter_map(|entry| number(entry, 2)),
-    );
-    Ok(Account {
-        uid,
-        gid: own_gid,
-        groups,
-        home,
-    })
+    groups.extend(group_entries.iter().filter(member).filter_map(|entry| number(entry, 2)));
+    Ok(Account { uid, gid: own_gid, groups, home })
 }
 
 fn number(entry: &[String], field: usize) -> Option<u32> {
@@ -166,10 +133,7 @@ mod tests {
     #[test]
     fn a_number_needs_no_entry() {
         let account = resolve("5000", PASSWD, GROUP).unwrap();
-        assert_eq!(
-            (account.uid, account.gid, account.home.as_str()),
-            (5000, 0, "/")
-        );
+        assert_eq!((account.uid, account.gid, account.home.as_str()), (5000, 0, "/"));
     }
 
     #[test]
@@ -180,13 +144,7 @@ mod tests {
 
     #[test]
     fn unknown_names_are_refused() {
-        assert!(matches!(
-            resolve("nobody", PASSWD, GROUP),
-            Err(SetupError::NoSuchUser(_))
-        ));
-        assert!(matches!(
-            resolve("www:x", PASSWD, GROUP),
-            Err(SetupError::NoSuchGroup(_))
-        ));
+        assert!(matches!(resolve("nobody", PASSWD, GROUP), Err(SetupError::NoSuchUser(_))));
+        assert!(matches!(resolve("www:x", PASSWD, GROUP), Err(SetupError::NoSuchGroup(_))));
     }
 }

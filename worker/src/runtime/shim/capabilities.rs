@@ -86,23 +86,15 @@ mod tests {
         assert_eq!(bounding(&[], &[]), DEFAULT);
         let admin = CapabilitySet::NET_ADMIN;
         assert_eq!(bounding(&["net_admin"], &[]), DEFAULT | admin);
-        assert_eq!(
-            bounding(&[], &["CAP_CHOWN"]),
-            DEFAULT - CapabilitySet::CHOWN
-        );
+        assert_eq!(bounding(&[], &["CAP_CHOWN"]), DEFAULT - CapabilitySet::CHOWN);
         assert_eq!(bounding(&["CAP_NET_ADMIN"], &["ALL"]), admin);
-        assert_eq!(
-            bounding(&["ALL"], &["NET_ADMIN"]),
-            CapabilitySet::all() - admin
-        );
+        assert_eq!(bounding(&["ALL"], &["NET_ADMIN"]), CapabilitySet::all() - admin);
     }
 
     #[test]
     fn an_unknown_capability_is_refused() {
-        let options = LaunchOptions {
-            cap_add: vec!["NET_ADMIM".to_owned()],
-            ..LaunchOptions::default()
-        };
+        let options =
+            LaunchOptions { cap_add: vec!["NET_ADMIM".to_owned()], ..LaunchOptions::default() };
         assert!(
             matches!(of(&options), Err(SetupError::NoSuchCapability(name)) if name == "NET_ADMIM")
         );

@@ -1,12 +1,10 @@
 //! Looks up a task's program in its `PATH`, and explains precisely why it cannot be executed.
 
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::setup_error::{SetupError, step};
 use rustix::fs::Access;
 use std::ffi::OsStr;
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Looks up a command like a shell: a name with a slash is a path, any other is searched in `path`.
 pub(super) fn find(command: &str, path: &str) -> Result<PathBuf, SetupError> {
@@ -30,10 +28,7 @@ pub(super) fn find(command: &str, path: &str) -> Result<PathBuf, SetupError> {
     if unusable {
         return Err(SetupError::NotExecutable(command.to_owned()));
     }
-    Err(SetupError::NotInPath {
-        command: command.to_owned(),
-        path: path.to_owned(),
-    })
+    Err(SetupError::NotInPath { command: command.to_owned(), path: path.to_owned() })
 }
 
 /// Explains why a program that was found cannot be executed.
@@ -74,34 +69,19 @@ mod tests {
 
     #[test]
     fn the_first_directory_with_the_command_wins() {
-        assert_eq!(
-            find("sh", "/nowhere:/bin:/usr/bin").unwrap(),
-            PathBuf::from("/bin/sh")
-        );
+        assert_eq!(find("sh", "/nowhere:/bin:/usr/bin").unwrap(), PathBuf::from("/bin/sh"));
     }
 
     #[test]
     fn a_misspelt_command_is_named_with_the_path_searched() {
         let error = find("ngnix", "/usr/sbin:/usr/bin").unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "command \"ngnix\" not found in PATH (/usr/sbin:/usr/bin)"
-        );
+        assert_eq!(error.to_string(), "command \"ngnix\" not found in PATH (/usr/sbin:/usr/bin)");
     }
 
     #[test]
     fn a_file_that_cannot_be_executed_is_told_from_a_missing_one() {
-        assert!(matches!(
-            find("/etc/passwd", ""),
-            Err(SetupError::NotExecutable(_))
-        ));
-        assert!(matches!(
-            find("/etc/nothing", ""),
-            Err(SetupError::NoSuchFile(_))
-        ));
-        assert!(matches!(
-            find("passwd", "/etc"),
-            Err(SetupError::NotExecutable(_))
-        ));
+        assert!(matches!(find("/etc/passwd", ""), Err(SetupError::NotExecutable(_))));
+        assert!(matches!(find("/etc/nothing", ""), Err(SetupError::NoSuchFile(_))));
+        assert!(matches!(find("passwd", "/etc"), Err(SetupError::NotExecutable(_))));
     }
 }

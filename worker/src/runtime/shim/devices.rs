@@ -1,10 +1,7 @@
 //! Populates the `/dev` of a task with harmless devices.
 
-use super::rootfs::bind;
-use super::rootfs::make_dir;
-use super::rootfs::mount;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::rootfs::{bind, make_dir, mount};
+use super::setup_error::{SetupError, step};
 use nix::mount::MsFlags;
 use std::fs::File;
 use std::os::unix::fs::symlink;
@@ -46,23 +43,11 @@ pub(super) fn populate(host: &Path, shm_bytes: Option<u64>) -> Result<(), SetupE
     let pts = dev.join("pts");
     make_dir(&pts, 0o755)?;
     // Group 5 is `tty` on all distributions.
-    mount(
-        "devpts",
-        &pts,
-        Some("devpts"),
-        flags,
-        "newinstance,ptmxmode=0666,mode=0620,gid=5",
-    )
-    .map_err(step("cannot mount /dev/pts"))?;
+    mount("devpts", &pts, Some("devpts"), flags, "newinstance,ptmxmode=0666,mode=0620,gid=5")
+        .map_err(step("cannot mount /dev/pts"))?;
     let shm = dev.join("shm");
     make_dir(&shm, 0o1777)?;
     let options = format!("mode=1777,size={}", shm_bytes.unwrap_or(SHM_BYTES));
-    mount(
-        "tmpfs",
-        &shm,
-        Some("tmpfs"),
-        flags | MsFlags::MS_NODEV,
-        &options,
-    )
-    .map_err(step("cannot mount /dev/shm"))
+    mount("tmpfs", &shm, Some("tmpfs"), flags | MsFlags::MS_NODEV, &options)
+        .map_err(step("cannot mount /dev/shm"))
 }

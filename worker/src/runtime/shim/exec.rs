@@ -1,41 +1,26 @@
 //! Implements `task-exec`: executes another command in a running task's cgroup and namespaces, with
 //! its privileges. [`enter`] is also for the commands of people.
 
-use super::account;
-use super::capabilities;
-use super::command;
 use super::init::environment;
-use super::limits;
-use super::priority;
-use super::privileges;
 use super::reaper::Reaper;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
+use super::{account, capabilities, command, limits, priority, privileges};
 use crate::runtime::cgroup::Group;
 use crate::runtime::pidfd::Process;
 use crate::runtime::task_dir::TaskDir;
 use nix::sched::CloneFlags;
 use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
-use nix::unistd::Gid;
-use nix::unistd::Pid;
-use nix::unistd::Uid;
+use nix::unistd::{Gid, Pid, Uid};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs;
-use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::process::CommandExt;
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::ExitCode;
-use std::process::ExitStatus;
-use std::process::Stdio;
-use std::time::Duration;
-use std::time::Instant;
+use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+use std::{fs, io};
 
 /// Exit code if the command could not be executed, the same as of `docker exec`.
 pub(super) const NOT_RUN: u8 = 126;
@@ -63,11 +48,8 @@ pub(super) fn run(dir: &TaskDir, millis: &str, command: &[OsString]) -> ExitCode
 
 /// Returns the exit code that a shell would report.
 pub(super) fn exit_code(status: ExitStatus) -> u8 {
-    let code = status
-        .code()
-        .or_else(|| status.signal().map(|signal| 128 + signal));
-    code.and_then(|code| u8::try_from(code).ok())
-        .unwrap_or(u8::MAX)
+    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
+    code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
 }
 
 /// Who enters a task, where that differs from the task itself.
@@ -88,14 +70,10 @@ pub(super) fn enter(
     visitor: &Visitor<'_>,
 ) -> Result<BTreeMap<String, String>, SetupError> {
     let not_running = || io::Error::from(io::ErrorKind::NotFound);
-    let record = dir
-        .launch()
-        .and_then(|record| record.ok_or_else(not_running));
+    let record = dir.launch().and_then(|record| record.ok_or_else(not_running));
     let record = record.map_err(step("cannot read the launch record"))?;
     let launch = record.launch;
-    let running = dir
-        .running()
-        .and_then(|record| record.ok_or_else(not_running));
+    let running = dir.running().and_then(|record| record.ok_or_else(not_running));
     let running = running.map_err(step("the task does not run"))?;
     // The record identifies the process even if its PID was reused.
     let process = Process::reopen(running.process).and_then(|found| found.ok_or_else(not_running));
@@ -103,10 +81,7 @@ pub(super) fn enter(
 
     record.cgroups.join(Group::Task(launch.id))?;
     // The daemon's standing is not for others. Best effort: a container may forbid it.
-    let _ = fs::write(
-        "/proc/self/oom_score_adj",
-        launch.options.oom_score_adj.to_string(),
-    );
+    let _ = fs::write("/proc/self/oom_score_adj", launch.options.oom_score_adj.to_string());
     priority::reset();
     nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
     // Until a child has become the command, the task sees it: its program and its open files are the node's.
@@ -138,9 +113,7 @@ fn execute(
     words: &[OsString],
 ) -> Result<Option<ExitStatus>, SetupError> {
     let env = enter(dir, &Visitor::default())?;
-    let name = words
-        .first()
-        .map(|word| word.to_string_lossy().into_owned());
+    let name = words.first().map(|word| word.to_string_lossy().into_owned());
     let name = name.unwrap_or_default();
     let program = command::find(&name, env.get("PATH").map_or("", String::as_str))?;
     let reaper = Reaper::open();
@@ -157,12 +130,8 @@ fn execute(
             command
         }
     };
-    let child = command
-        .args(words.iter().skip(1))
-        .env_clear()
-        .envs(env)
-        .stdin(Stdio::null())
-        .spawn();
+    let child =
+        command.args(words.iter().skip(1)).env_clear().envs(env).stdin(Stdio::null()).spawn();
     let mut child = child.map_err(command::cannot_execute(name.as_ref(), program.as_ref()))?;
     let ended = match reaper {
         // It ends the command in time.

@@ -6,19 +6,13 @@
 //! except in swap where the kernel is too old for `noswap` (Linux 6.4).
 
 use super::rootfs;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::setup_error::{SetupError, step};
 use crate::runtime::TaskFile;
-use nix::mount::MntFlags;
-use nix::mount::MsFlags;
-use std::fs;
-use std::io;
+use nix::mount::{MntFlags, MsFlags};
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::fs::fchown;
-use std::path::Path;
-use std::path::PathBuf;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, fchown};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 use weft_proto::defaults::SECRETS_DIR;
 
 /// Temporary mount point of the second tmpfs; removed before the command is executed.
@@ -30,9 +24,8 @@ const SLACK: usize = 16 << 10;
 /// Mounts the secrets and configs. The host's root must be unmounted before: then no path can lead
 /// out of the task.
 pub(super) fn mount_files(files: &[TaskFile]) -> Result<(), SetupError> {
-    let (secrets, others): (Vec<_>, Vec<_>) = files
-        .iter()
-        .partition(|file| file.target.starts_with(SECRETS_DIR));
+    let (secrets, others): (Vec<_>, Vec<_>) =
+        files.iter().partition(|file| file.target.starts_with(SECRETS_DIR));
     if !secrets.is_empty() {
         let dir = Path::new(SECRETS_DIR);
         mount_tmpfs(dir, &secrets)?;
@@ -73,13 +66,7 @@ fn mount_tmpfs(dir: &Path, files: &[&TaskFile]) -> Result<(), SetupError> {
     let bytes = files.iter().map(|file| file.data.bytes().len() + SLACK);
     let size = bytes.sum::<usize>() + SLACK;
     let options = format!("size={size},mode=0755");
-    let tried = rootfs::mount(
-        "tmpfs",
-        dir,
-        Some("tmpfs"),
-        flags(),
-        &format!("{options},noswap"),
-    );
+    let tried = rootfs::mount("tmpfs", dir, Some("tmpfs"), flags(), &format!("{options},noswap"));
     let mounted = match tried {
         // The kernel does not support `noswap`.
         Err(nix::errno::Errno::EINVAL) => {
@@ -96,11 +83,8 @@ fn write(path: &Path, file: &TaskFile) -> Result<(), SetupError> {
         rootfs::make_dir(dir, 0o755)?;
     }
     let written = || -> io::Result<()> {
-        let mut open = fs::OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(path)?;
+        let mut open =
+            fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
         open.write_all(file.data.bytes())?;
         fchown(&open, Some(file.uid), Some(file.gid))?;
         open.set_permissions(fs::Permissions::from_mode(file.mode))

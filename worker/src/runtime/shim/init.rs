@@ -1,40 +1,25 @@
 //! Implements `task-init`, the first process (PID 1) of a task: mounts its root, drops privileges,
 //! executes its command.
 
-use super::account;
-use super::capabilities;
-use super::command;
-use super::files;
-use super::limits;
-use super::priority;
-use super::privileges;
-use super::reaper;
 use super::reaper::Reaper;
-use super::rootfs;
 use super::rootfs::Root;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
-use crate::runtime::TaskFile;
-use crate::runtime::TaskLaunch;
+use super::{account, capabilities, command, files, limits, priority, privileges, reaper, rootfs};
 use crate::runtime::cgroup::Group;
 use crate::runtime::task_dir::TaskDir;
-use crate::runtime::task_file;
+use crate::runtime::{TaskFile, TaskLaunch, task_file};
 use nix::sched::CloneFlags;
 use nix::sys::stat::Mode;
-use nix::unistd::Gid;
-use nix::unistd::Uid;
+use nix::unistd::{Gid, Uid};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::fs;
 use std::fs::File;
-use std::io;
 use std::io::Write;
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
-use std::process::Command;
-use std::process::ExitCode;
-use std::process::Stdio;
+use std::process::{Command, ExitCode, Stdio};
+use std::{fs, io};
 
 /// Default `PATH`, the same as of a root login.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -52,19 +37,14 @@ pub(super) fn run(dir: &TaskDir) -> ExitCode {
         .map_err(step("cannot receive the task's secrets and configs"));
     let Err(error) = files.and_then(|files| execute(dir, files));
     let message = error.message();
-    if status
-        .and_then(|mut status| status.write_all(message.as_bytes()))
-        .is_err()
-    {
+    if status.and_then(|mut status| status.write_all(message.as_bytes())).is_err() {
         log_error(format_args!("weft: {message}"));
     }
     ExitCode::FAILURE
 }
 
 fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError> {
-    let record = dir
-        .launch()
-        .map_err(step("cannot read the launch record"))?;
+    let record = dir.launch().map_err(step("cannot read the launch record"))?;
     let record = record
         .ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
         .map_err(step("there is no launch record"))?;
@@ -72,10 +52,7 @@ fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError
     // The first step, so that everything from here on counts against the task's limits.
     record.cgroups.join(Group::Task(launch.id))?;
     // The supervisor's does not suit a task. Best effort: a container may forbid it.
-    let _ = fs::write(
-        "/proc/self/oom_score_adj",
-        launch.options.oom_score_adj.to_string(),
-    );
+    let _ = fs::write("/proc/self/oom_score_adj", launch.options.oom_score_adj.to_string());
     nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP)
         .map_err(step("cannot make a control group namespace"))?;
     nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
@@ -131,27 +108,16 @@ fn run_command(
             command
         }
     };
-    let error = command
-        .args(launch.command.iter().skip(1))
-        .env_clear()
-        .envs(env)
-        .exec();
-    Err(command::cannot_execute(name.as_ref(), program.as_ref())(
-        error,
-    ))
+    let error = command.args(launch.command.iter().skip(1)).env_clear().envs(env).exec();
+    Err(command::cannot_execute(name.as_ref(), program.as_ref())(error))
 }
 
 /// Adds defaults that every program expects to the task's environment.
 pub(super) fn environment(launch: &TaskLaunch, home: &str) -> BTreeMap<String, String> {
-    let defaults = [
-        ("PATH", DEFAULT_PATH),
-        ("HOME", home),
-        ("HOSTNAME", &launch.hostname),
-    ];
+    let defaults = [("PATH", DEFAULT_PATH), ("HOME", home), ("HOSTNAME", &launch.hostname)];
     let mut env = launch.env.clone();
     for (name, value) in defaults {
-        env.entry(name.to_owned())
-            .or_insert_with(|| value.to_owned());
+        env.entry(name.to_owned()).or_insert_with(|| value.to_owned());
     }
     env
 }

@@ -1,13 +1,8 @@
 //! Sets the resource limits (rlimits) of a task's processes.
 
-use super::setup_error::SetupError;
-use super::setup_error::step;
-use crate::runtime::LaunchOptions;
-use crate::runtime::Ulimit;
-use nix::sys::resource::RLIM_INFINITY;
-use nix::sys::resource::Resource;
-use nix::sys::resource::getrlimit;
-use nix::sys::resource::setrlimit;
+use super::setup_error::{SetupError, step};
+use crate::runtime::{LaunchOptions, Ulimit};
+use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit, setrlimit};
 use std::fs;
 
 /// Open files: enough for a server, small enough for programs that iterate over all possible
@@ -59,13 +54,7 @@ pub(super) fn set(options: &LaunchOptions) -> Result<(), SetupError> {
 
 /// Returns the value for "unlimited". For open files the kernel has a limit of its own.
 fn unlimited(resource: Resource) -> u64 {
-    let most = || {
-        fs::read_to_string("/proc/sys/fs/nr_open")
-            .ok()?
-            .trim()
-            .parse()
-            .ok()
-    };
+    let most = || fs::read_to_string("/proc/sys/fs/nr_open").ok()?.trim().parse().ok();
     match resource == Resource::RLIMIT_NOFILE {
         true => most().unwrap_or(RLIM_INFINITY),
         false => RLIM_INFINITY,

@@ -2,10 +2,7 @@
 //!
 //! They are hidden subcommands of the daemon's own binary, so that one file is all there is to
 //! install, and they find all they need in the task's directory.
-#![deny(
-    clippy::print_stderr,
-    reason = "it panics where nobody hears it: `log_error` instead"
-)]
+#![deny(clippy::print_stderr, reason = "it panics where nobody hears it: `log_error` instead")]
 
 mod account;
 mod capabilities;
@@ -35,8 +32,7 @@ mod volume;
 pub(in crate::runtime) use proxy_protocol::local_header as proxy_protocol_header;
 
 use crate::runtime::task_dir::TaskDir;
-use std::ffi::OsStr;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::SystemTime;
@@ -77,11 +73,7 @@ pub fn main(mut args: impl Iterator<Item = OsString>, now: Clock) -> ExitCode {
     let dir = args.next();
     let rest: Vec<OsString> = args.collect();
     let dir = dir.map(|dir| TaskDir::at(PathBuf::from(dir)));
-    match (
-        verb.as_deref().and_then(OsStr::to_str),
-        dir,
-        rest.as_slice(),
-    ) {
+    match (verb.as_deref().and_then(OsStr::to_str), dir, rest.as_slice()) {
         (Some(SHIM), Some(dir), []) => supervisor::run(&dir, now),
         (Some(TASK_INIT), Some(dir), []) => init::run(&dir),
         (Some(TASK_EXEC), Some(dir), [millis, command @ ..]) => {

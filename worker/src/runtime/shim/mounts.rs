@@ -1,27 +1,14 @@
 //! Mounts what the user asked for inside a task's root: host directories, volumes, memory.
 
 use super::account::Account;
-use super::rootfs::OLD_ROOT;
-use super::rootfs::below;
-use super::rootfs::bind;
-use super::rootfs::make_dir;
-use super::rootfs::mask;
-use super::rootfs::mount;
-use super::rootfs::remount;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::rootfs::{OLD_ROOT, below, bind, make_dir, mask, mount, remount};
+use super::setup_error::{SetupError, step};
 use super::volume;
-use crate::runtime::Bind;
-use crate::runtime::Origin;
-use crate::runtime::TaskLaunch;
-use crate::runtime::Tmpfs;
+use crate::runtime::{Bind, Origin, TaskLaunch, Tmpfs};
 use nix::mount::MsFlags;
-use procfs::process::MountInfo;
-use procfs::process::Process;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use procfs::process::{MountInfo, Process};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// Mounts that were checked on the host.
 #[derive(Debug)]
@@ -38,30 +25,20 @@ pub(super) fn check<'a>(
     hidden: &'a [PathBuf],
 ) -> Result<Mounts<'a>, SetupError> {
     let binds = launch.mounts.iter().map(|bind| check_source(bind, hidden));
-    Ok(Mounts {
-        binds: binds.collect::<Result<_, _>>()?,
-        tmpfs: &launch.options.tmpfs,
-        hidden,
-    })
+    Ok(Mounts { binds: binds.collect::<Result<_, _>>()?, tmpfs: &launch.options.tmpfs, hidden })
 }
 
 fn check_source(bind: &Bind, hidden: &[PathBuf]) -> Result<Bind, SetupError> {
     let shown = || bind.source.display().to_string();
     if let Origin::Volume { .. } = bind.origin {
         // Created later, when the task's own files can be seen, and links of the host lead elsewhere.
-        return Ok(Bind {
-            source: without_links(&bind.source),
-            ..bind.clone()
-        });
+        return Ok(Bind { source: without_links(&bind.source), ..bind.clone() });
     }
     if let Origin::Host { create: true, .. } = bind.origin
         && !bind.source.exists()
     {
         // Hidden directories exist, and nothing may be created in them.
-        let known = bind
-            .source
-            .ancestors()
-            .find_map(|path| path.canonicalize().ok());
+        let known = bind.source.ancestors().find_map(|path| path.canonicalize().ok());
         if known.is_some_and(|known| is_hidden(&known, hidden)) {
             return Err(SetupError::HiddenSource(shown()));
         }
@@ -80,10 +57,7 @@ fn check_source(bind: &Bind, hidden: &[PathBuf]) -> Result<Bind, SetupError> {
     if refused {
         return Err(SetupError::HiddenSource(shown()));
     }
-    Ok(Bind {
-        source,
-        ..bind.clone()
-    })
+    Ok(Bind { source, ..bind.clone() })
 }
 
 /// Resolves the part of a path that exists.
@@ -117,14 +91,8 @@ impl Mounts<'_> {
 
     /// Makes all mounts, outer ones first, so that none hides another.
     pub(super) fn apply(&self) -> Result<(), SetupError> {
-        let binds = self
-            .binds
-            .iter()
-            .map(|bind| (&bind.target, Wanted::Bind(bind)));
-        let tmpfs = self
-            .tmpfs
-            .iter()
-            .map(|tmpfs| (&tmpfs.target, Wanted::Tmpfs(tmpfs)));
+        let binds = self.binds.iter().map(|bind| (&bind.target, Wanted::Bind(bind)));
+        let tmpfs = self.tmpfs.iter().map(|tmpfs| (&tmpfs.target, Wanted::Tmpfs(tmpfs)));
         let mut all: Vec<_> = binds.chain(tmpfs).collect();
         all.sort_by_key(|(target, _)| target.components().count());
         for (target, wanted) in all {
@@ -176,9 +144,7 @@ fn mount_bind(wanted: &Bind, hidden: &[PathBuf]) -> Result<(), SetupError> {
     if source.is_dir() {
         make_dir(target, 0o755)?;
     } else {
-        target
-            .parent()
-            .map_or(Ok(()), |parent| make_dir(parent, 0o755))?;
+        target.parent().map_or(Ok(()), |parent| make_dir(parent, 0o755))?;
         fs::OpenOptions::new()
             .create(true)
             .append(true)
@@ -193,24 +159,14 @@ fn mount_bind(wanted: &Bind, hidden: &[PathBuf]) -> Result<(), SetupError> {
     } else {
         bind(&source, target, MsFlags::MS_REC)?;
         if !matches!(wanted.origin, Origin::Host { follow: true, .. }) {
-            mount(
-                "none",
-                target,
-                None,
-                MsFlags::MS_REC | MsFlags::MS_PRIVATE,
-                "",
-            )
-            .map_err(step(format!("cannot detach {}", target.display())))?;
+            mount("none", target, None, MsFlags::MS_REC | MsFlags::MS_PRIVATE, "")
+                .map_err(step(format!("cannot detach {}", target.display())))?;
         }
         restrict(target, wanted.read_only)?;
     }
     // A mount of a parent directory would expose a hidden one again.
-    let exposed = hidden
-        .iter()
-        .filter_map(|path| path.strip_prefix(&wanted.source).ok());
-    exposed
-        .map(|inner| target.join(inner))
-        .try_for_each(|path| mask(&path))
+    let exposed = hidden.iter().filter_map(|path| path.strip_prefix(&wanted.source).ok());
+    exposed.map(|inner| target.join(inner)).try_for_each(|path| mask(&path))
 }
 
 /// Resolves a directory in a volume, whose links must not lead out of it.
@@ -251,28 +207,16 @@ fn restrict(target: &Path, wanted: bool) -> Result<(), SetupError> {
 
 /// Reads a path of `/proc/self/mountinfo`, where blanks and backslashes are octal numbers.
 fn unescape(path: &Path) -> PathBuf {
-    let codes = [
-        ("\\040", " "),
-        ("\\011", "\t"),
-        ("\\012", "\n"),
-        ("\\134", "\\"),
-    ];
+    let codes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
     let text = path.to_string_lossy().into_owned();
-    let text = codes.iter().fold(text, |text, (code, character)| {
-        text.replace(code, character)
-    });
+    let text = codes.iter().fold(text, |text, (code, character)| text.replace(code, character));
     PathBuf::from(text)
 }
 
 /// Returns the restrictions that a mount has on the host.
 fn kept_flags(mount: &MountInfo) -> MsFlags {
     let has = |name| mount.mount_options.contains_key(name);
-    read_only(has("ro"))
-        | if has("noexec") {
-            MsFlags::MS_NOEXEC
-        } else {
-            MsFlags::empty()
-        }
+    read_only(has("ro")) | if has("noexec") { MsFlags::MS_NOEXEC } else { MsFlags::empty() }
 }
 
 fn read_only(wanted: bool) -> MsFlags {

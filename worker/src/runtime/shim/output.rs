@@ -4,15 +4,12 @@ use super::Clock;
 use super::stderr::log_error;
 use crate::runtime::LogStream;
 use crate::runtime::log::LogWriter;
-use rustix::event::PollFd;
-use rustix::event::PollFlags;
+use rustix::event::{PollFd, PollFlags};
 use rustix::io::Errno;
 use rustix::process::PidfdFlags;
 use std::io;
-use std::io::PipeReader;
-use std::io::Read;
-use std::process::Child;
-use std::process::ExitStatus;
+use std::io::{PipeReader, Read};
+use std::process::{Child, ExitStatus};
 
 /// Maximum number of bytes read from a pipe at once: the size of a pipe.
 const READ_BYTES: usize = 64 << 10;
@@ -28,11 +25,7 @@ pub(super) struct Output {
 
 impl Output {
     pub(super) fn new(log: LogWriter, now: Clock) -> Self {
-        Self {
-            log,
-            now,
-            lost: false,
-        }
+        Self { log, now, lost: false }
     }
 
     /// Copies output to the log until the task has ended. All processes in a PID namespace end with
@@ -42,9 +35,7 @@ impl Output {
         child: &mut Child,
         [stdout, stderr]: [PipeReader; 2],
     ) -> io::Result<ExitStatus> {
-        let pid = i32::try_from(child.id())
-            .ok()
-            .and_then(rustix::process::Pid::from_raw);
+        let pid = i32::try_from(child.id()).ok().and_then(rustix::process::Pid::from_raw);
         let pid = pid.ok_or_else(|| io::Error::other("impossible process number"))?;
         let pidfd = rustix::process::pidfd_open(pid, PidfdFlags::empty())?;
         let mut open = vec![(LogStream::Stdout, stdout), (LogStream::Stderr, stderr)];
@@ -54,10 +45,7 @@ impl Output {
         let mut ended = false;
         while !ended {
             let mut polled = vec![PollFd::new(&pidfd, PollFlags::IN)];
-            polled.extend(
-                open.iter()
-                    .map(|(_, pipe)| PollFd::new(pipe, PollFlags::IN)),
-            );
+            polled.extend(open.iter().map(|(_, pipe)| PollFd::new(pipe, PollFlags::IN)));
             match rustix::event::poll(&mut polled, None) {
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(error) => return Err(error.into()),

@@ -2,13 +2,10 @@
 
 use super::account::Account;
 use super::capabilities::Capabilities;
-use super::setup_error::SetupError;
-use super::setup_error::step;
-use nix::unistd::Gid;
-use nix::unistd::Uid;
+use super::setup_error::{SetupError, step};
+use nix::unistd::{Gid, Uid};
 use rustix::io::Errno;
-use rustix::thread::CapabilitySet;
-use rustix::thread::CapabilitySets;
+use rustix::thread::{CapabilitySet, CapabilitySets};
 
 /// Drops all other capabilities irrevocably, and switches to the user.
 pub(super) fn drop_to(account: &Account, capabilities: Capabilities) -> Result<(), SetupError> {
@@ -42,11 +39,7 @@ pub(super) fn drop_to(account: &Account, capabilities: Capabilities) -> Result<(
         // The next exec keeps only ambient ones for a user other than root.
         _ => (capabilities.added & known, capabilities.added & known),
     };
-    let sets = CapabilitySets {
-        effective: kept,
-        permitted: kept,
-        inheritable: ambient,
-    };
+    let sets = CapabilitySets { effective: kept, permitted: kept, inheritable: ambient };
     rustix::thread::set_capabilities(None, sets).map_err(step("cannot set capabilities"))?;
     for capability in ambient.iter() {
         rustix::thread::configure_capability_in_ambient_set(capability, true)

@@ -8,41 +8,27 @@
 //! The protocol: <https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt>
 
 use super::priority;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
 use proxy_protocol_rs::HeaderBuilder;
 use socket2::SockRef;
 use std::collections::BTreeSet;
-use std::io;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener as StdListener;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as StdListener};
 use std::os::fd::AsFd;
 use std::path::Path;
-use std::thread;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
-use tokio::io::copy_bidirectional_with_sizes;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use std::{io, thread};
+use tokio::io::{AsyncWriteExt, copy_bidirectional_with_sizes};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
 use weft_kernel::netns::Netns;
 use weft_kernel::nft;
-use weft_kernel::nft::Batch;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Table;
+use weft_kernel::nft::{Batch, Chain, ChainType, Expr, Family, Hook, Table};
 
 /// The nftables table in the task's namespace that redirects connections to the relay.
 const TABLE: &str = "weft_relay";
@@ -86,9 +72,7 @@ impl ProxyProtocolRelay {
             // Connections to the program must be made in its namespace.
             let served = inside.run_in(|| serve(listeners, finished));
             if let Err(error) = served.map_err(io::Error::other).flatten() {
-                log_error(format_args!(
-                    "supervisor: the PROXY protocol has ended: {error}"
-                ));
+                log_error(format_args!("supervisor: the PROXY protocol has ended: {error}"));
             }
         };
         let thread = thread::Builder::new().name("relay".to_owned()).spawn(work);
@@ -123,21 +107,14 @@ fn redirect_rules(listeners: &[(u16, StdListener)]) -> io::Result<Batch> {
     for (port, listener) in listeners {
         let to = listener.local_addr()?.port();
         let from_outside = Expr::iifname_not("lo");
-        let rule = [
-            from_outside,
-            Expr::tcp(),
-            Expr::dport(*port),
-            Expr::Redirect(Some(to)),
-        ];
+        let rule = [from_outside, Expr::tcp(), Expr::dport(*port), Expr::Redirect(Some(to))];
         batch.add_rule(&table, "pre", rule);
     }
     Ok(batch)
 }
 
 fn serve(listeners: Vec<(u16, StdListener)>, finished: oneshot::Receiver<()>) -> io::Result<()> {
-    let runtime = runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let (mut acceptors, callers) = (JoinSet::new(), TaskTracker::new());
         for (port, listener) in listeners {
@@ -176,9 +153,7 @@ async fn relay(mut caller: TcpStream, from: SocketAddr, port: u16) {
         return;
     };
     // Both ends decide for themselves when to send, so the relay must not delay packets.
-    let _ = caller
-        .set_nodelay(true)
-        .and_then(|()| program.set_nodelay(true));
+    let _ = caller.set_nodelay(true).and_then(|()| program.set_nodelay(true));
     let size = BUFFER_BYTES;
     let _ = copy_bidirectional_with_sizes(&mut caller, &mut program, size, size).await;
 }

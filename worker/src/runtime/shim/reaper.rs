@@ -8,38 +8,25 @@
 //! It runs from a read-only mount of the daemon's program. A task could otherwise open the program
 //! through `/proc/<pid>/exe`, and overwrite it on the host.
 
-use super::TASK_REAPER;
-use super::command;
-use super::exec::NOT_RUN;
-use super::exec::TOO_LONG;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::exec::{NOT_RUN, TOO_LONG};
+use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
-use nix::sys::signal::SigSet;
-use nix::sys::signal::Signal;
-use nix::sys::signal::kill;
-use nix::sys::signalfd::SfdFlags;
-use nix::sys::signalfd::SignalFd;
+use super::{TASK_REAPER, command};
+use nix::sys::signal::{SigSet, Signal, kill};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::unistd::Pid;
-use rustix::event::PollFd;
-use rustix::event::PollFlags;
-use rustix::event::Timespec;
+use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 use rustix::process::WaitOptions;
-use std::ffi::OsStr;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io;
 use std::io::Write;
-use std::os::fd::AsFd;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::process::CommandExt;
-use std::process::Command;
-use std::process::ExitCode;
-use std::process::Stdio;
+use std::process::{Command, ExitCode, Stdio};
 use std::thread::sleep;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Path in tasks where the daemon's program is mounted read-only.
 pub(super) const PROGRAM: &str = "/dev/weft-init";
@@ -177,11 +164,8 @@ fn check(program: &OsStr, words: &[OsString], timeout: Duration) -> Result<u8, S
 
 fn start(program: &OsStr, words: &[OsString]) -> Result<Pid, SetupError> {
     let name = words.first().map_or(program, OsString::as_os_str);
-    let child = Command::new(program)
-        .arg0(name)
-        .args(words.iter().skip(1))
-        .stdin(Stdio::null())
-        .spawn();
+    let child =
+        Command::new(program).arg0(name).args(words.iter().skip(1)).stdin(Stdio::null()).spawn();
     let child = child.map_err(command::cannot_execute(name, program))?;
     Ok(Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX)))
 }
@@ -239,10 +223,7 @@ fn reap(child: Pid) -> Option<u8> {
         if pid.as_raw_nonzero().get() == child.as_raw() {
             let killed = status.terminating_signal().map(|signal| 128 + signal);
             let code = status.exit_status().or(killed);
-            return Some(
-                code.and_then(|code| u8::try_from(code).ok())
-                    .unwrap_or(u8::MAX),
-            );
+            return Some(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX));
         }
     }
 }

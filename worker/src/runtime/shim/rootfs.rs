@@ -7,30 +7,17 @@
 //! update of the host's packages while a task runs is undefined for the task (overlayfs says so):
 //! restart tasks after it.
 
-use super::account;
 use super::account::Accounts;
-use super::devices;
-use super::mounts;
-use super::reaper;
 use super::reaper::Reaper;
-use super::run_dirs;
-use super::scratch;
-use super::setup_error::SetupError;
-use super::setup_error::step;
-use super::sysctls;
+use super::setup_error::{SetupError, step};
+use super::{account, devices, mounts, reaper, run_dirs, scratch, sysctls};
 use crate::runtime::TaskLaunch;
 use crate::runtime::task_dir::TaskDir;
-use nix::mount::MntFlags;
-use nix::mount::MsFlags;
+use nix::mount::{MntFlags, MsFlags};
 use procfs::process::Process;
-use std::fs;
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::MetadataExt;
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::fs::chown;
-use std::path::Path;
-use std::path::PathBuf;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// System directories that get an overlay of their own where they are separate file systems.
 const SYSTEM_DIRS: [&str; 4] = ["usr", "etc", "var", "opt"];
@@ -42,14 +29,7 @@ pub(super) const OLD_ROOT: &str = "/.weft-old-root";
 const PROC_READ_ONLY: [&str; 5] = ["bus", "fs", "irq", "sys", "sysrq-trigger"];
 
 /// Kernel interfaces that reveal secrets or the host's memory: masked.
-const PROC_EMPTY: [&str; 6] = [
-    "acpi",
-    "kcore",
-    "keys",
-    "latency_stats",
-    "scsi",
-    "timer_list",
-];
+const PROC_EMPTY: [&str; 6] = ["acpi", "kcore", "keys", "latency_stats", "scsi", "timer_list"];
 
 /// Divisor of the scratch space for the size of the tmpfs on `/tmp` and `/run`.
 const TMP_SHARE: u64 = 2;
@@ -137,10 +117,7 @@ fn fill_run() -> Result<(), SetupError> {
 fn own_program() -> Option<PathBuf> {
     let path = std::env::current_exe().ok()?;
     let replaced = path.to_str()?.strip_suffix(" (deleted)").map(PathBuf::from);
-    [Some(path), replaced]
-        .into_iter()
-        .flatten()
-        .find(|path| path.is_file())
+    [Some(path), replaced].into_iter().flatten().find(|path| path.is_file())
 }
 
 /// Mounts the host's `program` for [`reaper`](super::reaper). A task without it has no init process,
@@ -148,17 +125,10 @@ fn own_program() -> Option<PathBuf> {
 fn mount_reaper(program: &Path) -> Option<Reaper> {
     let target = Path::new(reaper::PROGRAM);
     fs::File::create(target).ok()?;
-    let mounted = bind(
-        &below(Path::new(OLD_ROOT), program),
-        target,
-        MsFlags::empty(),
-    )
-    .and_then(|()| {
-        remount(
-            target,
-            MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_RDONLY,
-        )
-    });
+    let mounted =
+        bind(&below(Path::new(OLD_ROOT), program), target, MsFlags::empty()).and_then(|()| {
+            remount(target, MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_RDONLY)
+        });
     match mounted {
         Ok(()) => Reaper::open(),
         Err(_) => {
@@ -178,9 +148,7 @@ fn existing_dirs(hidden: &[PathBuf]) -> Result<Vec<PathBuf>, SetupError> {
             Ok(path) => found.push(path),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
-                return Err(step(format!("cannot look up hidden {}", path.display()))(
-                    error,
-                ));
+                return Err(step(format!("cannot look up hidden {}", path.display()))(error));
             }
         }
     }
@@ -204,16 +172,9 @@ fn overlay(scratch: &Path) -> Result<PathBuf, SetupError> {
         let target = Path::new("merged").join(part);
         make_dir(&target, 0o755)?;
         let options = format!("lowerdir={lower},upperdir=upper{index},workdir=work{index}");
-        mount(
-            "overlay",
-            &target,
-            Some("overlay"),
-            MsFlags::MS_NODEV,
-            &options,
-        )
-        .map_err(step(format!(
-            "cannot mount an overlay over {lower}; overlayfs is required"
-        )))?;
+        mount("overlay", &target, Some("overlay"), MsFlags::MS_NODEV, &options).map_err(step(
+            format!("cannot mount an overlay over {lower}; overlayfs is required"),
+        ))?;
     }
     Ok(scratch.join("merged"))
 }
@@ -261,10 +222,7 @@ fn kernel_file_systems(launch: &TaskLaunch, scratch: &Path) -> Result<(), SetupE
         }
     }
     let masked = PROC_EMPTY.iter().map(|name| Path::new("/proc").join(name));
-    for path in masked
-        .chain([PathBuf::from("/sys/firmware")])
-        .filter(|path| path.exists())
-    {
+    for path in masked.chain([PathBuf::from("/sys/firmware")]).filter(|path| path.exists()) {
         mask(&path)?;
     }
     Ok(())
@@ -306,14 +264,8 @@ pub(super) fn mask(path: &Path) -> Result<(), SetupError> {
         Ok(meta) if meta.is_dir() => {
             let flags =
                 MsFlags::MS_RDONLY | MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
-            mount(
-                "tmpfs",
-                path,
-                Some("tmpfs"),
-                flags,
-                "size=4k,nr_inodes=1,mode=0555",
-            )
-            .map_err(step(failed()))
+            mount("tmpfs", path, Some("tmpfs"), flags, "size=4k,nr_inodes=1,mode=0555")
+                .map_err(step(failed()))
         }
         Ok(_) => bind(Path::new("/dev/null"), path, MsFlags::empty()),
     }
@@ -338,18 +290,8 @@ pub(super) fn make_dir(path: &Path, mode: u32) -> Result<(), SetupError> {
 }
 
 pub(super) fn bind(source: &Path, target: &Path, more: MsFlags) -> Result<(), SetupError> {
-    nix::mount::mount(
-        Some(source),
-        target,
-        None::<&str>,
-        MsFlags::MS_BIND | more,
-        None::<&str>,
-    )
-    .map_err(step(format!(
-        "cannot show {} at {}",
-        source.display(),
-        target.display()
-    )))
+    nix::mount::mount(Some(source), target, None::<&str>, MsFlags::MS_BIND | more, None::<&str>)
+        .map_err(step(format!("cannot show {} at {}", source.display(), target.display())))
 }
 
 pub(super) fn remount(target: &Path, flags: MsFlags) -> Result<(), SetupError> {

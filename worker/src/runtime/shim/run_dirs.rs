@@ -5,19 +5,13 @@
 //! both is read here: <https://www.freedesktop.org/software/systemd/man/tmpfiles.d.html>
 
 use std::fs;
-use std::path::Component;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Component, Path, PathBuf};
 
 /// Directories with configuration of `systemd-tmpfiles`.
 const TMPFILES: [&str; 2] = ["/etc/tmpfiles.d", "/usr/lib/tmpfiles.d"];
 
 /// Directories with units.
-const UNITS: [&str; 3] = [
-    "/etc/systemd/system",
-    "/usr/lib/systemd/system",
-    "/lib/systemd/system",
-];
+const UNITS: [&str; 3] = ["/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"];
 
 /// A directory below `/run`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,26 +33,19 @@ pub(super) fn read() -> Vec<RunDir> {
     let linked = fs::canonicalize(UNITS[2]).is_ok_and(|path| path == Path::new(UNITS[1]));
     let units = texts(&UNITS[..if linked { 2 } else { 3 }], "service");
     let tmpfiles = tmpfiles.iter().flat_map(|text| of_tmpfiles(text));
-    let mut dirs: Vec<_> = tmpfiles
-        .chain(units.iter().flat_map(|text| of_unit(text)))
-        .collect();
+    let mut dirs: Vec<_> = tmpfiles.chain(units.iter().flat_map(|text| of_unit(text))).collect();
     dirs.sort_by(|one, other| one.path.cmp(&other.path));
     dirs
 }
 
 /// Reads all files with an extension, in the order of their names.
 fn texts(dirs: &[&str], extension: &str) -> Vec<String> {
-    let entries = dirs
-        .iter()
-        .flat_map(|dir| fs::read_dir(dir).into_iter().flatten().flatten());
+    let entries = dirs.iter().flat_map(|dir| fs::read_dir(dir).into_iter().flatten().flatten());
     let paths = entries.map(|entry| entry.path());
-    let mut paths: Vec<_> = paths
-        .filter(|path| path.extension().is_some_and(|it| it == extension))
-        .collect();
+    let mut paths: Vec<_> =
+        paths.filter(|path| path.extension().is_some_and(|it| it == extension)).collect();
     paths.sort_by(|one, other| one.file_name().cmp(&other.file_name()));
-    let texts = paths
-        .iter()
-        .filter_map(|path| fs::read_to_string(path).ok());
+    let texts = paths.iter().filter_map(|path| fs::read_to_string(path).ok());
     texts.collect()
 }
 
@@ -66,9 +53,7 @@ fn texts(dirs: &[&str], extension: &str) -> Vec<String> {
 fn of_tmpfiles(text: &str) -> Vec<RunDir> {
     let dir = |line: &str| {
         let mut words = line.split_whitespace();
-        let kind = words
-            .next()?
-            .trim_end_matches(['!', '+', '-', '=', '~', '^', '$']);
+        let kind = words.next()?.trim_end_matches(['!', '+', '-', '=', '~', '^', '$']);
         if !["d", "D"].contains(&kind) {
             return None;
         }
@@ -90,9 +75,7 @@ fn of_tmpfiles(text: &str) -> Vec<RunDir> {
 /// Parses `RuntimeDirectory=` of a service, and `mkdir` commands before its start.
 fn of_unit(text: &str) -> Vec<RunDir> {
     let value = |key: &str| {
-        let values = text
-            .lines()
-            .filter_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+        let values = text.lines().filter_map(|line| line.strip_prefix(key)?.strip_prefix('='));
         values.map(str::trim).collect::<Vec<_>>()
     };
     let one = |key, default: &str| value(key).last().map_or(default, |it| it).to_owned();
@@ -119,12 +102,8 @@ fn of_unit(text: &str) -> Vec<RunDir> {
 /// Returns a plain path below `/run`. One with a placeholder belongs to an instance of a service, and
 /// those of systemd would tell programs that it runs here.
 fn below_run(path: &str) -> Option<PathBuf> {
-    let inner = path
-        .strip_prefix("/var/run/")
-        .or_else(|| path.strip_prefix("/run/"))?;
-    let plain = Path::new(inner)
-        .components()
-        .all(|part| matches!(part, Component::Normal(_)));
+    let inner = path.strip_prefix("/var/run/").or_else(|| path.strip_prefix("/run/"))?;
+    let plain = Path::new(inner).components().all(|part| matches!(part, Component::Normal(_)));
     let foreign = Path::new(inner).starts_with("systemd");
     let usable = plain && !foreign && !inner.is_empty() && !inner.contains(['%', ' ', '"', '\'']);
     usable.then(|| Path::new("/run").join(inner))
@@ -135,12 +114,7 @@ mod tests {
     use super::*;
 
     fn dir(path: &str, mode: u32, user: &str, group: &str) -> RunDir {
-        RunDir {
-            path: path.into(),
-            mode,
-            user: user.to_owned(),
-            group: group.to_owned(),
-        }
+        RunDir { path: path.into(), mode, user: user.to_owned(), group: group.to_owned() }
     }
 
     #[test]
@@ -169,10 +143,7 @@ mod tests {
         ];
         assert_eq!(of_unit(redis), expected);
         let vsftpd = "ExecStartPre=-/bin/mkdir -p /var/run/vsftpd/empty\n";
-        assert_eq!(
-            of_unit(vsftpd),
-            [dir("/run/vsftpd/empty", 0o755, "root", "root")]
-        );
+        assert_eq!(of_unit(vsftpd), [dir("/run/vsftpd/empty", 0o755, "root", "root")]);
         assert_eq!(of_unit("RuntimeDirectory=redis-%i\n"), []);
     }
 }

@@ -5,8 +5,7 @@
 //! refuses (ELOOP). The image is sparse, has no journal, and is deleted with the task.
 
 use super::rootfs::mount;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::setup_error::{SetupError, step};
 use crate::runtime::TaskLaunch;
 use crate::runtime::task_dir::TaskDir;
 use nix::mount::MsFlags;
@@ -37,21 +36,10 @@ pub(super) fn prepare(dir: &TaskDir, launch: &TaskLaunch) -> Result<PathBuf, Set
         .mode(0o600)
         .open(&image)
         .and_then(|file| file.set_len(bytes))
-        .map_err(step(format!(
-            "cannot make a disk of {bytes} bytes for the task"
-        )))?;
+        .map_err(step(format!("cannot make a disk of {bytes} bytes for the task")))?;
     // No space is kept for root, and tables are written when they are needed.
     let mut make = Command::new("mkfs.ext4");
-    make.args([
-        "-q",
-        "-F",
-        "-m",
-        "0",
-        "-O",
-        "^has_journal",
-        "-E",
-        "lazy_itable_init=1",
-    ]);
+    make.args(["-q", "-F", "-m", "0", "-O", "^has_journal", "-E", "lazy_itable_init=1"]);
     run(make.arg(&image), "make the task's disk")?;
     let mut mount = Command::new("mount");
     // What the task deletes is free again on the host's disk at once.
@@ -63,9 +51,7 @@ pub(super) fn prepare(dir: &TaskDir, launch: &TaskLaunch) -> Result<PathBuf, Set
 fn run(command: &mut Command, what: &str) -> Result<(), SetupError> {
     let program = command.get_program().to_string_lossy().into_owned();
     let output = command.env("PATH", PATH).output();
-    let output = output.map_err(step(format!(
-        "cannot {what}: {program} is needed on the node"
-    )))?;
+    let output = output.map_err(step(format!("cannot {what}: {program} is needed on the node")))?;
     if output.status.success() {
         return Ok(());
     }

@@ -4,52 +4,31 @@
 //! Standard input is a socket to the daemon. The order comes by it, with the streams of the command, and
 //! then signals for the command, one byte each. When it ends, the person has left.
 
-use super::exec::Visitor;
-use super::exec::enter;
-use super::exec::exit_code;
-use super::reaper::Reaper;
-use super::reaper::TERMINAL;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::exec::{Visitor, enter, exit_code};
+use super::reaper::{Reaper, TERMINAL};
+use super::setup_error::{SetupError, step};
 use super::task_files;
-use crate::runtime::access::Ending;
-use crate::runtime::access::NOT_EXECUTABLE;
-use crate::runtime::access::NOT_FOUND;
+use crate::runtime::access::{Ending, NOT_EXECUTABLE, NOT_FOUND};
 use crate::runtime::fd_socket;
 use crate::runtime::pidfd::Process;
-use crate::runtime::session_process::HelperOrder;
-use crate::runtime::session_process::HelperReply;
-use crate::runtime::session_process::window;
+use crate::runtime::session_process::{HelperOrder, HelperReply, window};
 use crate::runtime::task_dir::TaskDir;
-use nix::sys::signal::Signal;
-use nix::sys::signal::kill;
-use nix::sys::signal::killpg;
+use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
-use rustix::event::PollFd;
-use rustix::event::PollFlags;
-use rustix::event::Timespec;
+use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 use rustix::pty::OpenptFlags;
 use std::io;
 use std::io::Read;
-use std::os::fd::AsFd;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::ExitCode;
-use std::process::ExitStatus;
-use std::process::Stdio;
-use weft_proto::access::ExecOrder;
-use weft_proto::access::TerminalSize;
+use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
+use weft_proto::access::{ExecOrder, TerminalSize};
 
 /// Time for a command to end after its terminal or connection was hung up.
-const HANG_UP: Timespec = Timespec {
-    tv_sec: 2,
-    tv_nsec: 0,
-};
+const HANG_UP: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };
 
 /// Runs one session. All results go to the daemon by the socket.
 pub(super) fn run() -> ExitCode {
@@ -59,20 +38,13 @@ pub(super) fn run() -> ExitCode {
     };
     let ending = match fd_socket::receive(&socket) {
         Ok((HelperOrder::Exec { dir, order }, fds)) => exec(&socket, dir.as_path(), &order, fds),
-        Ok((
-            HelperOrder::Files {
-                process,
-                cgroup,
-                order,
-            },
-            fds,
-        )) => task_files::run(&socket, process, cgroup, &order, fds),
+        Ok((HelperOrder::Files { process, cgroup, order }, fds)) => {
+            task_files::run(&socket, process, cgroup, &order, fds)
+        }
         Err(error) => Err(step("the order did not arrive")(error)),
     };
-    let ending = ending.unwrap_or_else(|error| Ending {
-        code: code_of(&error),
-        message: error.message(),
-    });
+    let ending =
+        ending.unwrap_or_else(|error| Ending { code: code_of(&error), message: error.message() });
     match fd_socket::send(&socket, &HelperReply::Ended(ending), &[]) {
         Ok(()) => ExitCode::SUCCESS,
         // The person has left.
@@ -82,10 +54,7 @@ pub(super) fn run() -> ExitCode {
 
 /// Returns the exit code that a shell and Docker use for an error.
 fn code_of(error: &SetupError) -> i32 {
-    let missing = matches!(
-        error,
-        SetupError::NotInPath { .. } | SetupError::NoSuchFile(_)
-    );
+    let missing = matches!(error, SetupError::NotInPath { .. } | SetupError::NoSuchFile(_));
     if missing { NOT_FOUND } else { NOT_EXECUTABLE }
 }
 
@@ -117,15 +86,9 @@ fn exec(
         Some(terminal) => terminal.command(&program, name)?,
         None => with_streams(&program, name, streams)?,
     };
-    command
-        .args(order.command.iter().skip(1))
-        .env_clear()
-        .envs(&env);
+    command.args(order.command.iter().skip(1)).env_clear().envs(&env);
     let child = command.spawn();
-    let child = child.map_err(super::command::cannot_execute(
-        name.as_ref(),
-        program.as_ref(),
-    ))?;
+    let child = child.map_err(super::command::cannot_execute(name.as_ref(), program.as_ref()))?;
     // The streams end when the command closes them, and not with this process.
     drop(command);
     let fds: Vec<_> = terminal.iter().map(|open| open.outside.as_fd()).collect();
@@ -134,18 +97,13 @@ fn exec(
     drop(fds);
     drop(terminal);
     let status = wait(child, socket).map_err(step("cannot wait for the command"))?;
-    Ok(Ending {
-        code: exit_code(status).into(),
-        message: String::new(),
-    })
+    Ok(Ending { code: exit_code(status).into(), message: String::new() })
 }
 
 fn with_streams(program: &Path, name: &str, streams: Vec<OwnedFd>) -> Result<Command, SetupError> {
     let streams = <[OwnedFd; 3]>::try_from(streams);
     let missing = |_| io::Error::from(io::ErrorKind::InvalidInput);
-    let streams = streams
-        .map_err(missing)
-        .map_err(step("the streams did not arrive"))?;
+    let streams = streams.map_err(missing).map_err(step("the streams did not arrive"))?;
     let [stdin, stdout, stderr] = streams.map(Stdio::from);
     let mut command = Command::new(program);
     // Signals are for all its processes.
@@ -175,11 +133,7 @@ impl Terminal {
             Ok::<_, Errno>((outside, inside))
         };
         let (outside, inside) = open().map_err(step("cannot open a terminal in the task"))?;
-        Ok(Self {
-            outside,
-            inside,
-            reaper: Reaper::open().ok_or(SetupError::NoTerminal)?,
-        })
+        Ok(Self { outside, inside, reaper: Reaper::open().ok_or(SetupError::NoTerminal)? })
     }
 
     /// Builds the command line up to the arguments. Only a process of the task itself can become the
@@ -204,10 +158,7 @@ fn wait(mut child: Child, socket: &UnixStream) -> io::Result<ExitStatus> {
     };
     let ended = process.fd();
     loop {
-        let mut fds = [
-            PollFd::new(&ended, PollFlags::IN),
-            PollFd::new(socket, PollFlags::IN),
-        ];
+        let mut fds = [PollFd::new(&ended, PollFlags::IN), PollFd::new(socket, PollFlags::IN)];
         match rustix::event::poll(&mut fds, None) {
             Ok(_) => {}
             Err(Errno::INTR) => continue,

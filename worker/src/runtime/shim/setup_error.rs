@@ -68,8 +68,5 @@ impl SetupError {
 /// Adds the failed step to an I/O error.
 pub(super) fn step<E: Into<io::Error>>(what: impl Into<String>) -> impl FnOnce(E) -> SetupError {
     let what = what.into();
-    move |source| SetupError::Step {
-        what,
-        source: source.into(),
-    }
+    move |source| SetupError::Step { what, source: source.into() }
 }

@@ -1,44 +1,25 @@
 //! Supervises one task: starts it in new namespaces, logs its output, records its exit.
 
-use super::Clock;
-use super::TASK_INIT;
 use super::output::Output;
-use super::priority;
 use super::proxy_protocol::ProxyProtocolRelay;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
-use crate::runtime::Exit;
-use crate::runtime::ExitReason;
-use crate::runtime::TaskLaunch;
+use super::{Clock, TASK_INIT, priority};
 use crate::runtime::cgroup::Group;
 use crate::runtime::log::LogWriter;
 use crate::runtime::pidfd::start_ticks;
-use crate::runtime::task_dir::LaunchRecord;
-use crate::runtime::task_dir::ProcessRecord;
-use crate::runtime::task_dir::RunningRecord;
-use crate::runtime::task_dir::TaskDir;
-use crate::runtime::task_file;
+use crate::runtime::task_dir::{LaunchRecord, ProcessRecord, RunningRecord, TaskDir};
+use crate::runtime::{Exit, ExitReason, TaskLaunch, task_file};
 use nix::sched::CloneFlags;
-use nix::sys::signal::SigSet;
-use nix::sys::signal::Signal;
-use std::fs;
-use std::fs::File;
-use std::fs::TryLockError;
-use std::io;
-use std::io::PipeWriter;
-use std::io::Read;
-use std::io::Write;
+use nix::sys::signal::{SigSet, Signal};
+use std::fs::{File, TryLockError};
+use std::io::{PipeWriter, Read, Write};
 use std::net::Shutdown;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
-use std::os::unix::process::ExitStatusExt;
-use std::process::Child;
-use std::process::Command;
-use std::process::ExitCode;
-use std::process::ExitStatus;
-use std::thread;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Child, Command, ExitCode, ExitStatus};
+use std::{fs, io, thread};
 use zeroize::Zeroizing;
 
 /// Supervises a task until it has ended. Errors of the supervisor itself go to stderr, a file in
@@ -63,9 +44,7 @@ fn supervise(dir: &TaskDir, now: Clock) -> Result<(), SetupError> {
         Err(TryLockError::Error(error)) => return Err(step("cannot take the lock")(error)),
     }
     let done = dir.exit().map_err(step("cannot read the exit record"))?;
-    let launch_record = dir
-        .launch()
-        .map_err(step("cannot read the launch record"))?;
+    let launch_record = dir.launch().map_err(step("cannot read the launch record"))?;
     let (None, Some(launch_record)) = (done, launch_record) else {
         return Ok(());
     };
@@ -80,15 +59,10 @@ fn supervise(dir: &TaskDir, now: Clock) -> Result<(), SetupError> {
     let failed = reason != ExitReason::Code(0);
     let exit = Exit {
         reason,
-        oom_killed: failed
-            && launch_record
-                .cgroups
-                .oom_kills(group)
-                .is_ok_and(|kills| kills > 0),
+        oom_killed: failed && launch_record.cgroups.oom_kills(group).is_ok_and(|kills| kills > 0),
         at: now(),
     };
-    dir.write_exit(&exit)
-        .map_err(step("cannot write the exit record"))
+    dir.write_exit(&exit).map_err(step("cannot write the exit record"))
 }
 
 /// Joins the supervisors' cgroup, and writes the supervisor's record.
@@ -99,12 +73,8 @@ fn register_supervisor(dir: &TaskDir, launch_record: &LaunchRecord) -> Result<()
     let _ = fs::write("/proc/self/oom_score_adj", "-999");
     let pid = std::process::id();
     let ticks = start_ticks(pid).map_err(step("cannot read the own start time"))?;
-    let own = ProcessRecord {
-        pid,
-        start_ticks: ticks.unwrap_or(0),
-    };
-    dir.write_shim(&own)
-        .map_err(step("cannot write the supervisor's record"))
+    let own = ProcessRecord { pid, start_ticks: ticks.unwrap_or(0) };
+    dir.write_shim(&own).map_err(step("cannot write the supervisor's record"))
 }
 
 /// Detaches from the daemon's session, and ignores the signals that end the daemon or its terminal.
@@ -115,12 +85,7 @@ fn detach() -> Result<(), SetupError> {
         Err(error) => return Err(step("cannot start a session")(error)),
     }
     let mut blocked = SigSet::empty();
-    for signal in [
-        Signal::SIGTERM,
-        Signal::SIGINT,
-        Signal::SIGHUP,
-        Signal::SIGQUIT,
-    ] {
+    for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP, Signal::SIGQUIT] {
         blocked.add(signal);
     }
     blocked.thread_block().map_err(step("cannot block signals"))
@@ -133,9 +98,7 @@ fn receive_files(wanted: usize) -> Result<Zeroizing<Vec<u8>>, SetupError> {
         0 => task_file::encode(&[]),
         _ => task_file::receive(&mut io::stdin().lock()),
     };
-    received.map_err(step(
-        "the daemon sent not all of the task's secrets and configs",
-    ))
+    received.map_err(step("the daemon sent not all of the task's secrets and configs"))
 }
 
 fn run_task(
@@ -146,9 +109,9 @@ fn run_task(
 ) -> Result<ExitReason, SetupError> {
     // Started before the program can listen, so that no connection arrives without a header.
     let relay = match &launch_record.launch.netns {
-        Some(netns) if !launch_record.launch.proxy_protocol_ports.is_empty() => Some(
-            ProxyProtocolRelay::start(netns, &launch_record.launch.proxy_protocol_ports)?,
-        ),
+        Some(netns) if !launch_record.launch.proxy_protocol_ports.is_empty() => {
+            Some(ProxyProtocolRelay::start(netns, &launch_record.launch.proxy_protocol_ports)?)
+        }
         Some(_) | None => None,
     };
     let pipe = || io::pipe().map_err(step("cannot make a pipe"));
@@ -161,17 +124,12 @@ fn run_task(
     let status_end = OwnedFd::from(status_end);
     let ends = (status_end, [stdout_end, stderr_end]);
     // Namespaces belong to threads: this one stays in the host's, and a new one enters the task's.
-    let launched = thread::scope(|scope| {
-        scope
-            .spawn(|| launch(dir, &launch_record.launch, ends))
-            .join()
-    });
+    let launched =
+        thread::scope(|scope| scope.spawn(|| launch(dir, &launch_record.launch, ends)).join());
     let mut child = match launched {
         Ok(child) => child?,
         Err(_) => {
-            return Err(step("the launching thread failed")(io::Error::other(
-                "panic",
-            )));
+            return Err(step("the launching thread failed")(io::Error::other("panic")));
         }
     };
 
@@ -211,25 +169,16 @@ fn wait_until_executed(
     }
     // A successful exec closes the socket; anything received before is an error message.
     let mut setup_error = String::new();
-    status
-        .read_to_string(&mut setup_error)
-        .map_err(step("cannot read the task's setup"))?;
+    status.read_to_string(&mut setup_error).map_err(step("cannot read the task's setup"))?;
     if !setup_error.is_empty() {
         return Ok(Some(setup_error));
     }
     let ticks = start_ticks(child.id()).map_err(step("cannot read the start time"))?;
     // A command that has already ended needs no running record.
     if let Some(start_ticks) = ticks {
-        let process = ProcessRecord {
-            pid: child.id(),
-            start_ticks,
-        };
-        let record = RunningRecord {
-            process,
-            started_at: now(),
-        };
-        dir.write_running(&record)
-            .map_err(step("cannot write the running record"))?;
+        let process = ProcessRecord { pid: child.id(), start_ticks };
+        let record = RunningRecord { process, started_at: now() };
+        dir.write_running(&record).map_err(step("cannot write the running record"))?;
     }
     Ok(None)
 }
@@ -251,9 +200,7 @@ fn launch(
         | CloneFlags::CLONE_NEWIPC;
     nix::sched::unshare(namespaces).map_err(step("cannot make namespaces"))?;
     // Blocked signals are inherited; the task must get all of them.
-    SigSet::empty()
-        .thread_set_mask()
-        .map_err(step("cannot unblock signals"))?;
+    SigSet::empty().thread_set_mask().map_err(step("cannot unblock signals"))?;
     let (status, [stdout, stderr]) = ends;
     // `/proc/self/exe` is this very program, even after an upgrade replaced the file. The status
     // socket is passed as standard input, the only way without unsafe code.

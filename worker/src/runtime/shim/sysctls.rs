@@ -1,7 +1,6 @@
 //! Sets kernel parameters of a task's own namespaces.
 
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::setup_error::{SetupError, step};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -14,9 +13,8 @@ const IPC: [&str; 4] = ["kernel.msg", "kernel.sem", "kernel.shm", "fs.mqueue."];
 pub(super) fn set(wanted: &BTreeMap<String, String>, own_network: bool) -> Result<(), SetupError> {
     for (name, value) in wanted {
         let path = path(name, own_network).ok_or_else(|| SetupError::NoOwnSysctl(name.clone()))?;
-        fs::write(Path::new("/proc/sys").join(path), value).map_err(step(format!(
-            "cannot set the kernel parameter {name} to {value:?}"
-        )))?;
+        fs::write(Path::new("/proc/sys").join(path), value)
+            .map_err(step(format!("cannot set the kernel parameter {name} to {value:?}")))?;
     }
     Ok(())
 }
@@ -28,9 +26,7 @@ fn path(name: &str, own_network: bool) -> Option<String> {
         true => name.to_owned(),
         false => name.replace('.', "/"),
     };
-    let plain = path
-        .split('/')
-        .all(|part| !part.is_empty() && part != ".." && part != ".");
+    let plain = path.split('/').all(|part| !part.is_empty() && part != ".." && part != ".");
     let dotted = path.replace('/', ".");
     let network = own_network && dotted.starts_with("net.");
     let own = network || IPC.iter().any(|start| dotted.starts_with(start));
@@ -44,22 +40,15 @@ mod tests {
     #[test]
     fn only_parameters_of_own_namespaces_are_set() {
         let found = |name| path(name, true);
-        assert_eq!(
-            found("net.core.somaxconn").as_deref(),
-            Some("net/core/somaxconn")
-        );
+        assert_eq!(found("net.core.somaxconn").as_deref(), Some("net/core/somaxconn"));
         assert_eq!(
             found("net/ipv4/conf/eth0.1/forwarding").as_deref(),
             Some("net/ipv4/conf/eth0.1/forwarding")
         );
         assert_eq!(found("kernel.shmmax").as_deref(), Some("kernel/shmmax"));
-        for refused in [
-            "kernel.panic",
-            "vm.swappiness",
-            "net/../vm/swappiness",
-            "net..x",
-            "network.x",
-        ] {
+        for refused in
+            ["kernel.panic", "vm.swappiness", "net/../vm/swappiness", "net..x", "network.x"]
+        {
             assert_eq!(found(refused), None, "{refused}");
         }
         assert_eq!(path("net.core.somaxconn", false), None);

@@ -2,28 +2,21 @@
 //! program goes on to run in its mount namespace.
 
 use super::account::Account;
-use super::capabilities;
-use super::privileges;
-use super::setup_error::SetupError;
-use super::setup_error::step;
+use super::setup_error::{SetupError, step};
+use super::{capabilities, privileges};
 use crate::archive;
 use crate::archive::Unpack;
-use crate::runtime::FilesOrder;
-use crate::runtime::LaunchOptions;
 use crate::runtime::access::Ending;
-use crate::runtime::cgroup::Cgroups;
-use crate::runtime::cgroup::Group;
-use crate::runtime::fd_socket;
+use crate::runtime::cgroup::{Cgroups, Group};
 use crate::runtime::pidfd::Process;
 use crate::runtime::session_process::HelperReply;
 use crate::runtime::task_dir::ProcessRecord;
+use crate::runtime::{FilesOrder, LaunchOptions, fd_socket};
 use nix::sched::CloneFlags;
 use nix::sys::stat::Mode;
 use std::fs::File;
 use std::io;
-use std::io::BufReader;
-use std::io::BufWriter;
-use std::io::Write;
+use std::io::{BufReader, BufWriter, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -60,21 +53,14 @@ pub(super) fn run(
             archive::pack(Path::new(path), &source, prefix, &mut output)
                 .and_then(|()| output.flush())
         }
-        FilesOrder::Write {
-            path,
-            source,
-            owners,
-        } => {
+        FilesOrder::Write { path, source, owners } => {
             let placement = archive::place(path, archive::existing(Path::new(path)), source);
             let placement = match placement {
                 Ok(placement) => placement,
                 Err(refused) => return Ok(failed(refused.to_string())),
             };
             begin(None)?;
-            let options = Unpack {
-                owners: *owners,
-                special_modes: true,
-            };
+            let options = Unpack { owners: *owners, special_modes: true };
             archive::unpack(BufReader::with_capacity(CHUNK, input), &placement, options)
         }
     };
@@ -98,11 +84,6 @@ fn enter(process: ProcessRecord) -> Result<(), SetupError> {
     nix::unistd::chdir("/").map_err(step("cannot enter the task's root"))?;
     // For directories that an archive leaves out; all others get the modes that they had.
     nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
-    let root = Account {
-        uid: 0,
-        gid: 0,
-        groups: vec![0],
-        home: "/root".to_owned(),
-    };
+    let root = Account { uid: 0, gid: 0, groups: vec![0], home: "/root".to_owned() };
     privileges::drop_to(&root, capabilities::of(&LaunchOptions::default())?)
 }

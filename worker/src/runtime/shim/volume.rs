@@ -1,16 +1,12 @@
 //! Creates volumes: directories of the node that outlive the tasks that use them.
 
 use super::account::Account;
-use super::setup_error::SetupError;
-use super::setup_error::step;
-use std::fs;
+use super::setup_error::{SetupError, step};
 use std::fs::File;
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::MetadataExt;
-use std::os::unix::fs::chown;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
 use std::path::Path;
 use std::process::Command;
+use std::{fs, io};
 
 /// Creates the volume at `path` if it does not exist. It gets the owner and permissions that `target`
 /// has in the task, and with `copy` also its files; the task's user owns it where there is no such
@@ -25,10 +21,7 @@ pub(super) fn create(
 ) -> Result<(), SetupError> {
     let made = || -> io::Result<()> {
         let home = path.parent().unwrap_or(path);
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(home)?;
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(home)?;
         // Another task may be creating it.
         let lock = File::create(home.join("lock"))?;
         lock.lock()?;
@@ -57,10 +50,7 @@ pub(super) fn create(
         fs::rename(&fresh, path)?;
         File::open(home)?.sync_all()
     };
-    made().map_err(step(format!(
-        "cannot create the volume for {}",
-        target.display()
-    )))
+    made().map_err(step(format!("cannot create the volume for {}", target.display())))
 }
 
 /// Copies all files of a directory. `cp` knows all that files have: holes, hard links, extended

@@ -2,13 +2,9 @@
 
 use crate::traffic::oracle;
 use crate::world::World;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -62,9 +58,7 @@ pub(super) fn whole(mut packet: Vec<u8>) -> Vec<u8> {
 
 fn checksum(header: &[u8]) -> [u8; 2] {
     let words = header.chunks(2);
-    let sum: u32 = words
-        .map(|word| u32::from(u16::from_be_bytes([word[0], word[1]])))
-        .sum();
+    let sum: u32 = words.map(|word| u32::from(u16::from_be_bytes([word[0], word[1]]))).sum();
     let folded = (sum & 0xffff) + (sum >> 16);
     let folded = (folded & 0xffff) + (folded >> 16);
     (!u16::try_from(folded).unwrap()).to_be_bytes()
@@ -92,9 +86,7 @@ impl Ear {
 pub(super) fn missed(netns: &Netns) -> usize {
     thread::sleep(SETTLED);
     let counters = oracle(netns, "cat", &["/proc/net/snmp"]);
-    let mut lines = counters
-        .lines()
-        .filter_map(|line| line.strip_prefix("Udp: "));
+    let mut lines = counters.lines().filter_map(|line| line.strip_prefix("Udp: "));
     let (names, values) = (lines.next().unwrap(), lines.next().unwrap());
     let mut pairs = names.split(' ').zip(values.split(' '));
     let (_, missed) = pairs.find(|(name, _)| *name == "NoPorts").unwrap();
@@ -139,11 +131,7 @@ pub(super) struct Blowing {
 impl Storm {
     /// Of nothing yet, out of a namespace.
     pub(super) fn from(netns: &Netns) -> Storm {
-        Storm {
-            netns: netns.clone(),
-            shots: Arc::default(),
-            sent: Arc::default(),
-        }
+        Storm { netns: netns.clone(), shots: Arc::default(), sent: Arc::default() }
     }
 
     /// Adds packets. Not while it blows.

@@ -1,17 +1,12 @@
 //! Numbered datagrams from one task to another, and which of them were lost.
 
 use crate::traffic::PATIENCE;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread;
 use std::thread::JoinHandle;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
 
 const PORT: u16 = 7100;
@@ -88,12 +83,7 @@ impl Flow {
             }
             got
         });
-        Flow {
-            end,
-            sent,
-            sender,
-            receiver,
-        }
+        Flow { end, sent, sender, receiver }
     }
 
     /// Returns when so many more were sent: how long that takes depends on the kernel's clock.
@@ -111,9 +101,6 @@ impl Flow {
         got.sort_unstable();
         got.dedup();
         let lost = (0..sent).filter(|number| got.binary_search(number).is_err());
-        Outcome {
-            sent,
-            lost: lost.collect(),
-        }
+        Outcome { sent, lost: lost.collect() }
     }
 }

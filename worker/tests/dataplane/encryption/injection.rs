@@ -1,23 +1,10 @@
 //! Packets that nobody who is a member sent.
 
-use super::attacker::Ear;
-use super::attacker::Storm;
-use super::attacker::frame;
-use super::attacker::missed;
-use super::attacker::pretend;
-use super::attacker::speak;
-use super::attacker::whole;
-use super::clear;
-use super::encrypted;
+use super::attacker::{Ear, Storm, frame, missed, pretend, speak, whole};
 use super::record::Recorder;
-use super::unmade;
-use crate::traffic::ask;
-use crate::traffic::connect;
-use crate::traffic::oracle;
-use crate::traffic::serve;
-use crate::world::World;
-use crate::world::ip;
-use crate::world::placed;
+use super::{clear, encrypted, unmade};
+use crate::traffic::{ask, connect, oracle, serve};
+use crate::world::{World, ip, placed};
 use std::net::SocketAddr;
 
 /// The identifier of network 1, and of network 2.
@@ -148,11 +135,7 @@ async fn of_a_hundred_thousand_foreign_packets_none_enters_an_encrypted_network_
             storm.add(Some(source), SocketAddr::new(to, VXLAN), &frames);
         }
     }
-    let mut siege = Siege {
-        world,
-        storm,
-        ear: None,
-    };
+    let mut siege = Siege { world, storm, ear: None };
     siege.hold("before it exists");
     siege.during("while it is made", World::reconcile).await;
     siege.listen("while it is made");
@@ -186,9 +169,7 @@ async fn of_a_hundred_thousand_foreign_packets_none_enters_an_encrypted_network_
     siege.during("while it is removed", World::reconcile).await;
     siege.hold("after it");
     siege.world.tasks = tasks;
-    siege
-        .during("while it is made again", World::reconcile)
-        .await;
+    siege.during("while it is made again", World::reconcile).await;
     siege.listen("while it is made again");
     let sent = siege.storm.sent();
     assert!(sent >= 100_000, "{sent} were sent");
@@ -199,10 +180,7 @@ async fn a_peer_sends_into_the_networks_it_shares_and_no_others() {
     let mut world = encrypted("192.168.50.").await;
     let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
     ask(&mut stream);
-    let (ask_ear, lone_ear) = (
-        Ear::of(&world.netns("ask.1")),
-        Ear::of(&world.netns("lone.1")),
-    );
+    let (ask_ear, lone_ear) = (Ear::of(&world.netns("ask.1")), Ear::of(&world.netns("lone.1")));
     let peer = world.tunnel_netns(2);
     let to = SocketAddr::new(ip("169.254.0.1"), VXLAN);
     let send = |vni, from, task| {

@@ -1,17 +1,10 @@
 //! What goes on while keys change, daemons come and go, and processes die.
 
-use super::encrypted;
 use super::flow::Flow;
-use super::in_userspace;
-use super::unmade;
-use crate::traffic::ask;
-use crate::traffic::connect;
-use crate::traffic::oracle;
-use crate::traffic::serve;
-use crate::world::World;
-use crate::world::ip;
-use std::time::Duration;
-use std::time::Instant;
+use super::{encrypted, in_userspace, unmade};
+use crate::traffic::{ask, connect, oracle, serve};
+use crate::world::{World, ip};
+use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
 use weft_proto::object::WireguardKind;
 use weft_worker::dataplane::Network;
@@ -130,11 +123,7 @@ async fn a_node_that_cannot_encrypt_refuses_the_task_and_says_why() {
 async fn a_port_that_is_taken_is_a_reason_that_the_task_is_told() {
     let mut world = unmade("192.168.50.").await.encrypting();
     let address = (world.data_addr(1), 51840);
-    let taken = world
-        .host(1)
-        .run_in(|| std::net::UdpSocket::bind(address))
-        .unwrap()
-        .unwrap();
+    let taken = world.host(1).run_in(|| std::net::UdpSocket::bind(address)).unwrap().unwrap();
     let (desired, active) = (world.desired(1), world.active(1));
     let round = world.planes[0].reconcile(&desired, &active).await;
     let refused = round.tasks[&world.placed("ask.1").id()].clone();

@@ -8,8 +8,7 @@ mod record;
 mod wire;
 
 use crate::traffic::serve;
-use crate::world::World;
-use crate::world::placed;
+use crate::world::{World, placed};
 use weft_proto::object::WireguardKind;
 
 /// `ask.1` on node 1 and `web.1` on node 2, on an encrypted network; `lone.1` of node 1 on another

@@ -1,16 +1,8 @@
 //! What comes over a node's cable, to be sent again.
 
-use nix::sys::socket::AddressFamily;
-use nix::sys::socket::MsgFlags;
-use nix::sys::socket::SockFlag;
-use nix::sys::socket::SockProtocol;
-use nix::sys::socket::SockType;
-use nix::sys::socket::recv;
-use nix::sys::socket::socket;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::os::fd::AsRawFd;
-use std::os::fd::OwnedFd;
+use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, socket};
+use std::net::{IpAddr, SocketAddr};
+use std::os::fd::{AsRawFd, OwnedFd};
 use weft_kernel::netns::Netns;
 
 /// Length of an Ethernet header, and of an IPv4 one without options.

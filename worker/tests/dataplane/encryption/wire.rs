@@ -1,20 +1,14 @@
 //! What somebody on the cable sees.
 
-use super::clear;
-use super::encrypted;
-use crate::traffic::ask;
-use crate::traffic::connect;
-use crate::traffic::oracle;
+use super::{clear, encrypted};
+use crate::traffic::{ask, connect, oracle};
 use crate::world::ip;
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use std::time::Duration;
-use std::time::Instant;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use weft_kernel::netns::Netns;
 
@@ -131,11 +125,7 @@ async fn nothing_that_tasks_say_is_readable_between_nodes() {
     drop(said);
     assert!(seen.len() > 10_000, "{} bytes", seen.len());
     for part in [CANARY, b"canary", b"web.1 10.5.1.2"] {
-        assert!(
-            !contains(&seen, part),
-            "{:?}",
-            String::from_utf8_lossy(part)
-        );
+        assert!(!contains(&seen, part), "{:?}", String::from_utf8_lossy(part));
     }
 }
 

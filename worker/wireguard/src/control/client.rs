@@ -1,15 +1,11 @@
 //! Implements the client of a device's control socket. Calls block, for milliseconds.
 
-use super::Answer;
-use super::Greeting;
-use super::Request;
-use super::frame;
+use super::{Answer, Greeting, Request, frame};
 use crate::engine::Status;
 use crate::spec::DeviceSpec;
 use std::io;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Timeout of a request: longer than a device with thousands of peers takes on a busy machine.
@@ -49,25 +45,17 @@ impl Client {
     /// # Errors
     /// The process does not run or does not answer.
     pub fn connect(path: &Path) -> Result<Client, ControlError> {
-        let failed = |source| ControlError::Io {
-            path: path.to_owned(),
-            source,
-        };
+        let failed = |source| ControlError::Io { path: path.to_owned(), source };
         let mut stream = UnixStream::connect(path).map_err(failed)?;
         let patience = Some(TIMEOUT);
-        let limited = stream
-            .set_read_timeout(patience)
-            .and_then(|()| stream.set_write_timeout(patience));
+        let limited =
+            stream.set_read_timeout(patience).and_then(|()| stream.set_write_timeout(patience));
         limited.map_err(failed)?;
         match answer(&mut stream).map_err(failed)? {
-            Answer::Greeting(greeting) => Ok(Client {
-                path: path.to_owned(),
-                stream,
-                greeting,
-            }),
-            Answer::Status(_) | Answer::Unknown => Err(ControlError::Version {
-                path: path.to_owned(),
-            }),
+            Answer::Greeting(greeting) => Ok(Client { path: path.to_owned(), stream, greeting }),
+            Answer::Status(_) | Answer::Unknown => {
+                Err(ControlError::Version { path: path.to_owned() })
+            }
         }
     }
 
@@ -111,10 +99,7 @@ impl Client {
                 Ok(())
             }
             Ok(Some(_)) => Err(ControlError::Version { path: self.path }),
-            Err(source) => Err(ControlError::Io {
-                path: self.path,
-                source,
-            }),
+            Err(source) => Err(ControlError::Io { path: self.path, source }),
         }
     }
 
@@ -132,13 +117,10 @@ impl Client {
         let asked = frame::write(&mut self.stream, request);
         match asked.and_then(|()| answer(&mut self.stream)) {
             Ok(Answer::Status(status)) => Ok(status),
-            Ok(Answer::Greeting(_) | Answer::Unknown) => Err(ControlError::Version {
-                path: self.path.clone(),
-            }),
-            Err(source) => Err(ControlError::Io {
-                path: self.path.clone(),
-                source,
-            }),
+            Ok(Answer::Greeting(_) | Answer::Unknown) => {
+                Err(ControlError::Version { path: self.path.clone() })
+            }
+            Err(source) => Err(ControlError::Io { path: self.path.clone(), source }),
         }
     }
 }

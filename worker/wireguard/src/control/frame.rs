@@ -4,8 +4,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io;
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use zeroize::Zeroizing;
 
 /// Maximum size of a message in bytes, enough for thousands of peers.
@@ -13,9 +12,7 @@ const MESSAGE_MAX: u32 = 64 << 20;
 
 pub(super) fn write(to: &mut impl Write, message: &impl Serialize) -> io::Result<()> {
     let bytes = Zeroizing::new(serde_json::to_vec(message)?);
-    let length = u32::try_from(bytes.len())
-        .ok()
-        .filter(|length| *length <= MESSAGE_MAX);
+    let length = u32::try_from(bytes.len()).ok().filter(|length| *length <= MESSAGE_MAX);
     let length = length.ok_or_else(|| io::Error::from(io::ErrorKind::FileTooLarge))?;
     to.write_all(&length.to_le_bytes())?;
     to.write_all(&bytes)?;

@@ -6,14 +6,12 @@ mod client;
 mod frame;
 mod server;
 
-pub use client::Client;
-pub use client::ControlError;
+pub use client::{Client, ControlError};
 pub use server::serve;
 
 use crate::engine::Status;
 use crate::spec::DeviceSpec;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
 /// The version of the control protocol.

@@ -1,16 +1,10 @@
 //! Serves a device's control socket.
 
-use super::Answer;
-use super::Greeting;
-use super::Request;
-use super::VERSION;
-use super::frame;
+use super::{Answer, Greeting, Request, VERSION, frame};
 use crate::device::Handle;
-use std::io;
 use std::net::SocketAddr;
-use std::os::unix::net::UnixListener;
-use std::os::unix::net::UnixStream;
-use std::thread;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::{io, thread};
 
 /// Serves clients until one of them stops the device. Each has a thread of its own: one that hangs
 /// must not keep the next daemon out.
@@ -38,23 +32,16 @@ pub fn serve(listener: &UnixListener, device: &Handle, listen: SocketAddr) -> io
                 }
             };
             // Without a thread the client is disconnected, and retries.
-            let _ = thread::Builder::new()
-                .name("wg-control".to_owned())
-                .spawn(serve_thread);
+            let _ = thread::Builder::new().name("wg-control".to_owned()).spawn(serve_thread);
         }
     };
-    thread::Builder::new()
-        .name("wg-accept".to_owned())
-        .spawn(accept)?;
+    thread::Builder::new().name("wg-accept".to_owned()).spawn(accept)?;
     end.recv().unwrap_or(Ok(()))
 }
 
 /// Serves one client. Returns true when the device is to be stopped.
 fn serve_client(mut stream: UnixStream, device: &Handle, listen: SocketAddr) -> io::Result<bool> {
-    let greeting = Greeting {
-        version: VERSION,
-        listen,
-    };
+    let greeting = Greeting { version: VERSION, listen };
     frame::write(&mut stream, &Answer::Greeting(greeting))?;
     while let Some(bytes) = frame::read(&mut stream)? {
         let answer = match frame::parse(&bytes) {

@@ -4,30 +4,20 @@
 mod output;
 mod udp_socket;
 
-use crate::engine::BUFFER;
-use crate::engine::Engine;
-use crate::engine::Status;
-use crate::engine::TICK;
+use crate::engine::{BUFFER, Engine, Status, TICK};
 use crate::key::Secret;
 use crate::spec::DeviceSpec;
 use nix::errno::Errno;
-use nix::poll::PollFd;
-use nix::poll::PollFlags;
-use nix::poll::PollTimeout;
-use nix::poll::poll;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use output::Output;
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
-use std::sync::Arc;
-use std::sync::mpsc;
-use std::thread;
+use std::sync::{Arc, mpsc};
 use std::time::Instant;
+use std::{fmt, io, thread};
 use udp_socket::UdpBatchSocket;
 use weft_kernel::netlink::IfName;
-use weft_kernel::netns::Netns;
-use weft_kernel::netns::NetnsError;
+use weft_kernel::netns::{Netns, NetnsError};
 use weft_kernel::sysfs;
 use weft_tun::Tun;
 
@@ -104,10 +94,7 @@ pub fn create_tun(netns: &Netns, name: &str) -> Result<Tun, DeviceError> {
     let made = netns.run_in(|| Tun::create(name, KERNEL_QUEUE));
     let tun = made
         .map_err(DeviceError::Namespace)?
-        .map_err(|source| DeviceError::Tun {
-            name: name.to_owned(),
-            source,
-        })?;
+        .map_err(|source| DeviceError::Tun { name: name.to_owned(), source })?;
     if let Ok(name) = IfName::new(name) {
         // Threaded NAPI: a kernel thread receives what is written to the device, finds several
         // packets of a stream there, merges them (GRO), and passes them through VXLAN, bridge and
@@ -130,18 +117,13 @@ impl Device {
         let nobody = Secret::new(rand::random());
         let shared = Arc::new(Shared {
             engine: Engine::new(&nobody),
-            datagrams: UdpBatchSocket::bind(listen).map_err(|source| DeviceError::Listen {
-                addr: listen,
-                source,
-            })?,
+            datagrams: UdpBatchSocket::bind(listen)
+                .map_err(|source| DeviceError::Listen { addr: listen, source })?,
             tun: create_tun(inside, name)?,
         });
         let (tell, failures) = mpsc::channel();
-        let parts: [(&str, ThreadMain); 3] = [
-            ("wg-out", encrypt_loop),
-            ("wg-in", decrypt_loop),
-            ("wg-clock", timer_loop),
-        ];
+        let parts: [(&str, ThreadMain); 3] =
+            [("wg-out", encrypt_loop), ("wg-in", decrypt_loop), ("wg-clock", timer_loop)];
         for (name, part) in parts {
             let (shared, tell) = (Arc::clone(&shared), tell.clone());
             let work = move || {
@@ -161,9 +143,7 @@ impl Device {
 
     /// Blocks until a thread fails, such as after the TUN device was deleted.
     pub fn failed(&self) -> io::Error {
-        self.failures
-            .recv()
-            .unwrap_or_else(|_| io::Error::other("all threads of the tunnel ended"))
+        self.failures.recv().unwrap_or_else(|_| io::Error::other("all threads of the tunnel ended"))
     }
 }
 
@@ -183,9 +163,7 @@ impl Handle {
         let shared = &*self.0;
         let mut out = Output::new(shared);
         let mut buffer = vec![0; BUFFER];
-        shared
-            .engine
-            .configure(spec, Instant::now(), &mut buffer, &mut out);
+        shared.engine.configure(spec, Instant::now(), &mut buffer, &mut out);
         out.flush();
     }
 
@@ -208,9 +186,7 @@ fn encrypt_loop(shared: &Shared) -> io::Error {
             match shared.tun.receive(&mut packet) {
                 Ok(length) => {
                     let packet = packet.get(..length).unwrap_or_default();
-                    shared
-                        .engine
-                        .from_tunnel(packet, now, &mut buffer, &mut out);
+                    shared.engine.from_tunnel(packet, now, &mut buffer, &mut out);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -232,9 +208,7 @@ fn decrypt_loop(shared: &Shared) -> io::Error {
         }
         let now = Instant::now();
         let received = shared.datagrams.receive(&mut buffers, |from, datagram| {
-            shared
-                .engine
-                .from_network(from, datagram, now, &mut buffer, &mut out);
+            shared.engine.from_network(from, datagram, now, &mut buffer, &mut out);
         });
         out.flush();
         match received {

@@ -1,8 +1,7 @@
 //! Sends the engine's output to the TUN device and the UDP socket.
 
-use super::Shared;
 use super::udp_socket::SendBatch;
-use super::wait_writable;
+use super::{Shared, wait_writable};
 use crate::engine::Sink;
 use std::io;
 use std::net::SocketAddr;
@@ -15,10 +14,7 @@ pub(super) struct Output<'a> {
 
 impl<'a> Output<'a> {
     pub(super) fn new(shared: &'a Shared) -> Self {
-        Output {
-            shared,
-            batch: SendBatch::default(),
-        }
+        Output { shared, batch: SendBatch::default() }
     }
 
     /// Sends the batched datagrams.

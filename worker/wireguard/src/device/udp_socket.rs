@@ -2,17 +2,12 @@
 
 use super::wait_writable;
 use nix::sys::socket::setsockopt;
-use nix::sys::socket::sockopt::RcvBufForce;
-use nix::sys::socket::sockopt::SndBufForce;
-use quinn_udp::RecvMeta;
-use quinn_udp::Transmit;
-use quinn_udp::UdpSocketState;
+use nix::sys::socket::sockopt::{RcvBufForce, SndBufForce};
+use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
 use std::io;
 use std::io::IoSliceMut;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
-use std::os::fd::AsFd;
-use std::os::fd::BorrowedFd;
+use std::net::{SocketAddr, UdpSocket};
+use std::os::fd::{AsFd, BorrowedFd};
 
 /// Size of the socket's send and receive buffers in bytes: some 20 ms at 1 Gbit/s.
 const KERNEL_BUFFER: usize = 4 << 20;
@@ -73,14 +68,8 @@ impl UdpBatchSocket {
         buffers: &mut ReceiveBuffers,
         mut each: impl FnMut(SocketAddr, &[u8]),
     ) -> io::Result<()> {
-        let mut slices: Vec<_> = buffers
-            .bytes
-            .chunks_mut(GRO_BYTES)
-            .map(IoSliceMut::new)
-            .collect();
-        let received = self
-            .state
-            .recv((&self.socket).into(), &mut slices, &mut buffers.meta)?;
+        let mut slices: Vec<_> = buffers.bytes.chunks_mut(GRO_BYTES).map(IoSliceMut::new).collect();
+        let received = self.state.recv((&self.socket).into(), &mut slices, &mut buffers.meta)?;
         drop(slices);
         let batches = buffers.bytes.chunks(GRO_BYTES).zip(&buffers.meta);
         for (bytes, meta) in batches.take(received) {
@@ -157,18 +146,13 @@ impl SendBatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use nix::poll::PollFd;
-    use nix::poll::PollFlags;
-    use nix::poll::PollTimeout;
-    use nix::poll::poll;
+    use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
     #[test]
     fn datagrams_arrive_as_they_were_sent_whatever_their_sizes() {
         let local = SocketAddr::from(([127, 0, 0, 1], 0));
-        let (one, two) = (
-            UdpBatchSocket::bind(local).unwrap(),
-            UdpBatchSocket::bind(local).unwrap(),
-        );
+        let (one, two) =
+            (UdpBatchSocket::bind(local).unwrap(), UdpBatchSocket::bind(local).unwrap());
         let to = two.socket.local_addr().unwrap();
         let sizes = [1400, 1400, 1400, 20, 1400, 900, 900, 1000, 1];
         let mut batch = SendBatch::default();

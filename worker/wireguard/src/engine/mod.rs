@@ -18,25 +18,19 @@ mod tests;
 
 use crate::key::PublicKey;
 use crate::spec::DeviceSpec;
-use boringtun::noise::Packet;
-use boringtun::noise::Tunn;
-use boringtun::noise::TunnResult;
 use boringtun::noise::handshake::parse_handshake_anon;
 use boringtun::noise::rate_limiter::RateLimiter;
+use boringtun::noise::{Packet, Tunn, TunnResult};
 use boringtun::x25519;
 use parking_lot::RwLock;
 use peer::Peer;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fmt;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 /// Buffer size in bytes for the largest packet with WireGuard's overhead.
 pub const BUFFER: usize = (64 << 10) + 256;
@@ -153,12 +147,7 @@ impl DeviceKeys {
 impl PeerTable {
     fn new(me: DeviceKeys) -> PeerTable {
         let limiter = Arc::new(RateLimiter::new(&me.public, HANDSHAKES_PER_SECOND));
-        PeerTable {
-            me,
-            limiter,
-            by_key: HashMap::new(),
-            by_address: HashMap::new(),
-        }
+        PeerTable { me, limiter, by_key: HashMap::new(), by_address: HashMap::new() }
     }
 }
 
@@ -208,16 +197,11 @@ impl Engine {
             .collect();
         for key in gone {
             if let Some(peer) = table.by_key.remove(&key) {
-                self.indices
-                    .write()
-                    .retain(|_, other| !Arc::ptr_eq(other, &peer));
+                self.indices.write().retain(|_, other| !Arc::ptr_eq(other, &peer));
             }
         }
         for (key, peer) in wanted {
-            let known = table
-                .by_key
-                .entry(key)
-                .or_insert_with(|| Arc::new(Peer::new(&me, peer)));
+            let known = table.by_key.entry(key).or_insert_with(|| Arc::new(Peer::new(&me, peer)));
             let mut context = Context {
                 me: &me,
                 indices: &self.indices,
@@ -229,9 +213,7 @@ impl Engine {
             Peer::update(known, peer, &mut context);
         }
         let by_address = table.by_key.values();
-        table.by_address = by_address
-            .map(|peer| (peer.address(), Arc::clone(peer)))
-            .collect();
+        table.by_address = by_address.map(|peer| (peer.address(), Arc::clone(peer))).collect();
     }
 
     /// Encrypts a packet for the peer with its destination address. Without a session the packet is
@@ -303,9 +285,7 @@ impl Engine {
         out: &mut impl Sink,
     ) -> Option<Arc<Peer>> {
         let mut cookie = [0; 64];
-        let verified = table
-            .limiter
-            .verify_packet(Some(from.ip()), datagram, &mut cookie);
+        let verified = table.limiter.verify_packet(Some(from.ip()), datagram, &mut cookie);
         match verified {
             Ok(Packet::HandshakeInit(init)) => {
                 let half = parse_handshake_anon(&table.me.private, &table.me.public, &init).ok()?;

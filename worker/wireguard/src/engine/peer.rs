@@ -1,24 +1,15 @@
 //! Manages one peer: its keys, its sessions, and which session is used for sending.
 
-use super::Context;
-use super::DeviceKeys;
-use super::PeerStatus;
-use super::Sink;
-use super::count;
-use super::session::Session;
-use super::session::tunn;
-use crate::key::PublicKey;
-use crate::key::Secret;
+use super::session::{Session, tunn};
+use super::{Context, DeviceKeys, PeerStatus, Sink, count};
+use crate::key::{PublicKey, Secret};
 use crate::spec::PeerSpec;
-use boringtun::noise::Tunn;
-use boringtun::noise::TunnResult;
+use boringtun::noise::{Tunn, TunnResult};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// After a change of the key epoch, the initiator of the present session has this long to start the
 /// next handshake before the other side does: one handshake attempt.
@@ -137,20 +128,15 @@ impl Peer {
     ) {
         let mut state = this.state.lock();
         let (endpoint, address, now) = (state.endpoint, state.address, cx.now);
-        let Some(session) = state
-            .sessions
-            .iter_mut()
-            .find(|session| session.index == index)
-        else {
+        let Some(session) = state.sessions.iter_mut().find(|session| session.index == index) else {
             count(&cx.counters.refused);
             return;
         };
         let kind = datagram.first().copied().unwrap_or_default();
         let (confirmed, delivered) = match session.tunn.decapsulate(None, datagram, cx.buffer) {
-            TunnResult::WriteToTunnelV4(packet, source) => (
-                session.record_packet(now),
-                Some((packet, IpAddr::from(source))),
-            ),
+            TunnResult::WriteToTunnelV4(packet, source) => {
+                (session.record_packet(now), Some((packet, IpAddr::from(source))))
+            }
             TunnResult::WriteToTunnelV6(packet, source) => {
                 (session.record_packet(now), Some((packet, source.into())))
             }
@@ -281,8 +267,7 @@ impl State {
 
     /// Returns true if the session used for sending has another key epoch than it should.
     fn needs_new_epoch(&self) -> bool {
-        self.sending()
-            .is_some_and(|session| session.epoch != self.active)
+        self.sending().is_some_and(|session| session.epoch != self.active)
     }
 
     /// Starts a handshake in the active key epoch, unless one is in progress.

@@ -1,13 +1,10 @@
 //! Tracks one session with a peer, from its handshake to its expiry.
 
-use super::DeviceKeys;
-use super::SessionIndices;
-use crate::key::PublicKey;
-use crate::key::Secret;
+use super::{DeviceKeys, SessionIndices};
+use crate::key::{PublicKey, Secret};
 use boringtun::noise::Tunn;
 use boringtun::x25519;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Lifetime of a session that the other side initiated and has not confirmed by a packet: three
 /// times as long as an initiator waits for a response.

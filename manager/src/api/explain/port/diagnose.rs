@@ -1,31 +1,20 @@
 //! Diagnoses a connection from outside to a published port, hop by hop.
 
-use super::Published;
-use super::Seen;
+use super::{Published, Seen};
 use crate::api::explain::backends::Backend;
-use crate::api::explain::diagnose::check_backends;
-use crate::api::explain::diagnose::is_problem;
-use crate::api::explain::diagnose::row;
-use crate::api::explain::diagnose::stale_warning;
-use crate::api::explain::kernel::LoadBalancer;
-use crate::api::explain::kernel::connect_failure;
-use crate::api::explain::kernel::join_names;
-use crate::api::explain::kernel::missing_parts;
-use crate::api::explain::kernel::paths_to;
-use crate::api::explain::kernel::restore_hint;
+use crate::api::explain::diagnose::{check_backends, is_problem, row, stale_warning};
+use crate::api::explain::kernel::{
+    LoadBalancer, connect_failure, join_names, missing_parts, paths_to, restore_hint,
+};
 use crate::api::explain::resolve::ResolvedTarget;
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use weft_proto::finding::Finding;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::spec::Availability;
-use weft_proto::spec::Protocol;
-use weft_proto::trace::NetworkPath;
-use weft_proto::trace::PortQuery;
-use weft_proto::trace::PortTrace;
+use weft_proto::object::{Node, NodeState};
+use weft_proto::spec::{Availability, Protocol};
+use weft_proto::trace::{NetworkPath, PortQuery, PortTrace};
 use weft_proto::wire::explain_response::Backend as Row;
 
 /// Collects everything that the diagnosis is based on.
@@ -67,19 +56,11 @@ impl Facts<'_> {
 /// Checks the hops in the order in which the connection passes them, up to the first broken one,
 /// and lists the backends.
 pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
-    let ways = facts
-        .entry_trace()
-        .map_or([].as_slice(), |front| &front.ways);
+    let ways = facts.entry_trace().map_or([].as_slice(), |front| &front.ways);
     let rows = facts.backends.iter().map(|backend| row(backend, ways));
     let rows = rows.collect();
     let mut found: Vec<Finding> = stale_warning(facts.leaderless).into_iter().collect();
-    for hop in [
-        check_node,
-        check_published,
-        check_firewall,
-        check_tasks,
-        check_balancer,
-    ] {
+    for hop in [check_node, check_published, check_firewall, check_tasks, check_balancer] {
         let finding = hop(facts);
         let stops = finding.as_ref().is_some_and(is_problem);
         found.extend(finding);
@@ -141,17 +122,8 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
 /// Checks that a service publishes the port, at this address.
 fn check_published(facts: &Facts<'_>) -> Option<Finding> {
     let (port, number) = (facts.port(), facts.order.port);
-    let Some(Published {
-        service,
-        target,
-        address,
-        by_hosts,
-    }) = &facts.published
-    else {
-        let by = |protocol| PortQuery {
-            protocol,
-            ..facts.order
-        };
+    let Some(Published { service, target, address, by_hosts }) = &facts.published else {
+        let by = |protocol| PortQuery { protocol, ..facts.order };
         let other = Protocol::ALL.into_iter().find_map(|protocol| {
             let other = Published::of(facts.state, facts.node, &by(protocol))?;
             Some((protocol, other))
@@ -190,10 +162,7 @@ fn check_published(facts: &Facts<'_>) -> Option<Finding> {
         true => Finding::problem(
             "published",
             says,
-            format!(
-                "call {} at such an address, or publish the port without one",
-                facts.host()
-            ),
+            format!("call {} at such an address, or publish the port without one", facts.host()),
         ),
     })
 }
@@ -250,9 +219,7 @@ fn check_balancer(facts: &Facts<'_>) -> Option<Finding> {
         ways: &front.ways,
     };
     let backends: Vec<&Backend> = facts.backends.iter().collect();
-    Some(balancer.compare(&backends, |one| {
-        front.to.iter().any(|to| one.is_at(&to.ip()))
-    }))
+    Some(balancer.compare(&backends, |one| front.to.iter().any(|to| one.is_at(&to.ip()))))
 }
 
 /// Checks the path to each backend, the routing mesh on its node, and that its program listens.
@@ -281,10 +248,7 @@ fn check_paths(facts: &Facts<'_>) -> Vec<Finding> {
         found.extend([
             Finding::ok("way", format!("packets go from {host} to {good} and back")),
             Finding::ok("mesh", format!("it forwards to these tasks on {nodes}")),
-            Finding::ok(
-                "port",
-                format!("{good}: listening on {}/{protocol}", port.target),
-            ),
+            Finding::ok("port", format!("{good}: listening on {}/{protocol}", port.target)),
         ]);
     }
     found

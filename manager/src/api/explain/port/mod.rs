@@ -6,26 +6,21 @@ mod published;
 #[cfg(test)]
 mod tests;
 
-use crate::api::control_service::Answer;
-use crate::api::control_service::ControlService;
+use crate::api::control_service::{Answer, ControlService};
 use crate::api::error::ApiError;
 use crate::api::explain::backends::Backend;
 use crate::api::lookup;
 use crate::store::State;
-use diagnose::Facts;
-use diagnose::diagnose;
+use diagnose::{Facts, diagnose};
 use futures::future::join_all;
 use published::Published;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use tonic::Request;
-use tonic::Response;
-use weft_proto::NodeId;
+use tonic::{Request, Response};
 use weft_proto::object::Node;
-use weft_proto::trace::PortQuery;
-use weft_proto::trace::PortTrace;
-use weft_proto::wire;
+use weft_proto::trace::{PortQuery, PortTrace};
+use weft_proto::{NodeId, wire};
 
 /// Most nodes of tasks to ask: for a larger service these tell enough.
 const MOST_NODES: usize = 16;
@@ -49,9 +44,7 @@ impl ControlService {
         let (view, leaderless) = self.newest_view().await;
         let node = find_entry_node(&view, request.node.trim())?;
         let published = Published::of(&view, &node, &order);
-        let backends = published
-            .as_ref()
-            .map_or_else(Vec::new, |port| port.backends(&view, &node));
+        let backends = published.as_ref().map_or_else(Vec::new, |port| port.backends(&view, &node));
         let facts = Facts {
             seen: self.trace_nodes(&node, &order, &backends).await,
             state: &view,
@@ -76,15 +69,7 @@ impl ControlService {
         let others = taking.filter_map(|one| one.task.node);
         let mut orders: BTreeMap<NodeId, PortQuery> = others
             .take(MOST_NODES)
-            .map(|node| {
-                (
-                    node,
-                    PortQuery {
-                        called: false,
-                        ..*order
-                    },
-                )
-            })
+            .map(|node| (node, PortQuery { called: false, ..*order }))
             .collect();
         orders.insert(called.id, *order);
         let asked = orders.into_iter().map(async |(node, order)| {

@@ -1,16 +1,12 @@
 //! Finds the service that publishes a port.
 
-use crate::api::explain::backends::Backend;
-use crate::api::explain::backends::backends;
+use crate::api::explain::backends::{Backend, backends};
 use crate::api::explain::resolve::ResolvedTarget;
-use crate::store::Claim;
-use crate::store::State;
+use crate::store::{Claim, State};
 use ipnet::IpNet;
 use std::net::IpAddr;
 use std::sync::Arc;
-use weft_proto::object::Node;
-use weft_proto::object::ObjectKey;
-use weft_proto::object::Service;
+use weft_proto::object::{Node, ObjectKey, Service};
 use weft_proto::trace::PortQuery;
 
 /// Describes a published port.

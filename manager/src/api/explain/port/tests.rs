@@ -1,33 +1,17 @@
 //! Injects one fault per test and checks which hop is reported.
 
-use super::Published;
-use super::Seen;
-use super::diagnose::Facts;
-use super::diagnose::diagnose;
-use super::find_entry_node;
+use super::diagnose::{Facts, diagnose};
+use super::{Published, Seen, find_entry_node};
 use crate::api::explain::tests::names;
 use crate::fixture;
 use crate::fixture::TaskFixture;
 use crate::store::State;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use weft_proto::finding::Findings;
-use weft_proto::object::Node;
-use weft_proto::object::NodeState;
-use weft_proto::object::Object;
-use weft_proto::object::Service;
-use weft_proto::object::Task;
-use weft_proto::spec::Availability;
-use weft_proto::spec::HostPort;
-use weft_proto::spec::Port;
-use weft_proto::spec::Protocol;
+use weft_proto::object::{Node, NodeState, Object, Service, Task};
+use weft_proto::spec::{Availability, HostPort, Port, Protocol};
 use weft_proto::task_state::TaskState;
-use weft_proto::trace::NetworkPath;
-use weft_proto::trace::PathElement;
-use weft_proto::trace::PortQuery;
-use weft_proto::trace::PortTrace;
-use weft_proto::trace::ProbeResult;
-use weft_proto::trace::Tunnel;
+use weft_proto::trace::{NetworkPath, PathElement, PortQuery, PortTrace, ProbeResult, Tunnel};
 use weft_proto::wire::explain_response::Backend as Row;
 
 /// A client connects to n1 at 8080/tcp, which svc1 publishes; of its two tasks one is on n1 and one
@@ -70,12 +54,8 @@ impl World {
     fn new() -> World {
         let nodes = vec![fixture::node(1), fixture::node(2)];
         let mut web = fixture::service(1, 2);
-        let port = Port {
-            protocol: Protocol::Tcp,
-            target: 80,
-            published: Some(8080),
-            address: None,
-        };
+        let port =
+            Port { protocol: Protocol::Tcp, target: 80, published: Some(8080), address: None };
         web.ports = vec![port];
         web.spec.ports = vec![port];
         let task = |n: u8, node: &Node| {
@@ -84,10 +64,7 @@ impl World {
             task.ingress_addr = Some([10, 255, n, 10].into());
             task
         };
-        let tunnel = Tunnel {
-            node_addr: IpAddr::from([169, 254, 0, 2]),
-            epoch: Some(3),
-        };
+        let tunnel = Tunnel { node_addr: IpAddr::from([169, 254, 0, 2]), epoch: Some(3) };
         let front = trace(vec![way(1, None), way(2, Some(tunnel))]);
         World {
             tasks: vec![task(1, &nodes[0]), task(2, &nodes[1])],
@@ -98,11 +75,7 @@ impl World {
             nodes,
             web,
             at: None,
-            order: PortQuery {
-                protocol: Protocol::Tcp,
-                port: 8080,
-                called: true,
-            },
+            order: PortQuery { protocol: Protocol::Tcp, port: 8080, called: true },
         }
     }
 
@@ -148,16 +121,7 @@ fn what_works_has_a_verdict_for_every_hop_and_shows_every_way() {
     let (verdict, rows) = World::new().judged();
     assert_eq!(verdict.broken(), None);
     let about: Vec<&str> = verdict.0.iter().map(|found| found.about.as_str()).collect();
-    let hops = [
-        "node",
-        "published",
-        "firewall",
-        "backends",
-        "balancer",
-        "way",
-        "mesh",
-        "port",
-    ];
+    let hops = ["node", "published", "firewall", "backends", "balancer", "way", "mesh", "port"];
     assert_eq!(about, hops);
     assert_eq!(rows[0].addr, "10.255.1.10");
     assert!(rows[1].way.contains("key 3, by 169.254.0.2"), "{rows:?}");
@@ -203,12 +167,8 @@ fn a_port_in_mode_host_leads_only_to_the_task_of_the_same_node() {
     let mut world = World::new();
     world.web.ports.clear();
     let mut spec = weft_proto::spec::TaskSpec::clone(&world.web.spec.task);
-    spec.host_ports = vec![HostPort {
-        protocol: Protocol::Tcp,
-        target: 80,
-        published: 8080,
-        address: None,
-    }];
+    spec.host_ports =
+        vec![HostPort { protocol: Protocol::Tcp, target: 80, published: 8080, address: None }];
     world.web.spec.task = spec.into();
     world.web.spec.ports.clear();
     world.on(1).ways.truncate(1);
@@ -230,15 +190,9 @@ fn a_node_answers_for_its_own_task_first_where_another_service_has_the_port_on_a
     objects.extend(world.nodes.iter().cloned().map(Into::into));
     let mut snapshot = fixture::state(objects).to_snapshot();
     // Only a rollback leads to this; nobody could ask for it.
-    db.spec.task.host_ports = vec![HostPort {
-        protocol: Protocol::Tcp,
-        target: 80,
-        published: 8080,
-        address: None,
-    }];
-    snapshot
-        .objects
-        .retain(|object| object.key() != Object::from(db.clone()).key());
+    db.spec.task.host_ports =
+        vec![HostPort { protocol: Protocol::Tcp, target: 80, published: 8080, address: None }];
+    snapshot.objects.retain(|object| object.key() != Object::from(db.clone()).key());
     snapshot.objects.push(db.clone().into());
     let state = State::from_snapshot(snapshot);
     let whose = |n: usize| {
@@ -308,11 +262,7 @@ fn a_node_is_meant_by_its_name_and_by_the_addresses_that_clients_call() {
     world.nodes[1].description.ipv6_addrs = vec!["2001:db8::2".parse().unwrap()];
     let state = world.state();
     for name in ["n2", "192.0.2.2", "2001:db8::2"] {
-        assert_eq!(
-            find_entry_node(&state, name).unwrap().id,
-            world.nodes[1].id,
-            "{name}"
-        );
+        assert_eq!(find_entry_node(&state, name).unwrap().id, world.nodes[1].id, "{name}");
     }
     assert!(find_entry_node(&state, "192.0.2.77").is_err());
 }

@@ -1,15 +1,13 @@
 //! Tests a manager whose disk is full.
 
 use super::world::World;
-use anyhow::Context;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use nix::mount::MsFlags;
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
-use weft_rig::DaemonState;
-use weft_rig::Host;
+use weft_rig::{DaemonState, Host};
 use weft_tests::CEILING;
 
 /// Moves a host's state to a small file system of its own. The rig unmounts it.
@@ -26,11 +24,7 @@ fn onto_small_disk(host: &Host, size: &str) -> anyhow::Result<()> {
         MsFlags::empty(),
         Some(options.as_str()),
     )?;
-    let copied = Command::new("cp")
-        .arg("-a")
-        .arg(aside.join("."))
-        .arg(&state)
-        .status()?;
+    let copied = Command::new("cp").arg("-a").arg(aside.join(".")).arg(&state).status()?;
     ensure!(copied.success(), "the state does not fit");
     std::fs::remove_dir_all(&aside)?;
     Ok(())

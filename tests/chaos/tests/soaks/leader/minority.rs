@@ -3,13 +3,8 @@
 use super::world::World;
 use nix::sys::signal::Signal;
 use std::time::Duration;
-use weft_chaos::history::Action;
-use weft_chaos::history::Outcome;
-use weft_chaos::plan::Direction;
-use weft_chaos::plan::Fault;
-use weft_chaos::plan::Settle;
-use weft_chaos::plan::Step;
-use weft_chaos::plan::Victims;
+use weft_chaos::history::{Action, Outcome};
+use weft_chaos::plan::{Direction, Fault, Settle, Step, Victims};
 use weft_rig::DaemonState;
 
 #[test]

@@ -1,16 +1,12 @@
 //! Provides three managers with a register, and faults for them.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
-use weft_chaos::history::Action;
-use weft_chaos::history::Outcome;
-use weft_chaos::history::Recorder;
+use weft_chaos::history::{Action, Outcome, Recorder};
 use weft_chaos::manager_client::ManagerClient;
 use weft_chaos::nemesis::Nemesis;
 use weft_chaos::state_hashes::HashMonitor;
-use weft_tests::CEILING;
-use weft_tests::Cluster;
+use weft_tests::{CEILING, Cluster};
 
 /// The register.
 pub(crate) const KEY: u32 = 0;
@@ -30,17 +26,10 @@ impl World {
         let nodes = {
             let _in_runtime = runtime.enter();
             let managers = cluster.managers.iter();
-            managers
-                .map(|host| ManagerClient::new(&host.socket()))
-                .collect()
+            managers.map(|host| ManagerClient::new(&host.socket())).collect()
         };
         let nemesis = Nemesis::new(&cluster.managers, runtime.handle(), &Recorder::default())?;
-        let world = World {
-            cluster,
-            nemesis,
-            runtime,
-            nodes,
-        };
+        let world = World { cluster, nemesis, runtime, nodes };
         let begun = Instant::now();
         let create = || world.nodes[0].act(KEY, Action::Create(1), "create");
         while world.runtime.block_on(create()).outcome != Outcome::Done {
@@ -93,8 +82,7 @@ impl World {
         }
         let managers = self.cluster.managers.iter();
         let sockets: Vec<_> = managers.map(|host| host.socket()).collect();
-        self.runtime
-            .block_on(async { HashMonitor::start(&sockets).finish().await })?;
+        self.runtime.block_on(async { HashMonitor::start(&sockets).finish().await })?;
         self.cluster.down()
     }
 }

@@ -1,17 +1,13 @@
 //! A stack as people have it, with real Redis: it counts its visitors, whichever tool deploys it.
 
-use super::Client;
-use super::SOON;
-use anyhow::Context;
-use anyhow::ensure;
+use super::{Client, SOON};
+use anyhow::{Context, ensure};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use weft_rig::contract;
-use weft_tests::Docker;
-use weft_tests::WebSocket;
-use weft_tests::http_request;
+use weft_tests::{Docker, WebSocket, http_request};
 
 const FILE: &str = include_str!("stack.yml");
 const COUNT: &str = include_str!("count.sh");
@@ -29,18 +25,10 @@ fn make_images(docker: &Docker) -> anyhow::Result<()> {
     let path = "ENV PATH=/bin";
     docker.import("counter/web:latest", &[], &[&front, path])?;
     let count = [("bin/count", COUNT)];
-    docker.import(
-        "counter/app:latest",
-        &count,
-        &[&served(8080, "count"), path],
-    )?;
+    docker.import("counter/app:latest", &count, &[&served(8080, "count"), path])?;
     docker.add_program(Path::new("/usr/bin/redis-server"))?;
     let redis = "CMD [\"redis-server\",\"--protected-mode\",\"no\"]";
-    docker.import(
-        "redis:latest",
-        &[],
-        &[redis, path, "WORKDIR /data", "VOLUME /data"],
-    )
+    docker.import("redis:latest", &[], &[redis, path, "WORKDIR /data", "VOLUME /data"])
 }
 
 /// The stack, and the newest number that it told.
@@ -76,9 +64,7 @@ impl Counter<'_> {
     fn weft_deploy(&self) -> anyhow::Result<String> {
         let cluster = self.client.cluster;
         let words = ["stack", "deploy", "-c", &self.file, "counter"];
-        Ok(cluster
-            .founder()
-            .weft_ok_within(cluster.ceiling(), &words)?)
+        Ok(cluster.founder().weft_ok_within(cluster.ceiling(), &words)?)
     }
 
     /// Deploys it by Docker's command lines at once, with this value of its variable.
@@ -128,11 +114,7 @@ pub(crate) fn counts_by_both_tools(clients: &[Client<'_>], docker: &Docker) -> a
     let dir = client.cluster.rig.layout().host_dir("n1");
     let file = dir.join("counter.yml");
     fs::write(&file, FILE)?;
-    let mut counter = Counter {
-        client,
-        file: file.display().to_string(),
-        visits: 0,
-    };
+    let mut counter = Counter { client, file: file.display().to_string(), visits: 0 };
     counter.weft_deploy()?;
     counter.counts_on("PRODUCTION")?;
     counter.looks_the_same_to_both()?;
@@ -142,14 +124,8 @@ pub(crate) fn counts_by_both_tools(clients: &[Client<'_>], docker: &Docker) -> a
     let before = counter.tasks()?;
     counter.docker_deploy(one, "PRODUCTION")?;
     let said = counter.weft_deploy()?;
-    ensure!(
-        said.is_empty(),
-        "after Docker there is something to do: {said}"
-    );
-    ensure!(
-        counter.tasks()? == before,
-        "a second deployment restarts tasks"
-    );
+    ensure!(said.is_empty(), "after Docker there is something to do: {said}");
+    ensure!(counter.tasks()? == before, "a second deployment restarts tasks");
 
     counter.docker_deploy(one, "STAGING")?;
     client.docker(&format!("service update --force --quiet {SOON} counter_db"))?;

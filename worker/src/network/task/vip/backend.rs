@@ -1,8 +1,7 @@
 //! Selects the load balancer for virtual IPs, IPVS or nftables, once when the daemon starts.
 
 use std::str::FromStr;
-use weft_kernel::ipvs::Ipvs;
-use weft_kernel::ipvs::IpvsError;
+use weft_kernel::ipvs::{Ipvs, IpvsError};
 use weft_kernel::netns::Netns;
 use weft_proto::object::VipBackend;
 

@@ -1,21 +1,14 @@
 //! Reads where new connections to a virtual IP are balanced to, as a task's namespace has it now.
 
-use super::ALL_VIPS;
-use super::Caller;
-use super::Vips;
 use super::ipvs::STREAMS;
-use super::per_family;
-use super::rules;
-use crate::rules::Contents;
-use crate::rules::installed;
+use super::{ALL_VIPS, Caller, Vips, per_family, rules};
+use crate::rules::{Contents, installed};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use weft_kernel::ipvs::Ipvs;
-use weft_kernel::ipvs::ServiceKey;
+use weft_kernel::ipvs::{Ipvs, ServiceKey};
 use weft_kernel::netlink::Family;
 use weft_kernel::netns::Netns;
-use weft_kernel::nft::NftError;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{NftError, Value};
 use weft_proto::object::VipBackend;
 use weft_proto::trace::LoadBalancer;
 
@@ -31,9 +24,7 @@ pub async fn balancer_status(
 ) -> Result<LoadBalancer, NftError> {
     // The rules do not depend on the addresses.
     let table = rules(by, &Vips::new(), Caller(0));
-    let found = installed(netns, table)
-        .await?
-        .filter(|found| contains_vip(found, addr));
+    let found = installed(netns, table).await?.filter(|found| contains_vip(found, addr));
     let to = match (&found, by) {
         (None, _) => BTreeSet::new(),
         (Some(found), VipBackend::Nftables) => slot_backends(found, addr),
@@ -42,12 +33,7 @@ pub async fn balancer_status(
             None => BTreeSet::new(),
         },
     };
-    Ok(LoadBalancer {
-        addr,
-        by,
-        intact: found.is_some(),
-        to: to.into_iter().collect(),
-    })
+    Ok(LoadBalancer { addr, by, intact: found.is_some(), to: to.into_iter().collect() })
 }
 
 fn contains_vip(found: &Contents, addr: IpAddr) -> bool {
@@ -89,10 +75,7 @@ fn mark(found: &Contents, addr: IpAddr) -> Option<u32> {
 /// Returns the backends that take new connections; none if the service is missing.
 async fn weighted_backends(netns: &Netns, addr: IpAddr, mark: u32) -> BTreeSet<IpAddr> {
     let netns = netns.clone();
-    let key = ServiceKey {
-        family: Family::of(addr),
-        mark,
-    };
+    let key = ServiceKey { family: Family::of(addr), mark };
     let work = move || Ipvs::open(&netns)?.backends(key);
     let found = tokio::task::spawn_blocking(work).await;
     found
@@ -107,8 +90,7 @@ async fn weighted_backends(netns: &Netns, addr: IpAddr, mark: u32) -> BTreeSet<I
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::task::vip::Vip;
-    use crate::network::task::vip::nftables;
+    use crate::network::task::vip::{Vip, nftables};
 
     #[test]
     fn the_backends_of_an_address_are_read_from_its_own_slots() {
@@ -119,10 +101,7 @@ mod tests {
         };
         let vips = Vips::from([(ip(100), vip(&[2, 3])), (ip(101), vip(&[4]))]);
         let found = nftables::contents(&vips, Caller(3));
-        assert_eq!(
-            slot_backends(&found, ip(100)),
-            BTreeSet::from([ip(2), ip(3)])
-        );
+        assert_eq!(slot_backends(&found, ip(100)), BTreeSet::from([ip(2), ip(3)]));
         assert!(contains_vip(&found, ip(101)) && !contains_vip(&found, ip(102)));
     }
 }

@@ -1,47 +1,24 @@
 //! Load balances virtual IPs with IPVS: an nftables rule marks packets to a virtual IP, and the
 //! IPVS service of that mark rewrites their destination to a backend.
 
-use super::ALL_VIPS;
-use super::Vips;
-use super::destination;
-use super::marks;
 use super::marks::Traffic;
 use super::nftables::redirect_to_resolver;
-use super::per_family;
-use super::plan;
 use super::plan::InstalledServices;
-use super::redirect_unserved;
-use super::reject_unserved;
-use super::same_family;
-use super::table;
-use super::to_vip;
+use super::{
+    ALL_VIPS, Vips, destination, marks, per_family, plan, redirect_unserved, reject_unserved,
+    same_family, table, to_vip,
+};
 use crate::network::node_networks::TaskLink;
-use crate::rules::Contents;
-use crate::rules::Ruleset;
+use crate::rules::{Contents, Ruleset};
 use ipnet::IpNet;
 use std::net::IpAddr;
 use std::time::Duration;
-use weft_kernel::ipvs::Change;
-use weft_kernel::ipvs::Ipvs;
-use weft_kernel::ipvs::IpvsError;
-use weft_kernel::ipvs::Timeouts;
-use weft_kernel::netlink::BadName;
-use weft_kernel::netlink::IfName;
-use weft_kernel::netlink::Netlink;
-use weft_kernel::netlink::NetlinkError;
-use weft_kernel::netlink::Route;
-use weft_kernel::netlink::RouteFilter;
-use weft_kernel::netlink::RouteKind;
-use weft_kernel::netlink::TABLE_LOCAL;
+use weft_kernel::ipvs::{Change, Ipvs, IpvsError, Timeouts};
+use weft_kernel::netlink::{
+    BadName, IfName, Netlink, NetlinkError, Route, RouteFilter, RouteKind, TABLE_LOCAL,
+};
 use weft_kernel::netns::Netns;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Set;
-use weft_kernel::nft::Target;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{Chain, ChainType, Expr, Field, Hook, Set, Target, Value};
 use weft_kernel::sysctl;
 use weft_kernel::sysctl::SysctlError;
 
@@ -137,10 +114,7 @@ fn contents(vips: &Vips) -> Contents {
         let v6 = addr.is_ipv6();
         let key = || vec![Value::from(*addr)];
         let mut put = |set: &str, data: Vec<Value>| {
-            contents
-                .entry(per_family(set, v6))
-                .or_default()
-                .insert(key(), data);
+            contents.entry(per_family(set, v6)).or_default().insert(key(), data);
         };
         put(ALL_VIPS, Vec::new());
         if same_family(*addr, &vip.backends).next().is_none() {
@@ -199,10 +173,7 @@ pub(in crate::network::task) async fn sync_local_routes(
     vips: &Vips,
     links: &[TaskLink],
 ) -> Result<(), IpvsFault> {
-    let filter = RouteFilter {
-        table: Some(TABLE_LOCAL),
-        ..RouteFilter::default()
-    };
+    let filter = RouteFilter { table: Some(TABLE_LOCAL), ..RouteFilter::default() };
     let found = inside.routes(&filter).await?;
     if vips.is_empty() && found.is_empty() {
         return Ok(());
@@ -211,9 +182,8 @@ pub(in crate::network::task) async fn sync_local_routes(
     let wanted: Vec<Route> = vips
         .keys()
         .filter_map(|vip| {
-            let mut own = links
-                .iter()
-                .flat_map(|link| link.addresses.iter().map(|net| (net, link.mtu)));
+            let mut own =
+                links.iter().flat_map(|link| link.addresses.iter().map(|net| (net, link.mtu)));
             let (own, mtu) = own.find(|(net, _)| net.contains(vip))?;
             Some(local_route(*vip, own.addr(), mtu).by(&loopback))
         })
@@ -227,11 +197,8 @@ pub(in crate::network::task) async fn sync_local_routes(
             inside.replace_route(route).await?;
         }
     }
-    let wanted_to = |route: &Route| {
-        wanted
-            .iter()
-            .any(|wanted| wanted.destination == route.destination)
-    };
+    let wanted_to =
+        |route: &Route| wanted.iter().any(|wanted| wanted.destination == route.destination);
     for route in found.iter().filter(|route| !wanted_to(route)) {
         inside.delete_route(route).await?;
     }
@@ -239,11 +206,7 @@ pub(in crate::network::task) async fn sync_local_routes(
 }
 
 fn local_route(vip: IpAddr, source: IpAddr, mtu: u32) -> Route {
-    Route::to(IpNet::from(vip))
-        .kind(RouteKind::Local)
-        .table(TABLE_LOCAL)
-        .source(source)
-        .mtu(mtu)
+    Route::to(IpNet::from(vip)).kind(RouteKind::Local).table(TABLE_LOCAL).source(source).mtu(mtu)
 }
 
 #[cfg(test)]
@@ -260,10 +223,8 @@ mod tests {
 
     #[test]
     fn a_changed_backend_changes_no_rule() {
-        let vip = |last: u8| Vip {
-            backends: vec![IpAddr::from([10, 5, 0, last])],
-            ..Vip::default()
-        };
+        let vip =
+            |last: u8| Vip { backends: vec![IpAddr::from([10, 5, 0, last])], ..Vip::default() };
         let at = |last: u8| Vips::from([(IpAddr::from([10, 5, 0, 100]), vip(last))]);
         assert!(rules(&at(3)).diff(&contents(&at(2))).steps().is_empty());
     }

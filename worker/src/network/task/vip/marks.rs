@@ -3,8 +3,7 @@
 //! Each address has two services: UDP flows leave a removed backend at once, connections stay until
 //! they end, and IPVS can do only one of both for a whole service.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use weft_kernel::ipvs::ServiceKey;
 use weft_kernel::netlink::Family;
@@ -26,11 +25,7 @@ impl Traffic {
 
     /// Returns the kind of traffic of a mark.
     pub(super) fn of(mark: u32) -> Self {
-        if mark & Self::BIT == 0 {
-            Self::Streams
-        } else {
-            Self::Datagrams
-        }
+        if mark & Self::BIT == 0 { Self::Streams } else { Self::Datagrams }
     }
 }
 
@@ -71,9 +66,9 @@ fn number(addr: IpAddr) -> u32 {
                 .map(|word| u32::try_from(word & u128::from(u32::MAX)).unwrap_or(0));
             // Subnets differ in the middle bits and hosts in the last ones: neither may cancel the
             // other.
-            words.iter().fold(0_u32, |sum, word| {
-                sum.rotate_left(5).wrapping_mul(0x9e37_79b1) ^ word
-            })
+            words
+                .iter()
+                .fold(0_u32, |sum, word| sum.rotate_left(5).wrapping_mul(0x9e37_79b1) ^ word)
         }
     };
     whole & (u32::MAX >> 1)
@@ -90,12 +85,7 @@ mod tests {
     #[test]
     fn no_two_services_share_a_mark_and_none_has_mark_zero() {
         let mut vips: Vec<IpAddr> = (0..=255).map(|n| IpAddr::from([10, 5, 0, n])).collect();
-        vips.extend([
-            ip("0.0.0.0"),
-            ip("138.5.0.1"),
-            ip("138.5.0.2"),
-            ip("128.0.0.0"),
-        ]);
+        vips.extend([ip("0.0.0.0"), ip("138.5.0.1"), ip("138.5.0.2"), ip("128.0.0.0")]);
         vips.extend((1..=200).map(|n| ip(&format!("fd05:{n:x}::64"))));
         vips.extend((1..=200).map(|n| ip(&format!("fd05::{n:x}"))));
         let keys = keys(vips.iter());

@@ -13,29 +13,16 @@ mod marks;
 mod nftables;
 mod plan;
 
-pub use backend::NoBackend;
-pub use backend::VipChoice;
+pub use backend::{NoBackend, VipChoice};
 pub use balancer_status::balancer_status;
 pub use ipvs::IpvsFault;
-pub(super) use ipvs::sync_local_routes;
-pub(super) use ipvs::sync_services;
+pub(super) use ipvs::{sync_local_routes, sync_services};
 
 use crate::rules::Ruleset;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use weft_kernel::conntrack::Flow;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Family;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Reject;
-use weft_kernel::nft::Set;
-use weft_kernel::nft::Table;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{Chain, ChainType, Expr, Family, Field, Hook, Reject, Set, Table, Value};
 use weft_proto::object::VipBackend;
 use weft_proto::spec::VipScheduler;
 
@@ -92,11 +79,7 @@ fn same_family(vip: IpAddr, backends: &[IpAddr]) -> impl Iterator<Item = IpAddr>
 }
 
 fn destination(v6: bool) -> Field {
-    if v6 {
-        Field::Ip6Destination
-    } else {
-        Field::Ip4Destination
-    }
+    if v6 { Field::Ip6Destination } else { Field::Ip4Destination }
 }
 
 fn per_family(what: &str, v6: bool) -> String {
@@ -108,10 +91,8 @@ const ALL_VIPS: &str = "vips";
 
 /// Where packets to an address without backends are refused, but for TCP. IPv6 has only one loopback
 /// address.
-const REFUSING: [IpAddr; 2] = [
-    IpAddr::V4(Ipv4Addr::new(127, 0, 0, 12)),
-    IpAddr::V6(Ipv6Addr::LOCALHOST),
-];
+const REFUSING: [IpAddr; 2] =
+    [IpAddr::V4(Ipv4Addr::new(127, 0, 0, 12)), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
 /// Returns true if a flow to a virtual IP was refused, because the address had no backends.
 pub(super) fn was_refused(flow: &Flow) -> bool {
@@ -169,10 +150,7 @@ mod tests {
     #[test]
     fn only_what_came_went_or_has_other_backends_is_changed() {
         let ip = |last: u8| IpAddr::from([10, 5, 0, last]);
-        let vip = |backend: u8| Vip {
-            backends: vec![ip(backend)],
-            ..Vip::default()
-        };
+        let vip = |backend: u8| Vip { backends: vec![ip(backend)], ..Vip::default() };
         let before = Vips::from([(ip(1), vip(11)), (ip(2), vip(12)), (ip(3), vip(13))]);
         let now = Vips::from([(ip(1), vip(11)), (ip(2), vip(22)), (ip(4), vip(14))]);
         let [was, is] = diff(&before, &now);

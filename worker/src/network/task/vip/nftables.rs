@@ -6,33 +6,15 @@
 //! weights. `sh` gives all slots of a caller to one backend. Connections are not counted here: `lc`
 //! falls back to round-robin.
 
-use super::ALL_VIPS;
-use super::Caller;
-use super::Vip;
-use super::Vips;
-use super::destination;
-use super::per_family;
-use super::redirect_unserved;
-use super::reject_unserved;
-use super::same_family;
-use super::table;
-use super::to_vip;
-use crate::dns::RESOLVER_ADDRESS;
-use crate::dns::RESOLVER_PORT;
-use crate::rules::Contents;
-use crate::rules::Ruleset;
-use crate::rules::lb_table::TABLE_SIZES;
-use crate::rules::lb_table::assign_slots;
-use crate::rules::lb_table::splitmix64;
-use crate::rules::lb_table::table_size;
+use super::{
+    ALL_VIPS, Caller, Vip, Vips, destination, per_family, redirect_unserved, reject_unserved,
+    same_family, table, to_vip,
+};
+use crate::dns::{RESOLVER_ADDRESS, RESOLVER_PORT};
+use crate::rules::lb_table::{TABLE_SIZES, assign_slots, splitmix64, table_size};
+use crate::rules::{Contents, Ruleset};
 use std::net::IpAddr;
-use weft_kernel::nft::Chain;
-use weft_kernel::nft::ChainType;
-use weft_kernel::nft::Expr;
-use weft_kernel::nft::Field;
-use weft_kernel::nft::Hook;
-use weft_kernel::nft::Set;
-use weft_kernel::nft::Value;
+use weft_kernel::nft::{Chain, ChainType, Expr, Field, Hook, Set, Value};
 use weft_proto::spec::VipScheduler;
 
 /// Builds the ruleset of a task's namespace.
@@ -90,12 +72,10 @@ pub(super) fn contents(vips: &Vips, caller: Caller) -> Contents {
         }
         let slots = contents.entry(slot_map(v6, table_size(backends.len())));
         slots.or_default().extend(
-            assign_slots(&backends, caller.0, number(*addr))
-                .into_iter()
-                .map(|(slot, backend)| {
-                    let key = vec![Value::from(*addr), Value::Number(slot)];
-                    (key, vec![Value::from(backend)])
-                }),
+            assign_slots(&backends, caller.0, number(*addr)).into_iter().map(|(slot, backend)| {
+                let key = vec![Value::from(*addr), Value::Number(slot)];
+                (key, vec![Value::from(backend)])
+            }),
         );
     }
     contents
@@ -107,10 +87,9 @@ fn backends(addr: IpAddr, vip: &Vip, caller: Caller) -> Vec<IpAddr> {
     match vip.scheduler {
         VipScheduler::Rr | VipScheduler::Wrr | VipScheduler::Lc => all.collect(),
         // Rendezvous hashing: when a backend comes or goes, only its own callers move.
-        VipScheduler::Sh => all
-            .max_by_key(|to| rendezvous_weight(caller, *to))
-            .into_iter()
-            .collect(),
+        VipScheduler::Sh => {
+            all.max_by_key(|to| rendezvous_weight(caller, *to)).into_iter().collect()
+        }
     }
 }
 
@@ -143,10 +122,7 @@ mod tests {
     }
 
     fn vip(scheduler: VipScheduler, backends: &[u8]) -> Vip {
-        Vip {
-            scheduler,
-            backends: backends.iter().map(|last| ip(*last)).collect(),
-        }
+        Vip { scheduler, backends: backends.iter().map(|last| ip(*last)).collect() }
     }
 
     #[test]
@@ -185,9 +161,6 @@ mod tests {
             let after = to(caller, &[11, 13]);
             assert!(before == after || before == ip(12));
         }
-        assert!(
-            shares.len() == 3 && shares.values().all(|share| *share > 60),
-            "{shares:?}"
-        );
+        assert!(shares.len() == 3 && shares.values().all(|share| *share > 60), "{shares:?}");
     }
 }

@@ -4,17 +4,11 @@
 //! first gets weight 0, and is deleted once a later round finds it without connections. UDP flows
 //! move with their next packet, so backends of UDP services are deleted at once.
 
-use super::Vips;
-use super::marks;
 use super::marks::Traffic;
-use super::same_family;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use super::{Vips, marks, same_family};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use weft_kernel::ipvs::Backend;
-use weft_kernel::ipvs::Change;
-use weft_kernel::ipvs::Scheduler;
-use weft_kernel::ipvs::ServiceKey;
+use weft_kernel::ipvs::{Backend, Change, Scheduler, ServiceKey};
 use weft_proto::spec::VipScheduler;
 
 /// All backends have equal weights.
@@ -55,10 +49,7 @@ fn scheduler(asked: VipScheduler) -> Scheduler {
 
 /// Plans the changes from `found` to `wanted`.
 pub(super) fn plan(wanted: &WantedServices, found: &InstalledServices) -> Plan {
-    let mut plan = Plan {
-        changes: Vec::new(),
-        draining: false,
-    };
+    let mut plan = Plan { changes: Vec::new(), draining: false };
     let none = BTreeSet::new();
     for (key, (scheduler, backends)) in found {
         match wanted.get(key) {
@@ -137,11 +128,7 @@ mod tests {
     /// Returns the installed services after `wanted` was applied, with this many connections per
     /// backend.
     fn applied(wanted: &WantedServices, connections: u32) -> InstalledServices {
-        let shown = |addr: &IpAddr| Backend {
-            addr: *addr,
-            weight: WEIGHT,
-            connections,
-        };
+        let shown = |addr: &IpAddr| Backend { addr: *addr, weight: WEIGHT, connections };
         let shown = wanted.iter().map(|(key, (how, backends))| {
             (*key, (Some(*how), backends.iter().map(shown).collect()))
         });
@@ -165,10 +152,7 @@ mod tests {
         let wanted = wanted_services(&vips(&[2]));
         let plan = plan(&wanted, &InstalledServices::new());
         let expected = Traffic::ALL.map(key).into_iter().flat_map(|key| {
-            [
-                Change::AddService(key, Scheduler::RoundRobin),
-                Change::AddBackend(key, ip(2), 1),
-            ]
+            [Change::AddService(key, Scheduler::RoundRobin), Change::AddBackend(key, ip(2), 1)]
         });
         assert_eq!(plan.changes, expected.collect::<Vec<_>>());
     }
@@ -186,11 +170,7 @@ mod tests {
         assert!(first.draining);
 
         let mut found = applied(&now, 1);
-        let mut drained = Backend {
-            addr: ip(2),
-            weight: 0,
-            connections: 1,
-        };
+        let mut drained = Backend { addr: ip(2), weight: 0, connections: 1 };
         let streams = |found: &mut InstalledServices, backend| {
             let (_, backends) = found.get_mut(&key(Traffic::Streams)).unwrap();
             backends.push(backend);
@@ -239,9 +219,7 @@ mod tests {
     fn a_backend_that_returns_gets_its_weight_back() {
         let now = wanted_services(&vips(&[2]));
         let mut found = applied(&now, 3);
-        found
-            .values_mut()
-            .for_each(|(_, backends)| backends[0].weight = 0);
+        found.values_mut().for_each(|(_, backends)| backends[0].weight = 0);
         let plan = plan(&now, &found);
         let back = Change::SetBackend(key(Traffic::Streams), ip(2), 1);
         assert!(plan.changes.contains(&back) && !plan.draining);

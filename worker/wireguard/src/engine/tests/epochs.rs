@@ -51,10 +51,7 @@ fn the_new_epoch_is_in_use_at_once_when_both_know_it() {
 
 #[test]
 fn the_answer_fits_though_the_other_end_is_an_epoch_behind_or_ahead() {
-    for (ours, theirs) in [
-        ((vec![1, 2], 2), (vec![1, 2], 1)),
-        ((vec![1, 2], 1), (vec![1, 2], 2)),
-    ] {
+    for (ours, theirs) in [((vec![1, 2], 2), (vec![1, 2], 1)), ((vec![1, 2], 1), (vec![1, 2], 2))] {
         let mut world = World::new();
         world.tell(0, &ours.0, ours.1);
         world.tell(1, &theirs.0, theirs.1);

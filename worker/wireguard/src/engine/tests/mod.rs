@@ -7,9 +7,7 @@ mod sessions;
 use super::*;
 use crate::key::Secret;
 use crate::spec::PeerSpec;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// One of the two engines, with its addresses.
 pub(super) struct End {
@@ -99,10 +97,7 @@ impl World {
             public_key: PublicKey(DeviceKeys::of(other.private.expose()).public.to_bytes()),
             endpoint: other.endpoint,
             address: other.address,
-            keys: epochs
-                .iter()
-                .map(|e| (*e, shared(*e)))
-                .collect::<BTreeMap<_, _>>(),
+            keys: epochs.iter().map(|e| (*e, shared(*e))).collect::<BTreeMap<_, _>>(),
             active,
         };
         let mut spec = self.ends[end].told.clone();
@@ -168,8 +163,7 @@ impl World {
     /// Returns the numbers of the packets received by an end.
     pub(super) fn numbers(&self, end: usize) -> Vec<u32> {
         let got = self.ends[end].got.iter();
-        got.map(|bytes| u32::from_be_bytes(bytes[36..40].try_into().unwrap()))
-            .collect()
+        got.map(|bytes| u32::from_be_bytes(bytes[36..40].try_into().unwrap())).collect()
     }
 
     pub(super) fn epoch(&self, end: usize) -> Option<u64> {

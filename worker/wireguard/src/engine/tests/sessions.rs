@@ -148,15 +148,10 @@ fn a_peer_is_free_while_the_kernel_takes_what_goes_out_and_comes_in() {
     let [one, two] = &world.ends;
     let clear = packet(one.address, two.address, 2);
     let mut buffer = vec![0; BUFFER];
-    let out = |engine| Meanwhile {
-        engine,
-        sent: Vec::new(),
-    };
+    let out = |engine| Meanwhile { engine, sent: Vec::new() };
     let (mut there, mut here) = (out(&one.engine), out(&two.engine));
-    one.engine
-        .from_tunnel(&clear, world.now, &mut buffer, &mut there);
+    one.engine.from_tunnel(&clear, world.now, &mut buffer, &mut there);
     let sealed = &there.sent[0];
-    two.engine
-        .from_network(one.endpoint, sealed, world.now, &mut buffer, &mut here);
+    two.engine.from_network(one.endpoint, sealed, world.now, &mut buffer, &mut here);
     assert_eq!(here.sent, [clear]);
 }
