@@ -3,7 +3,7 @@
 //!
 //! The file is a journal: eight bytes of magic, a snapshot, and a delta for each change. When the
 //! deltas are longer than the snapshot, a new file replaces it. A crash or power failure leaves the
-//! state before or after a change. The figures behind this are in `docs/agents.md`.
+//! state before or after a change. The figures behind this are in `docs/internals/agents.md`.
 
 mod journal;
 mod released;
