@@ -59,10 +59,10 @@ stacks: ## which stack files can be deployed, and why not the others [STACKS=fol
 ifdef DEPLOY
 	@deploy/install-deps.sh
 	$(CARGO) build --locked --bin weft
-	@$(CARGO) run --locked -q -p weft-tests --example stacks -- $(or $(STACKS),stack/tests/files)
+	@$(CARGO) run --locked -q -p weft-tests --example stacks -- $(or $(STACKS),client/stack/tests/files)
 else
 	@[ -x $(WEFT) ] || $(CARGO) build --release --locked --bin weft
-	@$(WEFT) stack config --check $(or $(STACKS),stack/tests/files) || [ $$? = 1 ]
+	@$(WEFT) stack config --check $(or $(STACKS),client/stack/tests/files) || [ $$? = 1 ]
 endif
 
 console: ## test the console's page in Chromium

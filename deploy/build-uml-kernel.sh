@@ -9,7 +9,7 @@ set -eu
 suite=trixie-backports
 keys=/usr/share/keyrings/debian-archive-keyring.gpg
 here=$(cd "$(dirname "$0")" && pwd)
-config=$here/../rig/uml/uml.config
+config=$here/rig/uml/uml.config
 cache=${XDG_CACHE_HOME:-/var/cache}/weft/uml
 . "$here/cache.sh"
 

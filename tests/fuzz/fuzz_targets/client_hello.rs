@@ -5,7 +5,7 @@ use client_hello::{Hello, read_hello};
 use libfuzzer_sys::fuzz_target;
 
 // By its file: the router around it needs minutes to build.
-#[path = "../../../router/src/tls/client_hello.rs"]
+#[path = "../../../worker/router/src/tls/client_hello.rs"]
 mod client_hello;
 
 fuzz_target!(|bytes: &[u8]| {

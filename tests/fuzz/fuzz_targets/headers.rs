@@ -6,9 +6,9 @@ use libfuzzer_sys::fuzz_target;
 
 // By their files: the router around them needs minutes to build.
 #[expect(dead_code, reason = "only what reads is tried")]
-#[path = "../../../router/src/balance/cookie.rs"]
+#[path = "../../../worker/router/src/balance/cookie.rs"]
 mod cookie;
-#[path = "../../../router/src/filter/hop.rs"]
+#[path = "../../../worker/router/src/filter/hop.rs"]
 mod hop;
 
 fn parse(bytes: &[u8]) -> Option<HeaderMap> {

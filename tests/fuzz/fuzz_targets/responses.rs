@@ -7,9 +7,9 @@ use libfuzzer_sys::fuzz_target;
 use response::Head;
 
 // By their files: the router around them needs minutes to build.
-#[path = "../../../router/src/upstream/chunks.rs"]
+#[path = "../../../worker/router/src/upstream/chunks.rs"]
 mod chunks;
-#[path = "../../../router/src/upstream/response.rs"]
+#[path = "../../../worker/router/src/upstream/response.rs"]
 mod response;
 
 /// Returns all that is known of an answer. `None`: it has no good head, or its body is damaged.

@@ -192,7 +192,7 @@ fn alert_rules_dashboard_and_manual_fit_the_metrics() -> anyhow::Result<()> {
     fs::write(folder.path().join("panels.yml"), groups.to_string())?;
     promtool(&["check", "rules", "panels.yml"], folder.path(), "")?;
 
-    let (written, routed) = (written()?, written_in(&root().join("router/src/metrics.rs"))?);
+    let (written, routed) = (written()?, written_in(&root().join("worker/router/src/metrics.rs"))?);
     let used = metrics(&fs::read_to_string(dir.join("weft.rules.yml"))?);
     let shown = metrics(&expressions.join("\n"));
     let unknown: Vec<_> = used

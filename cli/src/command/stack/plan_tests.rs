@@ -135,7 +135,7 @@ fn a_dry_run_names_what_changes_although_nothing_was_made() {
 
 /// Stack files of the project.
 fn samples() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../stack/tests/files");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../client/stack/tests/files");
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let paths = entries.map(|entry| entry.path());
     let yaml = paths.filter(|path| path.extension().is_some_and(|kind| kind == "yml"));

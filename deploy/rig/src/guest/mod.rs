@@ -103,7 +103,7 @@ impl GuestConfig {
 
 /// Finds a kernel that one of the build scripts has created.
 fn cached(script: &str) -> Result<PathBuf, RigError> {
-    let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy");
+    let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let script = deploy.join(script);
     let asked = Command::new(&script).arg("--cached").output();
     let asked = asked.map_err(|source| RigError::Spawn {

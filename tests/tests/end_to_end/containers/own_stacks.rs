@@ -46,7 +46,7 @@ configs: {site: {content: "none"}}
 
 /// Copies the files into a folder of the manager, with what they refer to.
 fn files(cluster: &Cluster) -> anyhow::Result<PathBuf> {
-    let from = Path::new(env!("CARGO_MANIFEST_DIR")).join("../stack/tests/files");
+    let from = Path::new(env!("CARGO_MANIFEST_DIR")).join("../client/stack/tests/files");
     let to = cluster.rig.layout().host_dir("n1").join("stacks");
     fs::create_dir_all(&to)?;
     for entry in fs::read_dir(from)? {
