@@ -9,7 +9,6 @@ mod journal;
 mod released;
 
 use crate::desired::Desired;
-use crate::durable;
 use journal::Next;
 use parking_lot::Mutex;
 use prost::Message;
@@ -20,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 use tracing::warn;
+use weft_kernel::durable;
 use weft_pki::LocalKey;
 use weft_proto::assignment::{Assignment, Assignments};
 use weft_proto::convert::ConvertError;

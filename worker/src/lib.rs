@@ -3,7 +3,6 @@
 #![forbid(unsafe_code)]
 
 pub mod agent;
-pub mod archive;
 pub mod companion;
 pub mod dataplane;
 pub mod db;
@@ -13,7 +12,6 @@ pub mod diff;
 pub mod dns;
 pub mod dns_standby;
 pub mod drift;
-pub mod durable;
 pub mod encryption;
 #[cfg(test)]
 mod fixture;

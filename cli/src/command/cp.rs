@@ -15,8 +15,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use weft_proto::access::{AccessOrder, CopySource, SourceKind};
 use weft_proto::wire::AccessEnded;
-use weft_worker::archive;
-use weft_worker::archive::Unpack;
+
+use weft_archive::Unpack;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -149,12 +149,13 @@ async fn read_files(
     let mut stream = open(context, target, &order).await?;
     let source = stream.begun.source.take();
     let source = source.context("the task's node does not say what it sends")?;
-    let placement = archive::place(to, archive::existing(Path::new(to)), &source.try_into()?)?;
+    let placement =
+        weft_archive::place(to, weft_archive::existing(Path::new(to)), &source.try_into()?)?;
     let (reader, writer) = io::pipe().context("cannot make a pipe")?;
     let output = pipe::Sender::from_owned_fd(writer.into()).context("cannot make a pipe")?;
     let options = Unpack { owners, special_modes: false };
     let unpacking =
-        tokio::task::spawn_blocking(move || archive::unpack(reader, &placement, options));
+        tokio::task::spawn_blocking(move || weft_archive::unpack(reader, &placement, options));
     let (_events, queue) = mpsc::channel(1);
     let passed = stream.pass_on(tokio::io::empty(), output, tokio::io::sink(), queue);
     outcome(passed.await, unpacking).await
@@ -168,14 +169,15 @@ async fn write_files(
     path: String,
     owners: bool,
 ) -> anyhow::Result<()> {
-    let source = archive::describe(Path::new(from)).with_context(|| from.to_owned())?;
+    let source = weft_archive::describe(Path::new(from)).with_context(|| from.to_owned())?;
     let order = write_order(path, source.clone(), owners);
     let stream = open(context, target, &order).await?;
     let (reader, writer) = io::pipe().context("cannot make a pipe")?;
     let input = pipe::Receiver::from_owned_fd(reader.into()).context("cannot make a pipe")?;
     let from = from.to_owned();
-    let packing =
-        tokio::task::spawn_blocking(move || archive::pack(Path::new(&from), &source, "", writer));
+    let packing = tokio::task::spawn_blocking(move || {
+        weft_archive::pack(Path::new(&from), &source, "", writer)
+    });
     let (_events, queue) = mpsc::channel(1);
     let passed = stream.pass_on(input, tokio::io::sink(), tokio::io::sink(), queue);
     outcome(passed.await, packing).await
@@ -193,10 +195,10 @@ async fn outcome(
     if let Err(error) = &here
         && !followed(error)
     {
-        bail!(archive::explain(error));
+        bail!(weft_archive::explain(error));
     }
     success(passed.map_err(plain)?)?;
-    here.map_err(|error| anyhow::anyhow!(archive::explain(&error)))
+    here.map_err(|error| anyhow::anyhow!(weft_archive::explain(&error)))
 }
 
 #[cfg(test)]

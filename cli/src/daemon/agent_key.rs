@@ -12,8 +12,8 @@ use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fs, io};
+use weft_kernel::durable;
 use weft_pki::{KeySeal, LocalKey};
-use weft_worker::durable;
 use zeroize::Zeroizing;
 
 const NAME: &str = "agent.key";

@@ -6,7 +6,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use weft_worker::durable;
+use weft_kernel::durable;
 
 /// Membership of a node. Written last when a node creates or joins a cluster: without it, the rest
 /// of the state directory is left over from a failed attempt.

@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 pub mod conntrack;
+pub mod durable;
 pub mod echo;
 pub mod ipvs;
 pub mod monitor;

@@ -2,7 +2,6 @@
 //! tasks they have.
 
 use super::table::{DnsTable, NetworkNames};
-use crate::durable;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -11,6 +10,7 @@ use std::io::BufReader;
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
+use weft_kernel::durable;
 use weft_proto::TaskId;
 
 const FILE: &str = "names.json";

@@ -1,11 +1,11 @@
 //! Loads or generates the node's WireGuard key pair.
 
-use crate::durable;
 use std::fs::DirBuilder;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tracing::warn;
+use weft_kernel::durable;
 use weft_pki::tunnel::{TunnelKeyError, TunnelSecret};
 use zeroize::Zeroizing;
 

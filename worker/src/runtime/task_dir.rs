@@ -4,7 +4,6 @@
 //! Every record is replaced atomically: a reader sees all of it or nothing. Those that still mean
 //! something after a power failure are synced before the task goes on.
 
-use crate::durable;
 use crate::runtime::cgroup::Cgroups;
 use crate::runtime::{Exit, TaskLaunch};
 use serde::de::DeserializeOwned;
@@ -14,6 +13,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{fs, io};
+use weft_kernel::durable;
 
 /// The launch configuration, written by the daemon.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 use weft_proto::access::{CHUNK, CopySource, ExecOrder, SourceKind, TerminalSize};
-use weft_worker::archive;
+
 use weft_worker::runtime::access::Ending;
 use weft_worker::runtime::{
     AccessError, FilesOrder, OpenProgram, ProcessRuntime, ProgramEvent, TaskAccess, TaskLaunch,
@@ -197,9 +197,9 @@ async fn files_are_copied_within_the_tasks_own_root() {
     let here = tempfile::tempdir().unwrap();
     std::fs::write(here.path().join("file"), "text").unwrap();
     symlink("/etc/weft-target", here.path().join("link")).unwrap();
-    let source = archive::describe(here.path()).unwrap();
+    let source = weft_archive::describe(here.path()).unwrap();
     let mut packed = Vec::new();
-    archive::pack(here.path(), &source, "", &mut packed).unwrap();
+    weft_archive::pack(here.path(), &source, "", &mut packed).unwrap();
     let order = FilesOrder::Write { path: "/etc/weft-copied".to_owned(), source, owners: false };
     let mut open = runtime.files(task.id, &order).await.unwrap();
     let mut input = open.input.take().unwrap();

@@ -10,8 +10,8 @@
 //! handwritten rules.
 //!
 //! ```no_run
-//! use weft_kernel::nft::{Batch, Chain, Element, Expr, Family, Field, Hook, ChainType, Set, Table};
-//! use weft_kernel::nft::{Value, commit};
+//! use crate::nft::{Batch, Chain, Element, Expr, Family, Field, Hook, ChainType, Set, Table};
+//! use crate::nft::{Value, commit};
 //! use std::net::Ipv4Addr;
 //!
 //! let table = Table::new(Family::Ip, "w");
@@ -30,7 +30,7 @@
 //!         [Element::pair([vip.into(), Value::Number(0)], [task.into()])],
 //!     );
 //! commit(None, &batch)?;
-//! # Ok::<(), weft_kernel::nft::NftError>(())
+//! # Ok::<(), crate::nft::NftError>(())
 //! ```
 
 mod batch;

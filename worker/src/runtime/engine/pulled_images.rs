@@ -1,7 +1,6 @@
 //! Records which images were pulled for tasks, and when a task had them last. Only these are ever removed:
 //! what others pulled, built or loaded is not in the record.
 
-use crate::durable;
 use crate::runtime::engine::image::ImageFacts;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -10,6 +9,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use tracing::warn;
+use weft_kernel::durable;
 
 /// Interval of writing the record if only times have changed: the disk need not know them exactly.
 const SAVE_EVERY: Duration = Duration::from_secs(60 * 60);

@@ -4,7 +4,6 @@
 //! A Docker in Swarm mode only gets the runtime, so that services can move over on the same machine: it
 //! refuses `live-restore`, and would not start again.
 
-use crate::durable;
 use crate::runtime::engine::RUNTIME;
 use crate::runtime::engine::client::{Engine, EngineError, EngineKind, peer};
 use crate::runtime::engine::daemon_json::{Missing, merge, remove};
@@ -16,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 use tracing::{info, warn};
+use weft_kernel::durable;
 
 /// Configuration of Docker, unless it was started with another.
 const DAEMON_JSON: &str = "/etc/docker/daemon.json";

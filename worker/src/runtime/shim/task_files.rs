@@ -4,8 +4,7 @@
 use super::account::Account;
 use super::setup_error::{SetupError, step};
 use super::{capabilities, privileges};
-use crate::archive;
-use crate::archive::Unpack;
+
 use crate::runtime::access::Ending;
 use crate::runtime::cgroup::{Cgroups, Group};
 use crate::runtime::pidfd::Process;
@@ -20,6 +19,7 @@ use std::io::{BufReader, BufWriter, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use weft_archive::Unpack;
 use weft_proto::TaskId;
 use weft_proto::access::CHUNK;
 
@@ -47,26 +47,27 @@ pub(super) fn run(
     let done = match order {
         FilesOrder::Read { path, prefix } => {
             drop(input);
-            let source = archive::describe(Path::new(path)).map_err(step(path))?;
+            let source = weft_archive::describe(Path::new(path)).map_err(step(path))?;
             begin(Some(source.clone()))?;
             let mut output = BufWriter::with_capacity(CHUNK, output);
-            archive::pack(Path::new(path), &source, prefix, &mut output)
+            weft_archive::pack(Path::new(path), &source, prefix, &mut output)
                 .and_then(|()| output.flush())
         }
         FilesOrder::Write { path, source, owners } => {
-            let placement = archive::place(path, archive::existing(Path::new(path)), source);
+            let placement =
+                weft_archive::place(path, weft_archive::existing(Path::new(path)), source);
             let placement = match placement {
                 Ok(placement) => placement,
                 Err(refused) => return Ok(failed(refused.to_string())),
             };
             begin(None)?;
             let options = Unpack { owners: *owners, special_modes: true };
-            archive::unpack(BufReader::with_capacity(CHUNK, input), &placement, options)
+            weft_archive::unpack(BufReader::with_capacity(CHUNK, input), &placement, options)
         }
     };
     Ok(match done {
         Ok(()) => Ending::default(),
-        Err(error) => failed(archive::explain(&error)),
+        Err(error) => failed(weft_archive::explain(&error)),
     })
 }
 

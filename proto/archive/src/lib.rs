@@ -1,5 +1,6 @@
 //! Copies files by tar archives, with the rules of `docker cp`. Used on both sides: in tasks, and where a
 //! person copies to or from.
+#![forbid(unsafe_code)]
 
 mod pack;
 mod place;
