@@ -5,9 +5,9 @@ use clap::Parser;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use weft_proto::{Name, defaults};
+use weft_runtime::engine::oci::OCI_RUNTIME;
+use weft_runtime::shim::SUBCOMMANDS;
 use weft_worker::encryption::ENCRYPTOR;
-use weft_worker::runtime::engine::oci::OCI_RUNTIME;
-use weft_worker::runtime::shim::SUBCOMMANDS;
 
 /// Command line of `weft`.
 #[derive(Debug, Parser)]

@@ -23,10 +23,10 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 fn main() -> ExitCode {
     // First of all: both become processes of a task, and must be single-threaded then.
     if let Some(args) = config::task_process() {
-        return weft_worker::runtime::shim::main(args, command::wall_clock);
+        return weft_runtime::shim::main(args, command::wall_clock);
     }
     if let Some(args) = config::oci_process() {
-        return weft_worker::runtime::engine::oci::main(args);
+        return weft_runtime::engine::oci::main(args);
     }
     if let Some(args) = config::encryptor_process() {
         return weft_worker::encryption::main(args);

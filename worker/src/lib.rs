@@ -3,7 +3,6 @@
 #![forbid(unsafe_code)]
 
 pub mod agent;
-pub mod companion;
 pub mod dataplane;
 pub mod db;
 pub mod describe;
@@ -27,7 +26,6 @@ pub mod peers;
 pub mod reconciler;
 pub mod rules;
 pub mod run;
-pub mod runtime;
 pub mod task;
 pub mod trace;
 pub mod volumes;

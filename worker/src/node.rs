@@ -3,18 +3,18 @@
 //! The worker's parts are generic over the data plane, and the body of an async function is compiled
 //! by whoever polls it. Here both are compiled once, instead of in each program that runs a worker.
 
-use crate::companion::CompanionConfig;
 use crate::dataplane::{DataPlane, DataPlaneConfig};
 use crate::dns::NamesOfTasks;
 use crate::ingress::{Ingress, IngressConfig};
 use crate::run::{RunError, WorkerConfig, clear, run};
-use crate::runtime::Runtime;
 use crate::{dataplane, dns_standby, http_router, ingress};
 use async_recursion::async_recursion as boxed;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use weft_runtime::Runtime;
+use weft_runtime::companion::CompanionConfig;
 
 /// The data plane of a node: networks in its kernel, the routing mesh, and the processes beside the daemon.
 #[derive(Debug)]

@@ -4,7 +4,6 @@ use crate::agent::{
     Agent, CertificateValidity, Dial, Hello, Managers, Membership, Outbox, Renewal, keep_outbox,
     persist_assignments,
 };
-use crate::companion::CompanionConfig;
 use crate::dataplane::Network;
 use crate::db::Db;
 use crate::desired::Desired;
@@ -17,8 +16,6 @@ use crate::reconciler::{
     DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,
     RoundCounts,
 };
-use crate::runtime::Runtime;
-use crate::runtime::engine::{ImageLink, ImageSupport};
 use crate::task::NodeFacts;
 use crate::trace::KernelTracer;
 use crate::volumes::{VolumeKeeper, VolumeLink};
@@ -36,6 +33,9 @@ use weft_proto::NodeId;
 use weft_proto::metrics::{OpenCount, Registration, Registry};
 use weft_proto::object::{NodeDescription, VipBackend};
 use weft_proto::time::Clock;
+use weft_runtime::Runtime;
+use weft_runtime::companion::CompanionConfig;
+use weft_runtime::engine::{ImageLink, ImageSupport};
 
 /// Capacity of the channel for status reports from the reconciler.
 const REPORTS: usize = 256;

@@ -2,14 +2,14 @@ use super::*;
 use crate::agent::fake_manager::FakeManager;
 use crate::dataplane::ReconcileOutcome;
 use crate::fixture::{desired, node_id, task, task_id};
-use crate::runtime::TaskObservation;
-use crate::runtime::fake::FakeRuntime;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_pki::{Credentials, NodeIdentity, PrivateKey, Root};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::SystemClock;
 use weft_proto::{ClusterId, Role, TaskId};
+use weft_runtime::TaskObservation;
+use weft_runtime::fake::FakeRuntime;
 
 #[derive(Debug)]
 struct AnyNetwork;

@@ -13,9 +13,9 @@ use std::str::FromStr;
 use std::time::Duration;
 use weft_kernel::netns::Netns;
 use weft_proto::defaults;
+use weft_runtime::engine::{EngineChoice, ImageLimits};
 use weft_worker::dataplane::VipChoice;
 use weft_worker::encryption::WireguardChoice;
-use weft_worker::runtime::engine::{EngineChoice, ImageLimits};
 
 /// Options of `weft daemon`.
 #[derive(Debug, Args)]

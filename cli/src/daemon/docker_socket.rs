@@ -13,7 +13,7 @@ use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 use weft_docker::{Cluster, Engine};
 use weft_proto::time::Clock;
-use weft_worker::runtime::engine::EngineChoice;
+use weft_runtime::engine::EngineChoice;
 
 /// Serves the API until `stop`, as a client of the daemon's own socket. Nothing in the daemon needs it,
 /// so a failure is logged and the daemon goes on.

@@ -8,7 +8,7 @@ use tracing::info;
 use weft_manager::api::{FoundImage, ImageRegistries};
 use weft_proto::object::Data;
 use weft_proto::spec::{Digest, ImageRef};
-use weft_worker::runtime::engine::EngineRuntime;
+use weft_runtime::engine::EngineRuntime;
 
 /// The container engine of this node, once its worker runs.
 #[derive(Debug, Default)]

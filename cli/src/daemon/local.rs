@@ -128,8 +128,8 @@ mod tests {
     use weft_proto::object::VipBackend;
     use weft_proto::spec::GenericResources;
     use weft_proto::time::SystemClock;
+    use weft_runtime::engine::{EngineChoice, ImageLimits};
     use weft_worker::encryption::WireguardChoice;
-    use weft_worker::runtime::engine::{EngineChoice, ImageLimits};
 
     /// Builds a node that is not part of a cluster.
     fn node(dir: &Path) -> Arc<NodeHandle> {

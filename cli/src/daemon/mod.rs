@@ -45,8 +45,8 @@ use tokio_util::sync::CancellationToken;
 use weft_proto::object::VipBackend;
 use weft_proto::spec::GenericResources;
 use weft_proto::time::SystemClock;
+use weft_runtime::engine::{EngineChoice, ImageLimits};
 use weft_worker::encryption::{WireguardChoice, probe};
-use weft_worker::runtime::engine::{EngineChoice, ImageLimits};
 
 /// Configuration of the daemon.
 #[derive(Clone, Debug)]

@@ -13,6 +13,10 @@ use weft_pki::{LiveCredentials, NodeIdentity};
 use weft_proto::finding::Finding;
 use weft_proto::object::{DataPorts, NodeDescription};
 use weft_proto::time::{Clock, SystemClock};
+use weft_runtime::engine::{
+    DiskSpace, EngineChoice, EngineConfig, EngineRuntime, IPTABLES, ImageLink, ImageSupport,
+};
+use weft_runtime::{ProcessRuntime, ProcessRuntimeConfig, Runtime, Runtimes};
 use weft_worker::dataplane::{CHECK_EVERY, DataPlaneConfig};
 use weft_worker::db::Db;
 use weft_worker::describe::describe;
@@ -22,10 +26,6 @@ use weft_worker::keys::own_key;
 use weft_worker::node::{NodeDataPlane, clear_node, open_data_plane, run_node};
 use weft_worker::reconciler::MachineStop;
 use weft_worker::run::WorkerConfig;
-use weft_worker::runtime::engine::{
-    DiskSpace, EngineChoice, EngineConfig, EngineRuntime, IPTABLES, ImageLink, ImageSupport,
-};
-use weft_worker::runtime::{ProcessRuntime, ProcessRuntimeConfig, Runtime, Runtimes};
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 

@@ -6,8 +6,6 @@
 mod drive;
 
 use crate::agent::Dial;
-use crate::runtime::access::{Ending, access_of};
-use crate::runtime::{AccessError, FilesOrder, OpenProgram, Runtime, connect_to_port};
 use drive::drive;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -27,6 +25,8 @@ use weft_proto::wire::AccessFrame;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 use weft_proto::{TaskId, wire};
+use weft_runtime::access::{Ending, access_of};
+use weft_runtime::{AccessError, FilesOrder, OpenProgram, Runtime, connect_to_port};
 
 /// Maximum number of open streams on a node: commands, transfers, and forwarded connections.
 const MAX_OPEN: usize = 256;

@@ -1,7 +1,6 @@
 //! Streams task logs to a manager that subscribed to them, with backpressure from the session.
 
 use crate::desired::Desired;
-use crate::runtime::{LogLine, LogLines, LogQuery, LogStream, Runtime, RuntimeError, Tail};
 use futures::future::ready;
 use futures::{FutureExt, StreamExt, stream};
 use std::collections::{BTreeMap, VecDeque};
@@ -14,6 +13,7 @@ use weft_proto::log_order::in_order;
 use weft_proto::time::Timestamp;
 use weft_proto::wire::agent_message::Kind;
 use weft_proto::{NodeId, TaskId, wire};
+use weft_runtime::{LogLine, LogLines, LogQuery, LogStream, Runtime, RuntimeError, Tail};
 
 /// Maximum number of log subscriptions in one session. Users watch a handful; a faulty manager must
 /// not exhaust the node's memory.

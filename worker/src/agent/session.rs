@@ -8,7 +8,6 @@ use crate::agent::{Agent, NodeAssignment, Outbox, RevisionCheck, check_revision,
 use crate::describe::{ipv4_nets, ipv6_addrs};
 use crate::desired::Desired;
 use crate::keys::KeyTable;
-use crate::runtime::engine::{ImageAnswer, ImageQuestion};
 use crate::volumes::VolumeRemovals;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -28,6 +27,7 @@ use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as Up;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 use weft_proto::wire::manager_message::Kind as Down;
+use weft_runtime::engine::{ImageAnswer, ImageQuestion};
 
 /// Timeout for a manager's welcome, connecting included.
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(3);

@@ -6,8 +6,6 @@ use crate::agent::session::{Session, SessionControl, SessionEnd, Successor};
 use crate::agent::{Managers, Membership, Outbox, Tracer};
 use crate::desired::Desired;
 use crate::keys::KeyTable;
-use crate::runtime::Runtime;
-use crate::runtime::engine::{ImageLink, ImageSupport};
 use crate::volumes::VolumeLink;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -28,6 +26,8 @@ use weft_proto::metrics::OpenCount;
 use weft_proto::object::{NodeCertificate, NodeDescription};
 use weft_proto::time::Clock;
 use weft_proto::{NodeId, wire};
+use weft_runtime::Runtime;
+use weft_runtime::engine::{ImageLink, ImageSupport};
 
 /// Minimum duration of a session that counts as working. One that ends sooner is a failed attempt,
 /// so that a manager whose every session breaks at once is not tried ten times a second.

@@ -4,9 +4,6 @@ use crate::agent::{Hello, Managers, Membership, NodeSnapshot, Tracer};
 use crate::desired::Desired;
 use crate::fixture::{desired, node_id, status, task, task_id, tunnel_key};
 use crate::keys::KeyTable;
-use crate::runtime::engine::{ImageLink, ImageQuestion, ImageSupport};
-use crate::runtime::fake::FakeRuntime;
-use crate::runtime::{Runtime, TaskLaunch};
 use crate::volumes::VolumeLink;
 use bytes::Bytes;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -21,6 +18,9 @@ use weft_proto::spec::Protocol;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Clock;
 use weft_proto::trace::{ConnectionQuery, NameAnswer, PortQuery, PortTrace, Trace};
+use weft_runtime::engine::{ImageLink, ImageQuestion, ImageSupport};
+use weft_runtime::fake::FakeRuntime;
+use weft_runtime::{Runtime, TaskLaunch};
 
 struct Node {
     desired: watch::Receiver<Arc<Desired>>,
@@ -393,9 +393,9 @@ async fn output_of_a_task_is_sent_to_whom_asked() {
     let mut node = Node::start(None, vec![manager.addr]);
     let launch = TaskLaunch::new(task_id(1), vec!["true".to_owned()]);
     node.runtime.prepare(launch).await.unwrap();
-    let line = crate::runtime::LogLine {
+    let line = weft_runtime::LogLine {
         time: UNIX_EPOCH + Duration::from_millis(5),
-        stream: crate::runtime::LogStream::Stderr,
+        stream: weft_runtime::LogStream::Stderr,
         bytes: Bytes::from_static(b"hello"),
         partial: false,
     };
@@ -435,9 +435,9 @@ async fn output_is_sent_in_the_order_of_time_as_fast_as_it_is_read() {
         node.runtime.prepare(launch).await.unwrap();
         // One task wrote at odd times, the other at even ones.
         for at in 1..=100 {
-            let line = crate::runtime::LogLine {
+            let line = weft_runtime::LogLine {
                 time: UNIX_EPOCH + Duration::from_millis(2 * at + u64::from(n)),
-                stream: crate::runtime::LogStream::Stdout,
+                stream: weft_runtime::LogStream::Stdout,
                 bytes: Bytes::from_static(b"x"),
                 partial: false,
             };

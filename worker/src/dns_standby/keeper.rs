@@ -1,7 +1,6 @@
 //! The daemon's side: keeps the process and its file of names in step with the node's tasks.
 
 use super::{COMMAND, SOCKET};
-use crate::companion::CompanionConfig;
 use crate::dns::{NamesOfTasks, TaskNames, save_names};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use weft_proto::TaskId;
+use weft_runtime::companion::CompanionConfig;
 
 /// Pause between two writes of the file, whose names are as old as this at most.
 const SAVE_PAUSE: Duration = Duration::from_secs(1);

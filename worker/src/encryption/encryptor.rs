@@ -6,7 +6,6 @@
 
 use super::addresses::WG0;
 use crate::network::error_chain;
-use crate::runtime::cgroup::{Cgroups, Group};
 use nix::sys::signal::{SigSet, Signal};
 use serde::{Deserialize, Serialize};
 use std::error::Error;
@@ -18,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::{fs, io, thread};
 use weft_kernel::netns::Netns;
+use weft_runtime::cgroup::{Cgroups, Group};
 use weft_wireguard::control::serve;
 use weft_wireguard::device::Device;
 

@@ -26,7 +26,6 @@ pub use error::RouterError;
 pub use problems::finding;
 pub use process::{ENVIRONMENT, clear};
 
-use crate::companion::CompanionConfig;
 use crate::desired::Desired;
 use crate::network::error_chain;
 use crate::peers::PeerHealth;
@@ -39,6 +38,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
+use weft_runtime::companion::CompanionConfig;
 
 /// Pause before a router that ended is started again, doubled for each time that it does not last.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);

@@ -1,8 +1,6 @@
 //! Starts, finds and ends the process of the router.
 
 use super::RouterError;
-use crate::companion::{CompanionConfig, NAME};
-use crate::runtime::pidfd::Process;
 use futures::future::join_all;
 use rustix::process::Signal;
 use std::os::unix::ffi::OsStrExt;
@@ -14,6 +12,8 @@ use std::{fs, io};
 use tokio::net::UnixStream;
 use tokio::process::Child;
 use tokio::time::{sleep, timeout};
+use weft_runtime::companion::{CompanionConfig, NAME};
+use weft_runtime::pidfd::Process;
 
 /// Name of the subcommand.
 const COMMAND: &str = "http-router";

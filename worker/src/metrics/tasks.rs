@@ -2,8 +2,6 @@
 
 use crate::desired::Desired;
 use crate::reconciler::RoundCounts;
-use crate::runtime::Runtime;
-use crate::runtime::cgroup::Usage;
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,6 +12,8 @@ use weft_proto::metrics::{Kind, Page, Source};
 use weft_proto::object::Task;
 use weft_proto::spec::stack_of;
 use weft_proto::task_state::TaskState;
+use weft_runtime::Runtime;
+use weft_runtime::cgroup::Usage;
 
 /// Above this number of services and final states, those of services that have left the node are
 /// forgotten.

@@ -1,10 +1,10 @@
 //! Selects the tasks whose networks must exist. Pure.
 
 use crate::desired::Desired;
-use crate::runtime::TaskObservation;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::TaskId;
 use weft_proto::task_state::{DesiredState, TaskState};
+use weft_runtime::TaskObservation;
 
 /// Returns the tasks that run, are about to, or are still stopping. A network is only removed when
 /// no task uses it any more.
@@ -30,8 +30,8 @@ pub(super) fn active_tasks(
 mod tests {
     use super::*;
     use crate::fixture::{desired, task, task_id};
-    use crate::runtime::{Exit, ExitReason};
     use std::time::UNIX_EPOCH;
+    use weft_runtime::{Exit, ExitReason};
 
     #[test]
     fn wanted_and_living_tasks_need_networks_and_ended_ones_do_not() {

@@ -1,7 +1,6 @@
 //! Ends this node's tasks in order before its machine stops.
 
 use crate::desired::Desired;
-use crate::runtime::Runtime;
 use crate::task::stop_policy;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +9,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use weft_proto::task_state::DesiredState;
+use weft_runtime::Runtime;
 
 /// Time for killed tasks to end, after the longest grace period. One that takes longer hangs on a
 /// device, and must not keep the machine from stopping.

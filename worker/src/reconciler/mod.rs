@@ -18,7 +18,6 @@ use crate::desired::Desired;
 use crate::dns::ResolvConf;
 use crate::network::task_files;
 use crate::observed::TaskReport;
-use crate::runtime::{Runtime, StopPolicy, TaskLaunch, TaskObservation};
 use crate::task::{
     Controller, HealthChecker, Job, NodeFacts, PortReadiness, TaskHealth, TaskStep, TaskView,
     add_hosts, launch, missing_file, next_step, rejected, set_dns_options, stop_policy,
@@ -38,6 +37,7 @@ use weft_proto::spec::{FileRef, HealthCheck};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Clock;
 use weft_proto::{TaskId, defaults};
+use weft_runtime::{Runtime, StopPolicy, TaskLaunch, TaskObservation};
 
 /// Number of SIGTERM, the stop signal of a task whose spec is unknown.
 const SIGTERM: i32 = 15;

@@ -4,11 +4,11 @@
 //! was cut off, and is back now, with the task still running.
 
 use crate::desired::Desired;
-use crate::runtime::TaskObservation;
 use std::collections::BTreeMap;
 use weft_proto::TaskId;
 use weft_proto::object::Task;
 use weft_proto::task_state::DesiredState;
+use weft_runtime::TaskObservation;
 
 /// Returns the name of a task that is to end, still runs, and had the slot of `task` before. One that is not
 /// known any more may have been that. `seen`: the tasks of the runtime, asked for only if needed.

@@ -1,8 +1,6 @@
 use super::*;
 use crate::dataplane::ReconcileOutcome;
 use crate::fixture::{desired, node_facts, task, task_id};
-use crate::runtime::fake::{Call, FakeRuntime};
-use crate::runtime::{ExitReason, LogLines, LogQuery, Port, RuntimeError, TaskLaunch};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use weft_proto::SecretOrConfigId;
@@ -11,6 +9,8 @@ use weft_proto::object::{Data, TaskStatus};
 use weft_proto::spec::{HostPort, Protocol, SecretOrConfigKind};
 use weft_proto::task_state::DesiredState;
 use weft_proto::time::SystemClock;
+use weft_runtime::fake::{Call, FakeRuntime};
+use weft_runtime::{ExitReason, LogLines, LogQuery, Port, RuntimeError, TaskLaunch};
 
 #[derive(Clone, Debug, Default)]
 struct FakeNetwork(Arc<Mutex<NetworkState>>);
@@ -275,7 +275,7 @@ async fn a_network_that_heals_in_time_lets_the_task_run() {
 #[tokio::test]
 async fn a_start_that_fails_is_told_with_its_reason() {
     let mut world = World::start();
-    let source = crate::runtime::InvalidLaunch::NoCommand;
+    let source = weft_runtime::InvalidLaunch::NoCommand;
     let task_1 = task_id(1);
     world.runtime.push_failure(RuntimeError::Launch { task: task_1, source });
     world.want(1, [task(1)]);

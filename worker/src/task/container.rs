@@ -1,10 +1,10 @@
 //! Builds the container part of a launch configuration from a task's spec. Pure.
 
-use crate::runtime::engine::ImageLaunch;
 use crate::task::NodeFacts;
 use std::collections::BTreeMap;
 use weft_proto::object::Task;
 use weft_proto::spec::{Image, Mount, MountSource};
+use weft_runtime::engine::ImageLaunch;
 
 /// Labels by which users of the engine find the containers of a service.
 const SERVICE_LABEL: &str = "weft.service";

@@ -1,7 +1,6 @@
 //! Starts, stops and removes tasks in the background, with retries and backoff, so that none waits
 //! for another.
 
-use crate::runtime::{Runtime, RuntimeError, StopPolicy, TaskLaunch};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
@@ -10,6 +9,7 @@ use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
 use tracing::{info, warn};
 use weft_proto::TaskId;
+use weft_runtime::{Runtime, RuntimeError, StopPolicy, TaskLaunch};
 
 /// Backoff before a failed stop or removal is retried; doubled up to `RETRY_MAX`.
 const RETRY_MIN: Duration = Duration::from_millis(200);
@@ -217,8 +217,8 @@ async fn start(runtime: &dyn Runtime, launch: TaskLaunch) -> Result<(), RuntimeE
 mod tests {
     use super::*;
     use crate::fixture::task_id;
-    use crate::runtime::TaskObservation;
-    use crate::runtime::fake::{Call, FakeRuntime};
+    use weft_runtime::TaskObservation;
+    use weft_runtime::fake::{Call, FakeRuntime};
 
     const POLICY: StopPolicy = StopPolicy { signal: 15, grace: Duration::ZERO };
 

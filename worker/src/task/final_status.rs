@@ -1,13 +1,13 @@
 //! Builds the final status of a task (complete, failed, rejected, shutdown), with an error message
 //! for users.
 
-use crate::runtime::{Exit, ExitReason};
 use crate::task::{JobFailure, TaskView};
 use nix::sys::signal::Signal;
 use weft_proto::object::TaskStatus;
 use weft_proto::spec::Resources;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
+use weft_runtime::{Exit, ExitReason};
 
 /// The task exited by itself.
 pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {

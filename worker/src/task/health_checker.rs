@@ -1,6 +1,5 @@
 //! Schedules and runs the health checks of this node's tasks, each on its own.
 
-use crate::runtime::Runtime;
 use crate::task::health::{HealthState, TaskHealth};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,6 +8,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 use weft_proto::TaskId;
 use weft_proto::spec::HealthCheck;
+use weft_runtime::Runtime;
 
 /// Runs health checks of tasks. Dropping it cancels those that are running.
 #[derive(Debug)]

@@ -1,6 +1,5 @@
 //! Builds the mounts and options of a process from its task's spec. Pure.
 
-use crate::runtime::{Bind, LaunchOptions, Origin, Tmpfs, Ulimit};
 use crate::task::NodeFacts;
 use std::fmt::Write;
 use std::path::PathBuf;
@@ -8,6 +7,7 @@ use weft_proto::object::Task;
 use weft_proto::spec::{
     BindSource, ContainerOptions, MountSource, Propagation, TmpfsSource, VolumeSource,
 };
+use weft_runtime::{Bind, LaunchOptions, Origin, Tmpfs, Ulimit};
 
 /// Permissions of a tmpfs, unless the spec says otherwise: everybody may write, as in `/tmp`.
 const TMPFS_MODE: u32 = 0o1777;

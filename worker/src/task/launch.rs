@@ -1,12 +1,12 @@
 //! Builds the launch configuration of a task from its spec. Pure.
 
-use crate::runtime::{Bind, LaunchOptions, Limits, NanoCpus, Origin, StopPolicy, TaskLaunch};
 use crate::task::{FileLookup, container, isolation, templates};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use weft_proto::NodeId;
 use weft_proto::convert::signal_number;
 use weft_proto::object::Task;
+use weft_runtime::{Bind, LaunchOptions, Limits, NanoCpus, Origin, StopPolicy, TaskLaunch};
 
 /// Default `PATH`, the same as of login shells.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

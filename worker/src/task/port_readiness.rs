@@ -5,7 +5,6 @@
 //! to it before that is refused. A health check says when it is ready; where there is none, the
 //! node checks for itself which ports are open.
 
-use crate::runtime::{Port, Runtime};
 use crate::task::health::TaskHealth;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,6 +12,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 use weft_proto::TaskId;
+use weft_runtime::{Port, Runtime};
 
 /// Interval of checks: a part of the time that the task has had, since most programs listen soon, and
 /// clients wait for the first of them.
@@ -150,8 +150,8 @@ fn format_ports(ports: &BTreeSet<Port>) -> String {
 mod tests {
     use super::*;
     use crate::fixture::task_id;
-    use crate::runtime::fake::FakeRuntime;
     use weft_proto::spec::Protocol;
+    use weft_runtime::fake::FakeRuntime;
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_task_says_which_ports_it_waits_for() {

@@ -1,11 +1,11 @@
 //! Decides the next step in the lifecycle of a task (a state machine). Pure.
 
-use crate::runtime::TaskObservation;
 use crate::task::{JobFailure, TaskHealth, final_status};
 use std::path::PathBuf;
 use weft_proto::object::{Task, TaskStatus};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
+use weft_runtime::TaskObservation;
 
 /// All inputs for the decision about a task.
 #[derive(Clone, Copy, Debug)]

@@ -1,8 +1,8 @@
 use super::*;
 use crate::fixture;
-use crate::runtime::{Exit, ExitReason};
 use std::time::UNIX_EPOCH;
 use weft_proto::task_state::TASK_STATES;
+use weft_runtime::{Exit, ExitReason};
 
 fn exited(reason: ExitReason) -> TaskObservation {
     TaskObservation::Exited(Exit { reason, oom_killed: false, at: UNIX_EPOCH })

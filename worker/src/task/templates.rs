@@ -1,6 +1,5 @@
 //! Expands the templates in a task's spec, secrets and configs, such as `{{.Task.Slot}}`. Pure.
 
-use crate::runtime::TaskFile;
 use crate::task::NodeFacts;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,6 +8,7 @@ use weft_proto::defaults;
 use weft_proto::object::{Data, Task};
 use weft_proto::spec::{FileRef, SecretOrConfigKind};
 use weft_proto::template::{Field, Template, TemplateContext};
+use weft_runtime::TaskFile;
 use zeroize::Zeroizing;
 
 /// Maximum length of an expanded template in bytes, so that a short template cannot exhaust the

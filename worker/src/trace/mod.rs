@@ -15,7 +15,6 @@ use crate::encryption;
 use crate::network::overlay::PathEnd;
 use crate::network::task::vip::balancer_status;
 use crate::network::{NetnsPaths, error_chain, overlay};
-use crate::runtime::Runtime;
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
@@ -31,6 +30,7 @@ use weft_proto::object::VipBackend;
 use weft_proto::trace::{
     ConnectionQuery, NameAnswer, NetworkPath, PathElement, PortQuery, PortTrace, Trace,
 };
+use weft_runtime::Runtime;
 
 /// Maximum number of targets in one trace: enough to diagnose a larger service.
 const WAYS_MAX: usize = 64;

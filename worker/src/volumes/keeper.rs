@@ -1,7 +1,6 @@
 //! Lists the node's volumes whenever its tasks change, and deletes what the managers name.
 
 use crate::desired::Desired;
-use crate::runtime::Runtime;
 use crate::volumes::{VolumeLink, VolumeRemovals, VolumeReport, directory};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -13,6 +12,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_proto::NodeId;
+use weft_runtime::Runtime;
 
 /// Most volumes to report. The managers keep the list of every node in memory.
 const MAX_VOLUMES: usize = 1_000;

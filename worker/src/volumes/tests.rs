@@ -1,13 +1,13 @@
 use super::*;
 use crate::desired::Desired;
 use crate::fixture::{node_id, task};
-use crate::runtime::fake::FakeRuntime;
-use crate::runtime::{Runtime, TaskLaunch};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use weft_proto::spec::{Mount, MountSource, TaskSpec, VolumeSource};
+use weft_runtime::fake::FakeRuntime;
+use weft_runtime::{Runtime, TaskLaunch};
 
 fn keeper(dir: &Path, runtime: &Arc<FakeRuntime>, desired: Desired) -> VolumeKeeper {
     VolumeKeeper {

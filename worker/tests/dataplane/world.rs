@@ -309,7 +309,7 @@ impl World {
                 with: self.with[node - 1].clone(),
                 private_key: secret(node).expose().clone(),
                 keys: self.keys[node - 1].subscribe(),
-                program: PathBuf::from(env!("CARGO_BIN_EXE_weft-shim")),
+                program: PathBuf::from(env!("CARGO_BIN_EXE_weft-worker-child")),
                 cgroup_base: None,
             },
             check_every: self.check_every,

@@ -21,6 +21,7 @@ use weft_proto::spec::TaskSpec;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::{Clock, SystemClock, Timestamp};
 use weft_proto::{NodeId, ServiceId, TaskId};
+use weft_runtime::{LogQuery, ProcessRuntime, ProcessRuntimeConfig, Runtime};
 use weft_worker::dataplane::{CHECK_EVERY, DataPlane, DataPlaneConfig, NoIngress};
 use weft_worker::desired::Desired;
 use weft_worker::dns::ResolvConf;
@@ -31,7 +32,6 @@ use weft_worker::reconciler::{
     DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,
     RoundCounts, clear,
 };
-use weft_worker::runtime::{LogQuery, ProcessRuntime, ProcessRuntimeConfig, Runtime};
 use weft_worker::task::NodeFacts;
 
 const CEILING: Duration = Duration::from_secs(30);
@@ -82,7 +82,7 @@ struct Node {
 async fn open_runtime(dir: &Path, cgroup_base: &str) -> ProcessRuntime {
     let now = || SystemClock.now();
     let config = ProcessRuntimeConfig {
-        shim_program: PathBuf::from(env!("CARGO_BIN_EXE_weft-shim")),
+        shim_program: PathBuf::from(env!("CARGO_BIN_EXE_weft-worker-child")),
         ..ProcessRuntimeConfig::new(dir.join("tasks"), cgroup_base.to_owned(), now)
     };
     ProcessRuntime::open(config).await.unwrap()

@@ -1,8 +1,6 @@
 //! Passes data between a program in a task and the frames of a person, with flow control in both
 //! directions.
 
-use crate::runtime::access::Ending;
-use crate::runtime::{OpenProgram, ProgramEvent};
 use futures::{Stream, StreamExt};
 use std::pin::pin;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
@@ -12,6 +10,8 @@ use weft_proto::access::{SendCredit, Taken, WINDOW};
 use weft_proto::wire;
 use weft_proto::wire::AccessFrame;
 use weft_proto::wire::access_frame::Kind;
+use weft_runtime::access::Ending;
+use weft_runtime::{OpenProgram, ProgramEvent};
 
 type Input = Box<dyn AsyncWrite + Send + Unpin>;
 
@@ -107,13 +107,13 @@ async fn write_input(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::Program;
     use async_trait::async_trait;
     use std::collections::VecDeque;
     use std::future::pending;
     use tokio::io::AsyncReadExt;
     use tokio_stream::wrappers::ReceiverStream;
     use weft_proto::access::FRAMES;
+    use weft_runtime::Program;
 
     /// Does these things, and then nothing.
     struct Script(VecDeque<ProgramEvent>);

@@ -1,0 +1,114 @@
+//! Starts processes of this program that work beside the daemon, and outlive it.
+
+use crate::cgroup::{Cgroups, Group};
+use std::fs::{DirBuilder, OpenOptions};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::{fs, io};
+use tokio::process::{Child, Command};
+use tokio::runtime::Handle;
+use tracing::warn;
+use weft_kernel::netns::Netns;
+
+/// What such a process calls itself.
+pub const NAME: &str = "weft";
+const STDERR: &str = "stderr";
+/// Number of lines of its error output that are quoted when it has ended.
+const LAST_WORDS: usize = 3;
+
+/// The configuration of a process beside the daemon.
+#[derive(Clone, Debug)]
+pub struct CompanionConfig {
+    /// The program that has its subcommand.
+    pub program: PathBuf,
+    /// The directory of the process: its socket and its error output.
+    pub dir: PathBuf,
+    /// The network namespace that it works in: the node's own.
+    pub host: Netns,
+    /// Base cgroup of the process, which it shares with the supervisors of tasks; `None` leaves it in
+    /// the daemon's cgroup.
+    pub cgroup_base: Option<String>,
+}
+
+impl CompanionConfig {
+    /// Starts `weft COMMAND DIRECTORY`, in an `environment` of its own. It gets nothing of the daemon but
+    /// `stdin`.
+    ///
+    /// # Errors
+    /// The directory cannot be used, or the program cannot be started.
+    pub fn spawn(
+        &self,
+        command: &str,
+        environment: &[(&str, &str)],
+        stdin: Stdio,
+    ) -> io::Result<Child> {
+        let builder = &mut DirBuilder::new();
+        builder.recursive(true).mode(0o700).create(&self.dir)?;
+        let stderr = self.dir.join(STDERR);
+        // A process that is about to be replaced keeps its own file.
+        match fs::remove_file(&stderr) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Ok(()) | Err(_) => {}
+        }
+        let stderr = OpenOptions::new().create_new(true).append(true).mode(0o600).open(stderr)?;
+        let mut process = Command::new(&self.program);
+        process
+            .arg0(NAME)
+            .arg(command)
+            .arg(&self.dir)
+            .env_clear()
+            .envs(environment.iter().copied())
+            .current_dir("/")
+            .stdin(stdin)
+            .stdout(Stdio::null())
+            .stderr(stderr);
+        // The thread in the node's namespace is not one of tokio's.
+        let runtime = Handle::current();
+        let spawned = self.host.run_in(|| {
+            let _runtime = runtime.enter();
+            process.spawn()
+        });
+        let child = spawned.map_err(io::Error::other)??;
+        if let (Some(base), Some(pid)) = (&self.cgroup_base, child.id())
+            && let Err(error) =
+                Cgroups::detect(base).and_then(|groups| groups.add(Group::Supervisors, pid))
+        {
+            warn!(%error, command, "a process stays in the daemon's control group");
+        }
+        Ok(child)
+    }
+
+    /// Returns the end of what the process said about its errors.
+    pub fn last_words(&self) -> String {
+        let said = fs::read(self.dir.join(STDERR)).unwrap_or_default();
+        let said = String::from_utf8_lossy(&said);
+        let lines: Vec<_> = said.lines().map(str::trim).collect();
+        let last = lines.len().saturating_sub(LAST_WORDS);
+        lines.get(last..).unwrap_or_default().join("; ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_process_gets_no_environment_but_its_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let script = dir.path().join("script");
+        fs::write(&script, "/usr/bin/env > \"$1/seen\"").unwrap();
+        let config = CompanionConfig {
+            program: "/bin/sh".into(),
+            dir: dir.path().join("process"),
+            host: Netns::current().unwrap(),
+            cgroup_base: None,
+        };
+        let spawned = config.spawn(script.to_str().unwrap(), &[("OWN", "1")], Stdio::null());
+        assert!(spawned.unwrap().wait().await.unwrap().success());
+        let seen = fs::read_to_string(config.dir.join("seen")).unwrap();
+        assert!(seen.contains("OWN=1"), "{seen}");
+        // Both are set wherever tests run.
+        assert!(!seen.contains("PATH=") && !seen.contains("CARGO"), "{seen}");
+    }
+}

@@ -1,0 +1,181 @@
+//! Attaches to a command in a container. The engine's client does not do: it takes some bytes of a terminal
+//! for the head of a frame.
+
+use crate::ProgramEvent;
+use bytes::{Buf, Bytes};
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
+use tokio::time::timeout;
+
+/// Largest head of an answer, in bytes.
+const MAX_HEAD: usize = 16 << 10;
+/// Largest error message of an engine, in bytes.
+const MAX_MESSAGE: usize = 64 << 10;
+/// Time for the rest of such a message, which comes with its head.
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Size of a frame's head, in bytes.
+const FRAME_HEAD: usize = 8;
+/// Number of standard error in it.
+const STDERR: u8 = 2;
+
+/// Starts a command that was created, and returns its stream. Writing to it is its input; its output is as
+/// it comes with a terminal, or else [`Multiplexed`].
+pub(super) async fn attach(socket: &Path, exec: &str, terminal: bool) -> io::Result<UnixStream> {
+    let mut stream = UnixStream::connect(socket).await?;
+    let body = format!(r#"{{"Detach":false,"Tty":{terminal}}}"#);
+    let request = format!(
+        "POST /exec/{exec}/start HTTP/1.1\r\nHost: engine\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\
+         Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(request.as_bytes()).await?;
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        // One by one: what follows is output.
+        head.push(stream.read_u8().await?);
+        if head.len() > MAX_HEAD {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+    }
+    match status(&head) {
+        // Engines differ in whether they call it an upgrade.
+        Some(101 | 200) => Ok(stream),
+        _ => Err(io::Error::other(read_refusal(stream).await)),
+    }
+}
+
+fn status(head: &[u8]) -> Option<u16> {
+    let line = head.split(|byte| *byte == b'\r').next()?;
+    let code = std::str::from_utf8(line).ok()?.split(' ').nth(1)?;
+    code.parse().ok()
+}
+
+/// Reads an error message. The engine may keep the connection open behind it.
+async fn read_refusal(mut stream: UnixStream) -> String {
+    let mut body = Vec::new();
+    while body.len() < MAX_MESSAGE {
+        if let Some(said) = refusal(&body) {
+            return said;
+        }
+        match timeout(MESSAGE_TIMEOUT, stream.read_buf(&mut body)).await {
+            Ok(Ok(count)) if count > 0 => {}
+            Ok(_) | Err(_) => break,
+        }
+    }
+    "the container engine refused it".to_owned()
+}
+
+/// Finds the words in an error message, which is JSON with or without the marks of chunks; `None` if more has
+/// to come.
+fn refusal(body: &[u8]) -> Option<String> {
+    let text = String::from_utf8_lossy(body);
+    let json = text.get(text.find('{')?..=text.rfind('}')?)?;
+    let json: serde_json::Value = serde_json::from_str(json).ok()?;
+    Some(json.get("message")?.as_str()?.to_owned())
+}
+
+/// Separates standard output from standard error in the frames of an engine.
+#[derive(Debug, Default)]
+pub(super) struct Multiplexed {
+    head: Vec<u8>,
+    /// Bytes of the present frame that have not come yet.
+    left: usize,
+    errors: bool,
+}
+
+impl Multiplexed {
+    /// Takes the next output out of the received bytes; `None` if more have to come. Pure.
+    pub(super) fn next(&mut self, received: &mut Bytes) -> Option<ProgramEvent> {
+        while self.left == 0 {
+            let missing = (FRAME_HEAD - self.head.len()).min(received.len());
+            self.head.extend_from_slice(&received.split_to(missing));
+            let (kind, length) = match *self.head.as_slice() {
+                [kind, _, _, _, a, b, c, d] => (kind, u32::from_be_bytes([a, b, c, d])),
+                _ => return None,
+            };
+            self.head.clear();
+            self.errors = kind == STDERR;
+            self.left = usize::try_from(length).unwrap_or(usize::MAX);
+        }
+        if !received.has_remaining() {
+            return None;
+        }
+        let data = received.split_to(self.left.min(received.len()));
+        self.left -= data.len();
+        Some(match self.errors {
+            true => ProgramEvent::Errors(data),
+            false => ProgramEvent::Output(data),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::net::UnixListener;
+
+    fn frame(kind: u8, text: &str) -> Vec<u8> {
+        let length = u32::try_from(text.len()).unwrap().to_be_bytes();
+        [&[kind, 0, 0, 0], length.as_slice(), text.as_bytes()].concat()
+    }
+
+    #[test]
+    fn output_and_errors_are_told_apart_wherever_the_bytes_are_cut() {
+        let all = [frame(1, "out"), frame(2, ""), frame(2, "err"), frame(1, "\u{1}x")].concat();
+        for size in 1..=all.len() {
+            let (mut streams, mut out, mut errors) =
+                (Multiplexed::default(), Vec::new(), Vec::new());
+            for piece in all.chunks(size) {
+                let mut piece = Bytes::copy_from_slice(piece);
+                while let Some(event) = streams.next(&mut piece) {
+                    match event {
+                        ProgramEvent::Output(data) => out.extend_from_slice(&data),
+                        ProgramEvent::Errors(data) => errors.extend_from_slice(&data),
+                        ProgramEvent::OutputEnd | ProgramEvent::Ended(_) => panic!("{event:?}"),
+                    }
+                }
+                assert!(piece.is_empty());
+            }
+            assert_eq!((out.as_slice(), errors.as_slice()), (&b"out\x01x"[..], &b"err"[..]));
+        }
+    }
+
+    /// Attaches to an engine that gives this answer, and closes no connection before that is done.
+    async fn engine(answer: &'static str) -> io::Result<UnixStream> {
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("engine.sock");
+        let listener = UnixListener::bind(&socket).unwrap();
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"}") {
+                request.push(stream.read_u8().await.unwrap());
+            }
+            let request = String::from_utf8(request).unwrap();
+            assert!(request.starts_with("POST /exec/e1/start HTTP/1.1\r\n"), "{request}");
+            assert!(request.ends_with(r#"{"Detach":false,"Tty":true}"#), "{request}");
+            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream
+        };
+        tokio::join!(attach(&socket, "e1", true), serve).0
+    }
+
+    #[tokio::test]
+    async fn the_output_begins_right_after_the_answer() {
+        let mut stream =
+            engine("HTTP/1.1 101 UPGRADED\r\nUpgrade: tcp\r\n\r\n\u{1}hello").await.unwrap();
+        let mut output = String::new();
+        stream.read_to_string(&mut output).await.unwrap();
+        assert_eq!(output, "\u{1}hello");
+    }
+
+    #[tokio::test]
+    async fn a_refusal_is_told_in_the_engines_words() {
+        let answer = "HTTP/1.1 409 Conflict\r\n\r\n{\"message\":\"the container is paused\"}\n";
+        let refused = engine(answer).await.unwrap_err();
+        assert_eq!(refused.to_string(), "the container is paused");
+    }
+}

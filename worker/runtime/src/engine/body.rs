@@ -1,0 +1,276 @@
+//! Translates a launch configuration into the engine's request to create a container. Pure.
+
+use crate::TaskLaunch;
+use crate::engine::client::EngineKind;
+use crate::engine::files::FileMount;
+use crate::engine::image::ImageFacts;
+use crate::engine::{ImageLaunch, RUNTIME};
+use bollard::models::{
+    ContainerCreateBody, DeviceMapping, DeviceRequest, HealthConfig, HostConfig,
+    HostConfigLogConfig, Mount as EngineMount, MountBindOptions, MountBindOptionsPropagationEnum,
+    MountTmpfsOptions, MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig,
+    ResourcesUlimits,
+};
+use std::collections::{BTreeMap, HashMap};
+use std::path::Path;
+use weft_proto::spec::{Device, Labels, Mount, MountSource, Propagation, RUN_LABEL, VolumeSource};
+
+/// Label with the task's ID, by which its container is found.
+pub(super) const TASK_LABEL: &str = "weft.task";
+/// Label with the ID of the node: several nodes may share an engine.
+pub(super) const NODE_LABEL: &str = "weft.node";
+/// Label of a volume with the slot that it belongs to.
+const SLOT_LABEL: &str = "weft.slot";
+
+/// Driver of volumes on the node's own disk.
+const LOCAL: &str = "local";
+
+/// Builds the request. `files` are the task's own: resolv.conf, hosts, secrets and configs.
+pub(super) fn create_body(
+    launch: &TaskLaunch,
+    container: &ImageLaunch,
+    kind: EngineKind,
+    node: &str,
+    facts: &ImageFacts,
+    files: &[FileMount],
+) -> ContainerCreateBody {
+    let image = &container.image;
+    let options = &container.options;
+    let labels = [(TASK_LABEL, launch.id.to_string()), (NODE_LABEL, node.to_owned())];
+    let labels = labels.map(|(key, value)| (key.to_owned(), value));
+    let all = container.labels.iter().chain(&options.labels);
+    let all = all.map(|(key, value)| (key.clone(), value.clone()));
+    ContainerCreateBody {
+        hostname: Some(launch.hostname.clone()),
+        user: launch.user.clone(),
+        tty: Some(options.tty),
+        open_stdin: Some(options.open_stdin),
+        env: Some({ launch.env.iter() }.map(|(name, value)| format!("{name}={value}")).collect()),
+        cmd: Some(launch.command.clone()).filter(|command| !command.is_empty()),
+        // Docker takes an empty list for the image's own, and one empty word for none.
+        entrypoint: image.entrypoint.clone().map(|words| match words.is_empty() {
+            true => vec![String::new()],
+            false => words,
+        }),
+        // The reconciler checks health, for containers and processes alike.
+        healthcheck: Some(HealthConfig {
+            test: Some(vec!["NONE".to_owned()]),
+            ..HealthConfig::default()
+        }),
+        image: Some(facts.name.clone()),
+        working_dir: container.working_dir.clone(),
+        // With Weft's network there is none for the engine to manage.
+        network_disabled: (kind == EngineKind::Docker && launch.netns.is_some()).then_some(true),
+        labels: Some(all.chain(labels).collect()),
+        stop_signal: container.stop_signal.clone(),
+        stop_timeout: i64::try_from(container.stop_grace.as_secs()).ok(),
+        host_config: Some(host_config(launch, container, kind, facts, files)),
+        ..ContainerCreateBody::default()
+    }
+}
+
+/// Adds ulimits, by name, where the task has none of its own.
+pub(super) fn add_ulimits(body: &mut ContainerCreateBody, limits: &[(&'static str, i64)]) {
+    let host = body.host_config.get_or_insert_default();
+    let own = host.ulimits.get_or_insert_default();
+    for (name, most) in limits {
+        if !own.iter().any(|limit| limit.name.as_deref() == Some(*name)) {
+            own.push(ResourcesUlimits {
+                name: Some((*name).to_owned()),
+                soft: Some(*most),
+                hard: Some(*most),
+            });
+        }
+    }
+}
+
+fn host_config(
+    launch: &TaskLaunch,
+    container: &ImageLaunch,
+    kind: EngineKind,
+    facts: &ImageFacts,
+    files: &[FileMount],
+) -> HostConfig {
+    let options = &container.options;
+    let netns = launch.netns.as_deref().map(Path::display);
+    let (network_mode, runtime) = match (kind, netns) {
+        // The runtime puts the container into the namespace, which Docker itself cannot.
+        (EngineKind::Docker, Some(_)) => ("none".to_owned(), Some(RUNTIME.to_owned())),
+        (EngineKind::Podman, Some(path)) => (format!("ns:{path}"), None),
+        (_, None) => ("host".to_owned(), None),
+    };
+    let memory = launch.limits.memory_bytes.map(signed);
+    let (by_path, by_name): (Vec<&Device>, Vec<&Device>) =
+        { options.devices.iter() }.partition(|device| device.source.starts_with('/'));
+    let pids = launch.limits.pids.unwrap_or(options.pids_limit);
+    HostConfig {
+        network_mode: Some(network_mode),
+        runtime,
+        memory,
+        // Without swap, as for processes.
+        memory_swap: memory,
+        nano_cpus: launch.limits.cpu.map(|cpu| signed(cpu.0)),
+        pids_limit: (pids > 0).then(|| pids.into()),
+        init: options.init,
+        // Namespaces of users have no right to a network namespace that they did not make.
+        userns_mode: (kind == EngineKind::Docker).then(|| "host".to_owned()),
+        readonly_rootfs: Some(options.read_only),
+        privileged: Some(options.privileged),
+        group_add: some(&options.groups),
+        cap_add: some(&options.cap_add),
+        cap_drop: some(&options.cap_drop),
+        security_opt: some(&options.security_opt),
+        sysctls: some_map(&options.sysctls),
+        ulimits: Some(
+            { options.ulimits.iter() }
+                .map(|limit| ResourcesUlimits {
+                    name: Some(limit.name.clone()),
+                    soft: Some(limit.soft),
+                    hard: Some(limit.hard),
+                })
+                .collect(),
+        ),
+        shm_size: (options.shm_bytes > 0).then(|| signed(options.shm_bytes)),
+        oom_score_adj: options.oom_score_adj.map(Into::into),
+        devices: Some(
+            { by_path.into_iter() }
+                .map(|device| DeviceMapping {
+                    path_on_host: Some(device.source.clone()),
+                    path_in_container: Some(device.target.clone()),
+                    cgroup_permissions: Some(device.permissions.clone()),
+                })
+                .collect(),
+        ),
+        device_requests: (!by_name.is_empty()).then(|| {
+            vec![DeviceRequest {
+                driver: Some("cdi".to_owned()),
+                device_ids: Some(by_name.iter().map(|device| device.source.clone()).collect()),
+                ..DeviceRequest::default()
+            }]
+        }),
+        log_config: options.log_driver.as_ref().map(|driver| HostConfigLogConfig {
+            typ: Some(driver.name.clone()),
+            config: Some(map(&driver.options)),
+        }),
+        storage_opt: (options.disk_bytes > 0)
+            .then(|| HashMap::from([("size".to_owned(), options.disk_bytes.to_string())])),
+        mounts: Some(mounts(container, facts, files)),
+        ..HostConfig::default()
+    }
+}
+
+fn mounts(container: &ImageLaunch, facts: &ImageFacts, files: &[FileMount]) -> Vec<EngineMount> {
+    let own = files.iter().map(|file| EngineMount {
+        typ: Some(MountType::BIND),
+        source: Some(file.source.display().to_string()),
+        target: Some(file.target.display().to_string()),
+        read_only: Some(true),
+        ..EngineMount::default()
+    });
+    let asked = container.mounts.iter().map(|mount| engine_mount(mount, container));
+    // What the image declares as a volume would else get a new one with every task. That is right for one
+    // that runs once: the engine removes it with the container.
+    let once = container.options.labels.contains_key(RUN_LABEL);
+    let declared = { facts.volumes.iter() }
+        .filter(|_| !once)
+        .filter(|path| {
+            !container.mounts.iter().any(|mount| Path::new(&mount.target) == Path::new(path))
+        })
+        .map(|path| Mount {
+            target: path.clone(),
+            read_only: false,
+            source: MountSource::Volume(VolumeSource::default()),
+        })
+        .map(|mount| engine_mount(&mount, container));
+    own.chain(asked).chain(declared).collect()
+}
+
+fn engine_mount(mount: &Mount, container: &ImageLaunch) -> EngineMount {
+    let common = EngineMount {
+        target: Some(mount.target.clone()),
+        read_only: Some(mount.read_only),
+        ..EngineMount::default()
+    };
+    match &mount.source {
+        MountSource::Bind(bind) => EngineMount {
+            typ: Some(MountType::BIND),
+            source: Some(bind.path.clone()),
+            bind_options: Some(MountBindOptions {
+                propagation: Some(propagation(bind.propagation)),
+                ..MountBindOptions::default()
+            }),
+            ..common
+        },
+        MountSource::Volume(volume) => {
+            let slot = volume.name.is_none();
+            let slot = slot.then(|| (SLOT_LABEL.to_owned(), container.slot.clone()));
+            let labels = volume.labels.clone().into_iter().chain(slot);
+            EngineMount {
+                typ: Some(MountType::VOLUME),
+                source: Some(volume_name(volume, &mount.target, &container.slot)),
+                volume_options: Some(MountVolumeOptions {
+                    no_copy: Some(volume.no_copy),
+                    labels: Some(labels.collect()),
+                    driver_config: Some(MountVolumeOptionsDriverConfig {
+                        name: Some(volume.driver.clone().unwrap_or_else(|| LOCAL.to_owned())),
+                        options: Some(map(&volume.driver_options)),
+                    }),
+                    subpath: volume.subpath.clone(),
+                }),
+                ..common
+            }
+        }
+        MountSource::Tmpfs(tmpfs) => EngineMount {
+            typ: Some(MountType::TMPFS),
+            tmpfs_options: Some(MountTmpfsOptions {
+                size_bytes: (tmpfs.size_bytes > 0).then(|| signed(tmpfs.size_bytes)),
+                mode: tmpfs.mode.map(Into::into),
+                options: None,
+            }),
+            ..common
+        },
+    }
+}
+
+/// Names a volume: one without a name belongs to the slot, by its path in the task.
+pub(super) fn volume_name(volume: &VolumeSource, target: &str, slot: &str) -> String {
+    let plain = |c: char| if c.is_ascii_alphanumeric() { c } else { '-' };
+    match &volume.name {
+        Some(name) => name.clone(),
+        None => {
+            let path: String = target.chars().map(plain).collect();
+            format!("{slot}{path}")
+        }
+    }
+}
+
+fn propagation(of: Propagation) -> MountBindOptionsPropagationEnum {
+    match of {
+        Propagation::Rprivate => MountBindOptionsPropagationEnum::RPRIVATE,
+        Propagation::Private => MountBindOptionsPropagationEnum::PRIVATE,
+        Propagation::Rshared => MountBindOptionsPropagationEnum::RSHARED,
+        Propagation::Shared => MountBindOptionsPropagationEnum::SHARED,
+        Propagation::Rslave => MountBindOptionsPropagationEnum::RSLAVE,
+        Propagation::Slave => MountBindOptionsPropagationEnum::SLAVE,
+    }
+}
+
+fn signed(number: u64) -> i64 {
+    i64::try_from(number).unwrap_or(i64::MAX)
+}
+
+fn some(texts: &[String]) -> Option<Vec<String>> {
+    (!texts.is_empty()).then(|| texts.to_vec())
+}
+
+fn map(labels: &Labels) -> HashMap<String, String> {
+    labels.clone().into_iter().collect()
+}
+
+fn some_map(labels: &BTreeMap<String, String>) -> Option<HashMap<String, String>> {
+    (!labels.is_empty()).then(|| map(labels))
+}
+
+#[cfg(test)]
+#[path = "body_tests.rs"]
+mod tests;

@@ -1,0 +1,138 @@
+use super::*;
+use crate::fixture::task_id;
+use crate::{Limits, NanoCpus};
+use std::time::Duration;
+use weft_proto::spec::{BindSource, ContainerOptions, Image, TmpfsSource};
+
+fn container(mounts: Vec<Mount>) -> ImageLaunch {
+    ImageLaunch {
+        name: "web.1.id".to_owned(),
+        image: Image::of("nginx:1.27".parse().unwrap()),
+        working_dir: None,
+        stop_signal: None,
+        stop_grace: Duration::from_secs(10),
+        mounts,
+        slot: "web.1.abc".to_owned(),
+        options: ContainerOptions::default(),
+        login: None,
+        labels: BTreeMap::from([("weft.service".to_owned(), "web".to_owned())]),
+    }
+}
+
+fn launch() -> TaskLaunch {
+    TaskLaunch {
+        netns: Some("/run/weft/netns/task-1".into()),
+        ..TaskLaunch::new(task_id(1), Vec::new())
+    }
+}
+
+fn body(launch: &TaskLaunch, container: &ImageLaunch, kind: EngineKind) -> ContainerCreateBody {
+    let facts = ImageFacts {
+        name: "nginx:1.27".to_owned(),
+        volumes: vec!["/data".to_owned(), "/var/cache".to_owned()],
+        ..ImageFacts::default()
+    };
+    let files = [FileMount {
+        source: "/run/weft/containers/t/resolv.conf".into(),
+        target: "/etc/resolv.conf".into(),
+    }];
+    create_body(launch, container, kind, "n1", &facts, &files)
+}
+
+fn host(body: &ContainerCreateBody) -> &HostConfig {
+    body.host_config.as_ref().unwrap()
+}
+
+/// Targets and sources of all mounts.
+fn mounted(body: &ContainerCreateBody) -> Vec<(String, String)> {
+    let mounts = host(body).mounts.clone().unwrap();
+    let text = |text: Option<String>| text.unwrap_or_default();
+    mounts.into_iter().map(|mount| (text(mount.target), text(mount.source))).collect()
+}
+
+#[test]
+fn docker_gets_the_runtime_of_the_cluster_and_podman_the_path_of_the_network() {
+    let docker = body(&launch(), &container(Vec::new()), EngineKind::Docker);
+    assert_eq!(host(&docker).runtime.as_deref(), Some(RUNTIME));
+    assert_eq!(host(&docker).network_mode.as_deref(), Some("none"));
+    assert_eq!(docker.network_disabled, Some(true));
+    let podman = body(&launch(), &container(Vec::new()), EngineKind::Podman);
+    assert_eq!(host(&podman).runtime, None);
+    let path = "ns:/run/weft/netns/task-1";
+    assert_eq!(host(&podman).network_mode.as_deref(), Some(path));
+}
+
+#[test]
+fn a_task_in_its_nodes_network_is_in_that_of_the_engine() {
+    let mut launch = launch();
+    launch.netns = None;
+    let docker = body(&launch, &container(Vec::new()), EngineKind::Docker);
+    assert_eq!(host(&docker).network_mode.as_deref(), Some("host"));
+    assert_eq!((docker.network_disabled, &host(&docker).runtime), (None, &None));
+}
+
+#[test]
+fn what_the_service_does_not_say_is_left_to_the_image() {
+    let body = body(&launch(), &container(Vec::new()), EngineKind::Docker);
+    assert_eq!((&body.cmd, &body.entrypoint), (&None, &None));
+    assert_eq!((&body.user, &body.working_dir, &body.stop_signal), (&None, &None, &None));
+    let health = body.healthcheck.unwrap();
+    assert_eq!(health.test.unwrap(), ["NONE"], "the node checks it instead");
+    let labels = body.labels.unwrap();
+    assert_eq!(labels[TASK_LABEL], task_id(1).to_string());
+    assert_eq!((labels[NODE_LABEL].as_str(), labels["weft.service"].as_str()), ("n1", "web"));
+}
+
+#[test]
+fn an_empty_entrypoint_is_none_and_not_the_one_of_the_image() {
+    let mut container = container(Vec::new());
+    container.image.entrypoint = Some(Vec::new());
+    let body = body(&launch(), &container, EngineKind::Docker);
+    assert_eq!(body.entrypoint.unwrap(), [""]);
+}
+
+#[test]
+fn volumes_that_the_image_declares_belong_to_the_slot_unless_something_is_mounted_there() {
+    let bind = Mount {
+        target: "/data".to_owned(),
+        read_only: true,
+        source: MountSource::Bind(BindSource { path: "/srv".to_owned(), ..BindSource::default() }),
+    };
+    let tmpfs = Mount {
+        target: "/tmp".to_owned(),
+        read_only: false,
+        source: MountSource::Tmpfs(TmpfsSource::default()),
+    };
+    let body = body(&launch(), &container(vec![bind, tmpfs]), EngineKind::Docker);
+    let expected = [
+        ("/etc/resolv.conf", "/run/weft/containers/t/resolv.conf"),
+        ("/data", "/srv"),
+        ("/tmp", ""),
+        ("/var/cache", "web.1.abc-var-cache"),
+    ];
+    let expected = expected.map(|(target, source)| (target.to_owned(), source.to_owned()));
+    assert_eq!(mounted(&body), expected);
+}
+
+#[test]
+fn volumes_of_an_image_that_runs_once_go_with_the_container() {
+    let mut once = container(Vec::new());
+    let label = (RUN_LABEL.to_owned(), "web".to_owned());
+    once.options.labels = [label].into();
+    let body = body(&launch(), &once, EngineKind::Docker);
+    let targets: Vec<String> = { mounted(&body).into_iter() }.map(|(target, _)| target).collect();
+    assert_eq!(targets, ["/etc/resolv.conf"]);
+}
+
+#[test]
+fn limits_leave_no_way_around_by_swap() {
+    let mut launch = launch();
+    launch.limits =
+        Limits { cpu: Some(NanoCpus(500_000_000)), memory_bytes: Some(64 << 20), pids: None };
+    let mut container = container(Vec::new());
+    container.options.pids_limit = 50;
+    let body = body(&launch, &container, EngineKind::Docker);
+    let host = host(&body);
+    assert_eq!((host.memory, host.memory_swap), (Some(64 << 20), Some(64 << 20)));
+    assert_eq!((host.nano_cpus, host.pids_limit), (Some(500_000_000), Some(50)));
+}

@@ -1,0 +1,199 @@
+//! Lets tasks wait while the engine's disk is full, and go on when there is room again.
+
+use crate::engine::Shared;
+use crate::engine::client::{Engine, EngineError, EngineKind};
+use nix::sys::statvfs::statvfs;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+use weft_proto::TaskId;
+
+/// Pause between two looks whether there is more room.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// Additional room that is worth another try, in bytes. Each try may download a whole image again.
+const MORE_ROOM: u64 = 1 << 20;
+/// Time after which a task tries again in any case: a limit of the file system may have changed.
+const TRY_ANYWAY: Duration = Duration::from_secs(10 * 60);
+
+/// Room on a file system, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// Used.
+    pub used: u64,
+    /// Free for programs without special rights.
+    pub free: u64,
+}
+
+impl DiskSpace {
+    /// Looks at the file system of a directory.
+    pub fn of(dir: &Path) -> Option<Self> {
+        let found = statvfs(dir).ok()?;
+        let used = found.blocks().saturating_sub(found.blocks_free());
+        Some(Self {
+            used: used.saturating_mul(found.fragment_size()),
+            free: { found.blocks_available() }.saturating_mul(found.fragment_size()),
+        })
+    }
+
+    /// Used part in percent, rounded up, as `df` says it.
+    pub(super) fn used_percent(self) -> u8 {
+        let all = u128::from(self.used) + u128::from(self.free);
+        let percent = (u128::from(self.used) * 100).div_ceil(all.max(1));
+        u8::try_from(percent).unwrap_or(100)
+    }
+}
+
+/// Whether an engine says that its disk is full.
+pub(super) fn is_full(said: &str) -> bool {
+    let said = said.to_lowercase();
+    let words = ["no space left", "disk quota exceeded"];
+    words.iter().any(|words| said.contains(words))
+}
+
+impl Shared {
+    /// Repeats a step of a task for as long as the disk has no room for it, unless the task is stopped
+    /// meanwhile. Old images make room first.
+    pub(super) async fn with_room<T, F>(
+        &self,
+        task: TaskId,
+        engine: &Engine,
+        cancel: &CancellationToken,
+        step: impl Fn() -> F,
+    ) -> Result<T, EngineError>
+    where
+        F: Future<Output = Result<T, EngineError>>,
+    {
+        let work = async {
+            loop {
+                let before = self.disk_space(engine);
+                let why = match step().await {
+                    Err(EngineError::DiskFull(why)) => why,
+                    done => return done,
+                };
+                warn!(%task, %why, "a task waits for disk space");
+                self.tell(task, cancel, waits(engine.kind, &why));
+                if self.make_room(engine).await == 0 {
+                    self.more_room(engine, before).await;
+                }
+            }
+        };
+        self.unless_stopped(task, cancel, work).await
+    }
+
+    /// Room on the engine's disk, if that can be found.
+    pub(super) fn disk_space(&self, engine: &Engine) -> Option<DiskSpace> {
+        (self.config.disk_space)(engine.root.as_deref()?)
+    }
+
+    /// Waits until there is more room than before.
+    async fn more_room(&self, engine: &Engine, before: Option<DiskSpace>) {
+        let begun = Instant::now();
+        while begun.elapsed() < TRY_ANYWAY {
+            sleep(LOOK_EVERY).await;
+            if let (Some(before), Some(now)) = (before, self.disk_space(engine))
+                && now.free >= before.free.saturating_add(MORE_ROOM)
+            {
+                return;
+            }
+        }
+    }
+}
+
+/// Says what a task waits for, and what to do.
+fn waits(engine: EngineKind, why: &str) -> String {
+    let program = match engine {
+        EngineKind::Docker => "docker",
+        EngineKind::Podman => "podman",
+    };
+    format!(
+        "waits for disk space on its node, and goes on when there is some: make room, e.g. with \
+         \"{program} system prune\" ({why})"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::EngineRuntime;
+    use crate::engine::fake_engine::{FakeEngine, launch};
+    use crate::fixture::task_id;
+    use crate::{Runtime, RuntimeError, StopPolicy, TaskObservation};
+    use serde_json::{Value, json};
+    use std::sync::Arc;
+
+    const CREATE: &str = "POST /containers/create";
+    const START: &str = "POST /containers/c1/start";
+
+    fn full() -> Value {
+        json!({ "message": "write /var/lib/docker/x: no space left on device" })
+    }
+
+    /// Waits until the task says that it waits for room.
+    async fn waits(runtime: &EngineRuntime, task: TaskId) {
+        let mut changes = runtime.changes();
+        let says = |said: String| said.contains("waits for disk space") && said.contains("prune");
+        while !runtime.progress(task).is_some_and(says) {
+            changes.changed().await.unwrap();
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_waits_while_the_disk_is_full_and_goes_on_by_itself() {
+        let mut engine = FakeEngine::new();
+        engine.set_free(0);
+        engine.answer(CREATE, 500, full());
+        engine.start();
+        let runtime = Arc::new(engine.runtime());
+        let task = task_id(1);
+        let prepare = {
+            let runtime = Arc::clone(&runtime);
+            tokio::spawn(async move { runtime.prepare(launch(task)).await })
+        };
+        waits(&runtime, task).await;
+        engine.answer(CREATE, 201, json!({ "Id": "c1", "Warnings": [] }));
+        engine.answer(START, 500, full());
+        engine.set_free(MORE_ROOM);
+        prepare.await.unwrap().unwrap();
+
+        let start = {
+            let runtime = Arc::clone(&runtime);
+            tokio::spawn(async move { runtime.start(task).await })
+        };
+        waits(&runtime, task).await;
+        let running = json!({ "Status": "running", "Pid": 7, "StartedAt": "2026-12-22T00:00:00Z" });
+        engine.answer("GET /containers/c1/json", 200, json!({ "State": running }));
+        engine.answer(START, 204, Value::Null);
+        engine.set_free(2 * MORE_ROOM);
+        let seen = start.await.unwrap().unwrap();
+        assert!(matches!(seen, TaskObservation::Running { pid: 7, .. }), "{seen:?}");
+        assert_eq!(runtime.progress(task), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_that_waits_for_room_can_be_stopped() {
+        let mut engine = FakeEngine::new();
+        engine.answer(CREATE, 500, full());
+        engine.start();
+        let runtime = Arc::new(engine.runtime());
+        let task = task_id(1);
+        let prepare = {
+            let runtime = Arc::clone(&runtime);
+            tokio::spawn(async move { runtime.prepare(launch(task)).await })
+        };
+        waits(&runtime, task).await;
+        let policy = StopPolicy { signal: 15, grace: Duration::ZERO };
+        runtime.stop(task, policy).await.unwrap();
+        let error = prepare.await.unwrap().unwrap_err();
+        assert!(matches!(error, RuntimeError::Engine { .. }), "{error}");
+        assert_eq!(std::fs::read_dir(engine.files()).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn the_used_part_is_the_one_that_df_says() {
+        let percent = |used, free| DiskSpace { used, free }.used_percent();
+        assert_eq!((percent(0, 0), percent(1, 99), percent(801, 199)), (0, 1, 81));
+        assert_eq!(percent(u64::MAX, 0), 100);
+    }
+}

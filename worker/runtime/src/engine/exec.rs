@@ -1,0 +1,126 @@
+//! Executes health checks in containers.
+
+use crate::engine::client::Engine;
+use bollard::errors::Error;
+use bollard::exec::{CreateExecOptions, StartExecOptions, StartExecResults};
+use futures::StreamExt;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use std::time::Duration;
+
+/// Number of characters reported from the end of the command's output.
+const REPORTED_CHARS: usize = 200;
+/// Number of bytes kept for that: a check may print without limit.
+const TAIL_BYTES: usize = 4 << 10;
+
+/// Reasons why a check did not succeed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum CheckError {
+    /// It failed or could not be executed; the message has its exit code and last output.
+    Failed(String),
+    /// The engine does not answer, which says nothing about the task.
+    Silent,
+}
+
+impl From<Error> for CheckError {
+    fn from(error: Error) -> Self {
+        // An answer that cannot be read is one: it would be the same again.
+        let silent = matches!(
+            error,
+            Error::IOError { .. }
+                | Error::HttpClientError { .. }
+                | Error::HyperResponseError { .. }
+                | Error::HyperLegacyError { .. }
+                | Error::RequestTimeoutError
+        );
+        match silent {
+            true => Self::Silent,
+            false => Self::Failed(format!("it cannot be run: {error}")),
+        }
+    }
+}
+
+/// Executes a command in a container, and kills it after `timeout`.
+pub(super) async fn check(
+    engine: &Engine,
+    container: &str,
+    command: &[String],
+    timeout: Duration,
+) -> Result<(), CheckError> {
+    let options = CreateExecOptions {
+        cmd: Some(command.to_vec()),
+        attach_stdout: Some(true),
+        attach_stderr: Some(true),
+        ..CreateExecOptions::default()
+    };
+    let exec = engine.docker.create_exec(container, options).await?.id;
+    let run = async {
+        let started = engine.docker.start_exec(&exec, None::<StartExecOptions>).await?;
+        let StartExecResults::Attached { mut output, .. } = started else {
+            return Ok::<_, CheckError>(Vec::new());
+        };
+        let mut tail = Vec::new();
+        while let Some(Ok(piece)) = output.next().await {
+            tail.extend_from_slice(piece.as_ref());
+            tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
+        }
+        Ok(tail)
+    };
+    let ended = tokio::time::timeout(timeout, run).await;
+    let seen = engine.docker.inspect_exec(&exec).await?;
+    let Ok(output) = ended else {
+        // The engine has no call for it.
+        let pid = seen.pid.and_then(|pid| i32::try_from(pid).ok());
+        if let Some(pid) = pid.filter(|pid| *pid > 1 && seen.running == Some(true)) {
+            // An error means that it has just ended.
+            let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+        }
+        let why = format!("it took longer than {timeout:?}");
+        return Err(CheckError::Failed(why));
+    };
+    match (output?, seen.exit_code) {
+        (_, Some(0)) => Ok(()),
+        (output, code) => Err(CheckError::Failed(describe_failure(code, &output))),
+    }
+}
+
+/// Formats the exit code and the end of the output.
+fn describe_failure(code: Option<i64>, output: &[u8]) -> String {
+    let how = match code {
+        Some(code) => format!("exit code {code}"),
+        None => "it has no exit code".to_owned(),
+    };
+    let said = String::from_utf8_lossy(output);
+    let said = said.trim();
+    let skip = said.chars().count().saturating_sub(REPORTED_CHARS);
+    match said.chars().skip(skip).collect::<String>() {
+        said if said.is_empty() => how,
+        said => format!("{how}: {said}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_engine_that_does_not_answer_is_asked_again() {
+        let unreadable = serde_json::from_str::<u8>("no").unwrap_err();
+        for (error, silent) in [
+            (Error::from(unreadable), false),
+            (Error::from(std::io::Error::other("gone")), true),
+            (Error::RequestTimeoutError, true),
+        ] {
+            let error = CheckError::from(error);
+            assert_eq!(error == CheckError::Silent, silent, "{error:?}");
+        }
+    }
+
+    #[test]
+    fn a_failed_check_tells_the_end_of_its_output() {
+        assert_eq!(describe_failure(Some(1), b" \n"), "exit code 1");
+        let long = ["x".repeat(300), "refused\n".to_owned()].concat();
+        let text = describe_failure(Some(7), long.as_bytes());
+        assert!(text.starts_with("exit code 7: xxx") && text.ends_with("xrefused"), "{text}");
+    }
+}

@@ -1,0 +1,251 @@
+//! Reaches into containers for people: commands by the engine, files by a process of our own.
+
+use crate::access::{Ending, NOT_EXECUTABLE, NOT_FOUND};
+use crate::byte_source::ByteSource;
+use crate::engine::attach::{Multiplexed, attach};
+use crate::engine::client::EngineError;
+use crate::engine::watch::runs_in;
+use crate::engine::{EngineRuntime, client};
+use crate::pidfd::start_ticks;
+use crate::session_process::HelperOrder;
+use crate::task_dir::ProcessRecord;
+use crate::{
+    AccessError, FilesOrder, OpenProgram, Program, ProgramEvent, TaskAccess, TaskObservation,
+    session_process,
+};
+use async_trait::async_trait;
+use bollard::Docker;
+use bollard::exec::{CreateExecOptions, ResizeExecOptions};
+use bytes::Bytes;
+use nix::sys::signal::{Signal, kill, killpg};
+use nix::unistd::Pid;
+use std::time::Duration;
+use tokio::net::unix::OwnedReadHalf;
+use tokio::runtime::Handle;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use weft_proto::TaskId;
+use weft_proto::access::{ExecOrder, TerminalSize};
+
+/// The engine answers before a command has started, and tells its end before the exit code: it is asked
+/// again in this interval, so many times.
+const ASK_AGAIN: Duration = Duration::from_millis(50);
+const ATTEMPTS: usize = 40;
+/// Time for a command to end after its person has left.
+const HANG_UP: Duration = Duration::from_secs(2);
+
+#[async_trait]
+impl TaskAccess for EngineRuntime {
+    async fn exec(&self, task: TaskId, order: &ExecOrder) -> Result<OpenProgram, AccessError> {
+        let container = self.shared.registry.get(task).map_err(AccessError::new)?.container;
+        let engine = client::ready(&self.shared.state).await.map_err(AccessError::new)?;
+        let refused = |error| AccessError::new(EngineError::of(error, &engine.socket));
+        let exec = engine.docker.create_exec(&container, create(order)).await;
+        let exec = exec.map_err(refused)?.id;
+        let terminal = order.terminal.is_some();
+        let stream = attach(&engine.socket, &exec, terminal).await;
+        let (read, write) = stream.map_err(AccessError::new)?.into_split();
+        let mut program = ContainerProgram {
+            docker: engine.docker.clone(),
+            exec,
+            source: ByteSource::new(read),
+            piece: Bytes::new(),
+            streams: (!terminal).then(Multiplexed::default),
+            last: Bytes::new(),
+            ended: false,
+            sizing: JoinSet::new(),
+        };
+        if let Some(size) = order.terminal {
+            program.set_size(size);
+        }
+        Ok(OpenProgram {
+            input: order.input.then(|| Box::new(write) as _),
+            program: Box::new(program),
+            source: None,
+        })
+    }
+
+    async fn files(&self, task: TaskId, order: &FilesOrder) -> Result<OpenProgram, AccessError> {
+        let entry = self.shared.registry.get(task).map_err(AccessError::new)?;
+        let TaskObservation::Running { pid, .. } = entry.observation else {
+            return Err(AccessError::new("the task does not run"));
+        };
+        let started = start_ticks(pid).ok().flatten();
+        let started = started.filter(|_| self.is_of_task(task, pid));
+        let start_ticks =
+            started.ok_or_else(|| AccessError::new("the task does not run any more"))?;
+        let order = HelperOrder::Files {
+            process: ProcessRecord { pid, start_ticks },
+            cgroup: None,
+            order: order.clone(),
+        };
+        session_process::start(&self.shared.config.program, order).await
+    }
+
+    fn is_of_task(&self, task: TaskId, pid: u32) -> bool {
+        let entry = self.shared.registry.get(task);
+        let launch = entry.ok().and_then(|entry| entry.launch);
+        runs_in(pid, launch.and_then(|launch| launch.netns.clone()).as_deref())
+    }
+}
+
+fn create(order: &ExecOrder) -> CreateExecOptions<String> {
+    CreateExecOptions {
+        cmd: Some(order.command.clone()),
+        env: Some(order.environment.clone()),
+        user: order.user.clone(),
+        working_dir: order.working_dir.clone(),
+        tty: Some(order.terminal.is_some()),
+        attach_stdin: Some(order.input),
+        attach_stdout: Some(true),
+        attach_stderr: Some(true),
+        ..CreateExecOptions::default()
+    }
+}
+
+/// A command in a container.
+struct ContainerProgram {
+    docker: Docker,
+    exec: String,
+    source: ByteSource<OwnedReadHalf>,
+    /// Bytes that were received and not returned yet.
+    piece: Bytes,
+    /// `None` with a terminal, whose output is one stream.
+    streams: Option<Multiplexed>,
+    /// The last of its output, where older engines say why they could not run it.
+    last: Bytes,
+    ended: bool,
+    /// Sets the size of its terminal, as soon as the engine can. Ends with this.
+    sizing: JoinSet<()>,
+}
+
+impl ContainerProgram {
+    /// Returns how the command ended, once the engine knows it.
+    async fn ending(&self) -> Ending {
+        for _ in 0..ATTEMPTS {
+            let seen = self.docker.inspect_exec(&self.exec).await;
+            if let Ok(seen) = seen
+                && seen.running != Some(true)
+                && let Some(code) = seen.exit_code
+            {
+                let code = i32::try_from(code).unwrap_or(i32::MAX);
+                return Ending { code: told_apart(code, &self.last), message: String::new() };
+            }
+            sleep(ASK_AGAIN).await;
+        }
+        Ending {
+            code: 1,
+            message: "the container engine does not tell how the command ended".to_owned(),
+        }
+    }
+
+    /// Sets the size in the background: the engine refuses it before the command has started, and also after
+    /// its end, and nobody shall wait for that.
+    fn set_size(&mut self, size: TerminalSize) {
+        // No more attempts with an older size.
+        self.sizing = JoinSet::new();
+        let (docker, exec) = (self.docker.clone(), self.exec.clone());
+        self.sizing.spawn(async move {
+            for _ in 0..ATTEMPTS {
+                let size = ResizeExecOptions { height: size.rows, width: size.columns };
+                if docker.resize_exec(&exec, size).await.is_ok() {
+                    return;
+                }
+                sleep(ASK_AGAIN).await;
+            }
+        });
+    }
+}
+
+/// Tells a command that does not exist from one that cannot be executed, which engines before 23 do not.
+fn told_apart(code: i32, last: &[u8]) -> i32 {
+    let last = String::from_utf8_lossy(last);
+    let missing = ["executable file not found", "no such file or directory"];
+    let refused = code == NOT_EXECUTABLE && last.starts_with("OCI runtime exec failed");
+    match refused && missing.iter().any(|words| last.contains(words)) {
+        true => NOT_FOUND,
+        false => code,
+    }
+}
+
+/// Sends a signal to a command and its children, if it runs. The engine has no call for it.
+async fn send(docker: &Docker, exec: &str, signal: Signal) {
+    let seen = docker.inspect_exec(exec).await;
+    let running = seen.ok().filter(|seen| seen.running == Some(true));
+    let pid = running.and_then(|seen| i32::try_from(seen.pid?).ok());
+    if let Some(pid) = pid.filter(|pid| *pid > 1).map(Pid::from_raw) {
+        // It may have ended just now.
+        let _ = killpg(pid, signal).or_else(|_| kill(pid, signal));
+    }
+}
+
+#[async_trait]
+impl Program for ContainerProgram {
+    async fn next(&mut self) -> ProgramEvent {
+        loop {
+            let event = match &mut self.streams {
+                None if !self.piece.is_empty() => {
+                    Some(ProgramEvent::Output(std::mem::take(&mut self.piece)))
+                }
+                None => None,
+                Some(streams) => streams.next(&mut self.piece),
+            };
+            if let Some(event) = event {
+                if let ProgramEvent::Output(data) | ProgramEvent::Errors(data) = &event {
+                    self.last = data.clone();
+                }
+                return event;
+            }
+            if let Ok(Some(piece)) = self.source.read().await {
+                self.piece = piece;
+                continue;
+            }
+            let ending = self.ending().await;
+            self.ended = true;
+            return ProgramEvent::Ended(ending);
+        }
+    }
+
+    async fn resize(&mut self, size: TerminalSize) {
+        self.set_size(size);
+    }
+
+    async fn signal(&mut self, signal: i32) {
+        if let Ok(signal) = Signal::try_from(signal) {
+            send(&self.docker, &self.exec, signal).await;
+        }
+    }
+}
+
+impl Drop for ContainerProgram {
+    fn drop(&mut self) {
+        let Ok(handle) = Handle::try_current() else {
+            return;
+        };
+        if self.ended {
+            return;
+        }
+        let (docker, exec) = (self.docker.clone(), self.exec.clone());
+        handle.spawn(async move {
+            send(&docker, &exec, Signal::SIGHUP).await;
+            sleep(HANG_UP).await;
+            send(&docker, &exec, Signal::SIGKILL).await;
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_does_not_exist_ends_with_127_on_every_engine() {
+        let refused = |why: &str| format!("OCI runtime exec failed: exec failed: {why}: unknown");
+        let missing = refused("exec: \"x\": executable file not found in $PATH");
+        assert_eq!(told_apart(126, missing.as_bytes()), 127);
+        let denied = refused("exec: \"/etc/hosts\": permission denied");
+        assert_eq!(told_apart(126, denied.as_bytes()), 126);
+        assert_eq!(told_apart(126, b"cat: no such file or directory"), 126);
+        assert_eq!(told_apart(3, missing.as_bytes()), 3);
+    }
+}

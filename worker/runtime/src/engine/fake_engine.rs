@@ -1,0 +1,181 @@
+//! Answers as Podman does, for tests: a few calls of Docker's API, on a socket of its own. A Docker
+//! would be set up for tasks, and this machine may have a real one.
+
+use crate::TaskLaunch;
+use crate::engine::{
+    DiskSpace, EngineChoice, EngineConfig, EngineRuntime, ImageLaunch, ImageLimits,
+};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::task::JoinSet;
+use weft_proto::TaskId;
+use weft_proto::spec::{ContainerOptions, Image};
+
+/// A call, as `GET /containers/x/json`, without the version and the query.
+type Calls = Arc<Mutex<Vec<String>>>;
+type Answers = Arc<Mutex<BTreeMap<String, (u16, Value)>>>;
+
+/// An engine that knows one image and no container, unless it is told otherwise.
+#[derive(Debug)]
+pub(super) struct FakeEngine {
+    dir: tempfile::TempDir,
+    answers: Answers,
+    calls: Calls,
+    server: JoinSet<()>,
+}
+
+impl FakeEngine {
+    /// An engine that is off. Its directory is in memory, as secrets are.
+    pub(super) fn new() -> Self {
+        let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+        let podman = json!([{ "Name": "Podman Engine", "Version": "4.3.1" }]);
+        let version = json!({ "ApiVersion": "1.41", "Components": podman });
+        let image = json!({ "Id": "sha256:1", "Config": {} });
+        let answers = [
+            ("GET /version", version),
+            ("GET /images/site:1/json", image),
+            ("GET /containers/json", json!([])),
+            ("GET /info", json!({ "DockerRootDir": dir.path() })),
+        ];
+        let answers = answers.map(|(call, answer)| (call.to_owned(), (200, answer)));
+        Self {
+            dir,
+            answers: Arc::new(Mutex::new(answers.into())),
+            calls: Calls::default(),
+            server: JoinSet::new(),
+        }
+    }
+
+    /// Sets the answer to a call; others are answered with 404.
+    pub(super) fn answer(&self, call: &str, status: u16, answer: Value) {
+        self.answers.lock().insert(call.to_owned(), (status, answer));
+    }
+
+    /// Starts to listen.
+    pub(super) fn start(&mut self) {
+        let _ = std::fs::remove_file(self.socket());
+        let listener = UnixListener::bind(self.socket()).unwrap();
+        let (answers, calls) = (Arc::clone(&self.answers), Arc::clone(&self.calls));
+        self.server.spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                let (answers, calls) = (Arc::clone(&answers), Arc::clone(&calls));
+                connections.spawn(serve(stream, answers, calls));
+            }
+        });
+    }
+
+    /// Calls so far.
+    pub(super) fn calls(&self) -> Vec<String> {
+        self.calls.lock().clone()
+    }
+
+    pub(super) fn socket(&self) -> PathBuf {
+        self.dir.path().join("engine.sock")
+    }
+
+    /// File that says that this node had an engine.
+    pub(super) fn record(&self) -> PathBuf {
+        self.dir.path().join("record.json")
+    }
+
+    /// Directory with the files of the tasks.
+    pub(super) fn files(&self) -> PathBuf {
+        self.dir.path().join("files")
+    }
+
+    /// File that says which images were pulled for tasks.
+    pub(super) fn images(&self) -> PathBuf {
+        self.dir.path().join("images.json")
+    }
+
+    /// Sets the room on its disk, in bytes.
+    pub(super) fn set_free(&self, bytes: u64) {
+        std::fs::write(self.dir.path().join("free"), bytes.to_string()).unwrap();
+    }
+
+    /// Opens the runtime of a node that uses this engine.
+    pub(super) fn runtime(&self) -> EngineRuntime {
+        let config = EngineConfig {
+            choice: EngineChoice::Socket(self.socket()),
+            files_dir: self.files(),
+            record: self.record(),
+            images: self.images(),
+            node: "n1".to_owned(),
+            program: "/usr/bin/weft".into(),
+            image_limits: ImageLimits::default(),
+            iptables: &[],
+            disk_space: |dir| {
+                let free = std::fs::read_to_string(dir.join("free")).ok()?;
+                let free = free.parse().ok()?;
+                Some(DiskSpace { used: 0, free })
+            },
+            now: || UNIX_EPOCH + Duration::from_secs(1_800_000_000),
+        };
+        EngineRuntime::open(config).unwrap()
+    }
+}
+
+/// Answers one call, and closes the connection. Events never come.
+async fn serve(mut stream: UnixStream, answers: Answers, calls: Calls) {
+    let mut request = Vec::new();
+    while !request.windows(4).any(|end| end == b"\r\n\r\n") {
+        let mut piece = [0; 4096];
+        match stream.read(&mut piece).await {
+            Ok(0) | Err(_) => return,
+            Ok(read) => request.extend_from_slice(&piece[..read]),
+        }
+    }
+    let request = String::from_utf8_lossy(&request);
+    let mut words = request.split_whitespace();
+    let (method, path) = (words.next().unwrap(), words.next().unwrap());
+    let path = path.split('?').next().unwrap();
+    let path = match path.strip_prefix("/v1.") {
+        Some(rest) => &rest[rest.find('/').unwrap()..],
+        None => path,
+    };
+    let call = format!("{method} {path}");
+    let answer = answers.lock().get(&call).cloned();
+    calls.lock().push(call.clone());
+    if call == "GET /events" {
+        let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n";
+        let _ = stream.write_all(head.as_bytes()).await;
+        return std::future::pending().await;
+    }
+    let (status, body) = answer.unwrap_or((404, json!({ "message": "no such thing" })));
+    let body = if status == 204 { String::new() } else { body.to_string() };
+    let text = format!(
+        "HTTP/1.1 {status} X\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: \
+         close\r\n\r\n{body}",
+        body.len()
+    );
+    let _ = stream.write_all(text.as_bytes()).await;
+    // Whoever closes before it has read everything resets the connection.
+    let _ = stream.shutdown().await;
+    while stream.read(&mut [0; 4096]).await.is_ok_and(|read| read > 0) {}
+}
+
+/// A task of the image that the engine has.
+pub(super) fn launch(task: TaskId) -> TaskLaunch {
+    let container = ImageLaunch {
+        name: "web.1.id".to_owned(),
+        image: Image::of("site:1".parse().unwrap()),
+        working_dir: None,
+        stop_signal: None,
+        stop_grace: Duration::ZERO,
+        mounts: Vec::new(),
+        slot: "web.1".to_owned(),
+        options: ContainerOptions::default(),
+        login: None,
+        labels: BTreeMap::new(),
+    };
+    let mut launch = TaskLaunch::new(task, Vec::new());
+    launch.image = Some(Box::new(container));
+    launch
+}

@@ -1,0 +1,460 @@
+//! Implements the task runtime with the containers of an engine: Docker, or Podman.
+//!
+//! The containers are ordinary ones of the engine, so its tools show and reach them. Only their
+//! network is the cluster's: it exists before the container does, and the container is put into it
+//! by [`oci`] (Docker) or by its path (Podman).
+//!
+//! ```text
+//! daemon --create, start--> engine --weft oci-runtime--> runc --> the task
+//!        <--list, events--
+//! ```
+
+mod attach;
+mod body;
+mod client;
+mod container;
+mod create;
+mod daemon_json;
+mod disk_space;
+mod exec;
+mod exec_session;
+#[cfg(test)]
+mod fake_engine;
+mod files;
+mod firewall;
+mod image;
+mod image_gc;
+mod image_link;
+mod launch;
+mod logs;
+pub mod oci;
+mod pulled_images;
+mod registry;
+mod setup;
+mod state;
+mod support;
+mod volume;
+mod watch;
+
+pub use client::{Engine, EngineChoice, EngineError, EngineKind};
+pub use disk_space::DiskSpace;
+pub use firewall::IPTABLES;
+pub use image_gc::ImageLimits;
+pub use image_link::{ImageAnswer, ImageLink, ImageQuestion};
+pub use launch::ImageLaunch;
+pub use support::ImageSupport;
+
+use crate::cgroup::{ContainerGroups, Usage};
+use crate::engine::client::EngineState;
+use crate::engine::container::{kill, remove_container, start_container, stop_signal};
+use crate::engine::exec::CheckError;
+use crate::engine::files::TaskFiles;
+use crate::engine::pulled_images::PulledImages;
+use crate::engine::registry::{Entry, Registry};
+use crate::engine::setup::SetupRecord;
+use crate::process::open_ports;
+use crate::shim::Clock;
+use crate::{
+    Exit, ExitReason, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess,
+    TaskLaunch, TaskObservation,
+};
+use async_trait::async_trait;
+use bollard::errors::Error;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch as channel;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+use weft_proto::TaskId;
+use weft_proto::finding::Finding;
+use weft_proto::object::Data;
+use weft_proto::spec::{Digest, HealthCheck, ImageRef};
+
+/// Name of the runtime in Docker's configuration.
+pub const RUNTIME: &str = "weft";
+
+/// Time for the engine to report the end of a killed container.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The configuration of an engine runtime.
+#[derive(Clone, Debug)]
+pub struct EngineConfig {
+    /// Engine to use.
+    pub choice: EngineChoice,
+    /// Directory for the containers' own files; secrets among them, so it is kept in memory.
+    pub files_dir: PathBuf,
+    /// File that records the changes to the engine's configuration.
+    pub record: PathBuf,
+    /// File that records which images were pulled for tasks.
+    pub images: PathBuf,
+    /// ID of this node: several may share an engine.
+    pub node: String,
+    /// Path of `weft`, which the engine starts as its runtime.
+    pub program: PathBuf,
+    /// When images that nothing needs are removed.
+    pub image_limits: ImageLimits,
+    /// Provides the time.
+    pub now: Clock,
+    /// Provides the room on the file system of a directory.
+    pub disk_space: fn(&Path) -> Option<DiskSpace>,
+    /// Programs that change Docker's firewall: [`IPTABLES`].
+    pub iptables: &'static [&'static str],
+}
+
+/// Runs tasks in containers. Dropping it leaves them running; opening it again adopts them.
+#[derive(Debug)]
+pub struct EngineRuntime {
+    shared: Arc<Shared>,
+    /// Ends with the runtime.
+    _watcher: JoinSet<()>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    config: EngineConfig,
+    files: TaskFiles,
+    record: SetupRecord,
+    registry: Registry,
+    pulled: PulledImages,
+    images: ImageLink,
+    /// Held while old images are removed: one question to the managers at a time.
+    collecting: tokio::sync::Mutex<()>,
+    state: channel::Sender<EngineState>,
+    support: channel::Sender<ImageSupport>,
+    preparing: Mutex<BTreeMap<TaskId, Preparation>>,
+}
+
+/// A task that waits for its image, its engine or for disk space.
+#[derive(Clone, Debug)]
+struct Preparation {
+    message: String,
+    cancel: CancellationToken,
+}
+
+impl EngineRuntime {
+    /// Reads what is known of the tasks, and looks for the engine in the background. Must be called
+    /// in a tokio runtime.
+    ///
+    /// # Errors
+    /// The directory for files cannot be used.
+    pub fn open(config: EngineConfig) -> std::io::Result<Self> {
+        let files = TaskFiles::open(config.files_dir.clone())?;
+        let record = SetupRecord::at(config.record.clone());
+        let shared = Arc::new(Shared {
+            files,
+            registry: Registry::default(),
+            pulled: PulledImages::open(config.images.clone()),
+            images: ImageLink::default(),
+            collecting: tokio::sync::Mutex::default(),
+            state: channel::Sender::default(),
+            // A node whose engine is just restarting runs images all the same.
+            support: channel::Sender::new(ImageSupport {
+                usable: record.exists(),
+                note: String::new(),
+            }),
+            record,
+            preparing: Mutex::default(),
+            config,
+        });
+        shared.adopt();
+        let mut watcher = JoinSet::new();
+        watcher.spawn(watch::follow(Arc::clone(&shared)));
+        watcher.spawn(image_gc::collect_regularly(Arc::clone(&shared)));
+        Ok(Self { shared, _watcher: watcher })
+    }
+
+    /// Whether this node runs container images.
+    pub fn support(&self) -> channel::Receiver<ImageSupport> {
+        self.shared.support.subscribe()
+    }
+
+    /// Asks the managers which images services may still need.
+    pub fn image_link(&self) -> ImageLink {
+        self.shared.images.clone()
+    }
+
+    /// Asks the registry of an image for its present digest, and for the processors that it is made
+    /// for. `None` if there is no engine that could ask.
+    pub async fn ask_registry(
+        &self,
+        image: &ImageRef,
+        login: Option<&Data>,
+    ) -> Option<Result<(Digest, Vec<String>), String>> {
+        let state = self.shared.state.borrow().clone();
+        match state {
+            EngineState::Ready(engine, _) if engine.kind == EngineKind::Docker => {
+                Some(image::ask_registry(&engine, image, login).await)
+            }
+            EngineState::Ready(..) | EngineState::Unknown | EngineState::Unusable(_) => None,
+        }
+    }
+
+    /// Says whether images can run here, for `weft doctor`.
+    pub fn finding(&self) -> Finding {
+        support::judge(&self.shared.state.borrow())
+    }
+
+    /// Takes Weft's entries out of the engine's configuration, for a node that leaves its cluster.
+    ///
+    /// # Errors
+    /// The configuration cannot be changed.
+    pub async fn undo_setup(&self) -> Result<(), EngineError> {
+        firewall::forget_mesh(self.shared.config.iptables).await;
+        setup::undo(&self.shared.record).await
+    }
+
+    async fn engine(&self, task: TaskId) -> Result<Engine, RuntimeError> {
+        let engine = client::ready(&self.shared.state).await;
+        engine.map_err(|why| RuntimeError::Engine { task, why })
+    }
+}
+
+impl Shared {
+    /// Registers the tasks that an earlier daemon prepared, with their last recorded states.
+    fn adopt(&self) {
+        for task in self.files.tasks() {
+            let Some((launch, container)) = self.files.launch(task).and_then(|launch| {
+                let name = launch.image.as_ref()?.name.clone();
+                Some((launch, name))
+            }) else {
+                continue;
+            };
+            let observation = match self.files.running(task) {
+                Some(record) => {
+                    TaskObservation::Running { pid: record.pid, started_at: record.started_at }
+                }
+                None => TaskObservation::Prepared,
+            };
+            let entry =
+                Entry { container, launch: Some(Arc::new(launch)), health: None, observation };
+            self.registry.insert(task, entry);
+        }
+    }
+
+    /// Sets the state of the engine, and tells whether the node runs images now.
+    fn set_state(&self, state: EngineState) {
+        if let Some(support) = ImageSupport::of(&state) {
+            self.support.send_if_modified(|known| {
+                let changed = *known != support;
+                *known = support;
+                changed
+            });
+        }
+        self.state.send_replace(state);
+    }
+
+    /// Sets the state of a task. One that has ended needs its secrets no more.
+    fn set(&self, task: TaskId, seen: TaskObservation) {
+        if seen.exit().is_some()
+            && let Err(error) = self.files.remove_secrets(task)
+        {
+            warn!(%task, %error, "the secrets of a task that has ended cannot be removed");
+        }
+        self.registry.set(task, seen);
+    }
+
+    fn failed(&self, task: TaskId, engine: &Engine, error: Error) -> RuntimeError {
+        let why = EngineError::of(error, &engine.socket);
+        RuntimeError::Engine { task, why }
+    }
+
+    fn not_started(&self, why: String) -> TaskObservation {
+        TaskObservation::Exited(Exit {
+            reason: ExitReason::NotStarted(why),
+            oom_killed: false,
+            at: (self.config.now)(),
+        })
+    }
+}
+
+#[async_trait]
+impl Runtime for EngineRuntime {
+    async fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError> {
+        let (task, shared) = (launch.id, &self.shared);
+        launch.check().map_err(|source| RuntimeError::Launch { task, source })?;
+        let Some(container) = launch.image.as_deref() else {
+            return Err(RuntimeError::UnknownTask(task));
+        };
+        if let Ok(entry) = shared.registry.get(task) {
+            return match entry.launch.is_some_and(|known| *known == launch.without_files()) {
+                true => Ok(()),
+                false => Err(RuntimeError::Conflict(task)),
+            };
+        }
+        let engine = shared.engine_for(task).await;
+        let engine = engine.map_err(|why| RuntimeError::Engine { task, why })?;
+        let entry = shared.create(&engine, &launch, container).await?;
+        shared.registry.insert(task, entry);
+        Ok(())
+    }
+
+    async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
+        let shared = &self.shared;
+        if shared.registry.begin_start(task)? {
+            let container = shared.registry.get(task)?.container;
+            let seen = match self.engine(task).await {
+                Ok(engine) => {
+                    let cancel = CancellationToken::new();
+                    let start = || start_container(shared, &engine, task, &container);
+                    let seen = shared.with_room(task, &engine, &cancel, start).await;
+                    seen.map_err(|why| RuntimeError::Engine { task, why })
+                }
+                Err(error) => Err(error),
+            };
+            match seen {
+                Ok(seen) => shared.set(task, seen),
+                Err(error) => {
+                    shared.registry.set(task, TaskObservation::Prepared);
+                    return Err(error);
+                }
+            }
+        }
+        let started = |seen: &TaskObservation| *seen != TaskObservation::Starting;
+        shared.registry.wait(task, started).await
+    }
+
+    async fn stop(
+        &self,
+        task: TaskId,
+        policy: StopPolicy,
+    ) -> Result<TaskObservation, RuntimeError> {
+        let shared = &self.shared;
+        if let Some(preparation) = shared.preparing.lock().remove(&task) {
+            preparation.cancel.cancel();
+            return Ok(shared.not_started("it was stopped before it started".to_owned()));
+        }
+        let entry = shared.registry.get(task)?;
+        match entry.observation {
+            TaskObservation::Exited(_) => return Ok(entry.observation),
+            TaskObservation::Prepared => {
+                let why = "it was stopped before it started".to_owned();
+                shared.set(task, shared.not_started(why));
+                return Ok(shared.registry.get(task)?.observation);
+            }
+            TaskObservation::Starting | TaskObservation::Running { .. } => {}
+        }
+        let engine = self.engine(task).await?;
+        let ended = |seen: &TaskObservation| seen.exit().is_some();
+        let signal = stop_signal(&engine, &entry.container, policy).await;
+        let signal = signal.map_err(|error| shared.failed(task, &engine, error))?;
+        kill(shared, &engine, task, &entry.container, &signal).await?;
+        if let Ok(seen) = timeout(policy.grace, shared.registry.wait(task, ended)).await {
+            return seen;
+        }
+        kill(shared, &engine, task, &entry.container, "SIGKILL").await?;
+        match timeout(KILL_TIMEOUT, shared.registry.wait(task, ended)).await {
+            Ok(seen) => seen,
+            Err(_) => Err(RuntimeError::Unkillable { task, waited_s: KILL_TIMEOUT.as_secs() }),
+        }
+    }
+
+    async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {
+        let shared = &self.shared;
+        if let Ok(entry) = shared.registry.get(task) {
+            match self.engine(task).await {
+                Ok(engine) => remove_container(&engine, &entry.container)
+                    .await
+                    .map_err(|error| shared.failed(task, &engine, error))?,
+                Err(error) if entry.observation.exit().is_none() => return Err(error),
+                // Its engine is gone. Should that return, the container is found again, and removed.
+                Err(_) => {}
+            }
+        }
+        shared.files.remove(task).map_err(|source| RuntimeError::Remove {
+            task,
+            path: shared.config.files_dir.clone(),
+            source,
+        })?;
+        shared.registry.remove(task);
+        Ok(())
+    }
+
+    async fn check(
+        &self,
+        task: TaskId,
+        command: &[String],
+        timeout: Duration,
+    ) -> Result<(), String> {
+        let entry = self.shared.registry.get(task);
+        let container = entry.map_err(|error| error.to_string())?.container;
+        loop {
+            let engine = client::answering(&self.shared.state).await;
+            match exec::check(&engine, &container, command, timeout).await {
+                Ok(()) => return Ok(()),
+                Err(CheckError::Failed(why)) => return Err(why),
+                // That says nothing about the task.
+                Err(CheckError::Silent) => tokio::time::sleep(watch::RETRY).await,
+            }
+        }
+    }
+
+    fn access(&self, _: TaskId) -> Option<&dyn TaskAccess> {
+        Some(self)
+    }
+
+    fn progress(&self, task: TaskId) -> Option<String> {
+        let preparing = self.shared.preparing.lock();
+        preparing.get(&task).map(|preparation| preparation.message.clone())
+    }
+
+    fn image_health(&self, task: TaskId) -> Option<HealthCheck> {
+        self.shared.registry.get(task).ok()?.health?
+    }
+
+    fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {
+        match self.shared.registry.get(task).map(|entry| entry.observation) {
+            Ok(TaskObservation::Running { pid, .. }) => open_ports(pid),
+            Ok(_) | Err(_) => BTreeSet::new(),
+        }
+    }
+
+    fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
+        self.shared.registry.observe()
+    }
+
+    fn usage(&self) -> BTreeMap<TaskId, Usage> {
+        let tasks = self.shared.registry.tasks();
+        if tasks.is_empty() {
+            return BTreeMap::new();
+        }
+        let groups = ContainerGroups::find();
+        let usage = tasks.into_iter().filter_map(|task| {
+            let entry = self.shared.registry.get(task).ok()?;
+            match entry.observation {
+                TaskObservation::Running { pid, .. } => {
+                    Some((task, groups.usage(&entry.container, pid)))
+                }
+                TaskObservation::Prepared
+                | TaskObservation::Starting
+                | TaskObservation::Exited(_) => None,
+            }
+        });
+        usage.collect()
+    }
+
+    fn changes(&self) -> channel::Receiver<u64> {
+        self.shared.registry.changes()
+    }
+
+    async fn volumes(&self) -> Option<BTreeSet<String>> {
+        let state = self.shared.state.borrow().clone();
+        volume::list(&state).await
+    }
+
+    async fn remove_volume(&self, name: &str) -> Result<(), String> {
+        let state = self.shared.state.borrow().clone();
+        let had_engine = self.shared.record.exists() && client::is_installed();
+        volume::remove(&state, had_engine, name).await
+    }
+
+    async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {
+        let container = self.shared.registry.get(task)?.container;
+        let engine = self.engine(task).await?;
+        Ok(logs::stream(engine, &container, task, query))
+    }
+}

@@ -1,0 +1,202 @@
+//! Records which images were pulled for tasks, and when a task had them last. Only these are ever removed:
+//! what others pulled, built or loaded is not in the record.
+
+use crate::engine::image::ImageFacts;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+use tracing::warn;
+use weft_kernel::durable;
+
+/// Interval of writing the record if only times have changed: the disk need not know them exactly.
+const SAVE_EVERY: Duration = Duration::from_secs(60 * 60);
+
+/// An image that was pulled for a task.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Pulled {
+    /// ID of the image. Under the same name there may be another one by now, of somebody else.
+    pub(super) id: String,
+    /// Time when a task had it last.
+    pub(super) used_at: SystemTime,
+}
+
+/// Images by name.
+pub(super) type Images = BTreeMap<String, Pulled>;
+
+/// The record. It outlives the daemon.
+#[derive(Debug)]
+pub(super) struct PulledImages {
+    path: PathBuf,
+    known: Mutex<Known>,
+}
+
+#[derive(Debug)]
+struct Known {
+    images: Images,
+    /// When this or an earlier daemon wrote the record last.
+    saved_at: Option<SystemTime>,
+}
+
+impl PulledImages {
+    /// Reads the record. Without one, nothing was pulled.
+    pub(super) fn open(path: PathBuf) -> Self {
+        let text = fs::read(&path).unwrap_or_default();
+        let known = Known {
+            images: serde_json::from_slice(&text).unwrap_or_default(),
+            saved_at: fs::metadata(&path).and_then(|found| found.modified()).ok(),
+        };
+        Self { path, known: Mutex::new(known) }
+    }
+
+    /// Does not count the time for which the node was off: its tasks return, and need their images.
+    pub(super) fn skip_absence(&self, now: SystemTime) {
+        let mut known = self.known.lock();
+        let away = { known.saved_at }.and_then(|at| now.duration_since(at).ok());
+        // The record is an hour old at most while a daemon runs.
+        let Some(away) = away.filter(|away| *away >= 2 * SAVE_EVERY) else {
+            return;
+        };
+        for image in known.images.values_mut() {
+            let later = image.used_at.checked_add(away);
+            image.used_at = later.map_or(now, |later| later.min(now));
+        }
+        self.save(&mut known, now);
+    }
+
+    /// Records that a task has an image.
+    pub(super) fn note(&self, facts: &ImageFacts, now: SystemTime) {
+        let mut known = self.known.lock();
+        if facts.pulled {
+            let image = Pulled { id: facts.id.clone(), used_at: now };
+            known.images.insert(facts.name.clone(), image);
+            self.save(&mut known, now);
+        } else if let Some(image) = known.images.get_mut(&facts.name) {
+            image.used_at = now;
+            self.save_later(&mut known, now);
+        }
+    }
+
+    /// Returns the images that no task has. `in_use`: names of the others.
+    pub(super) fn unused(&self, in_use: &BTreeSet<String>, now: SystemTime) -> Images {
+        let mut known = self.known.lock();
+        for name in in_use {
+            if let Some(image) = known.images.get_mut(name) {
+                image.used_at = now;
+            }
+        }
+        self.save_later(&mut known, now);
+        let all = known.images.iter();
+        let unused = all.filter(|(name, _)| !in_use.contains(*name));
+        unused.map(|(name, image)| (name.clone(), image.clone())).collect()
+    }
+
+    /// Takes an image out of the record. Returns false if a task has come for it since it was `seen`.
+    pub(super) fn take(&self, name: &str, seen: &Pulled, now: SystemTime) -> bool {
+        let mut known = self.known.lock();
+        let same = known.images.get(name) == Some(seen);
+        if same {
+            known.images.remove(name);
+            self.save(&mut known, now);
+        }
+        same
+    }
+
+    /// Puts back what could not be removed.
+    pub(super) fn put_back(&self, name: String, image: Pulled, now: SystemTime) {
+        let mut known = self.known.lock();
+        known.images.entry(name).or_insert(image);
+        self.save(&mut known, now);
+    }
+
+    fn save_later(&self, known: &mut Known, now: SystemTime) {
+        let age = known.saved_at.and_then(|at| now.duration_since(at).ok());
+        if !known.images.is_empty() && age.is_none_or(|age| age >= SAVE_EVERY) {
+            self.save(known, now);
+        }
+    }
+
+    fn save(&self, known: &mut Known, now: SystemTime) {
+        let text = serde_json::to_vec(&known.images).map_err(std::io::Error::other);
+        match text.and_then(|text| durable::replace(&self.path, &text)) {
+            Ok(()) => known.saved_at = Some(now),
+            // What is not recorded is never removed.
+            Err(error) => warn!(%error, "cannot record which images were pulled"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::UNIX_EPOCH;
+
+    fn day(n: u64) -> SystemTime {
+        UNIX_EPOCH + Duration::from_secs(n * 24 * 60 * 60)
+    }
+
+    fn facts(name: &str, id: &str, pulled: bool) -> ImageFacts {
+        ImageFacts { name: name.to_owned(), id: id.to_owned(), pulled, ..ImageFacts::default() }
+    }
+
+    fn record(dir: &tempfile::TempDir) -> PulledImages {
+        PulledImages::open(dir.path().join("images.json"))
+    }
+
+    fn last_used(images: &PulledImages, now: SystemTime) -> Vec<(String, SystemTime)> {
+        let unused = images.unused(&BTreeSet::new(), now);
+        let unused = unused.into_iter();
+        unused.map(|(name, image)| (name, image.used_at)).collect()
+    }
+
+    #[test]
+    fn only_what_was_pulled_for_a_task_is_recorded() {
+        let dir = tempfile::tempdir().unwrap();
+        let images = record(&dir);
+        images.note(&facts("theirs:1", "1", false), day(1));
+        images.note(&facts("ours:1", "2", true), day(1));
+        images.note(&facts("ours:1", "2", false), day(2));
+        // The next daemon knows the same.
+        let images = record(&dir);
+        assert_eq!(last_used(&images, day(30)), [("ours:1".to_owned(), day(2))]);
+    }
+
+    #[test]
+    fn a_node_that_was_off_keeps_its_images() {
+        let dir = tempfile::tempdir().unwrap();
+        let images = record(&dir);
+        images.note(&facts("a:1", "1", true), day(1));
+        images.known.lock().saved_at = Some(day(3));
+        images.skip_absence(day(30));
+        assert_eq!(
+            last_used(&images, day(30)),
+            [("a:1".to_owned(), day(28))],
+            "2 days before it was off"
+        );
+    }
+
+    #[test]
+    fn an_image_counts_as_used_for_as_long_as_a_task_has_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let images = record(&dir);
+        images.note(&facts("a:1", "1", true), day(1));
+        let in_use = BTreeSet::from(["a:1".to_owned()]);
+        assert!(images.unused(&in_use, day(30)).is_empty());
+        assert_eq!(last_used(&images, day(31)), [("a:1".to_owned(), day(30))]);
+    }
+
+    #[test]
+    fn an_image_that_a_task_has_just_come_for_is_not_taken_away() {
+        let dir = tempfile::tempdir().unwrap();
+        let images = record(&dir);
+        images.note(&facts("a:1", "1", true), day(1));
+        let seen = images.unused(&BTreeSet::new(), day(9))["a:1"].clone();
+        images.note(&facts("a:1", "1", false), day(9));
+        assert!(!images.take("a:1", &seen, day(9)));
+        let seen = images.unused(&BTreeSet::new(), day(9))["a:1"].clone();
+        assert!(images.take("a:1", &seen, day(9)));
+        assert!(last_used(&images, day(9)).is_empty());
+    }
+}

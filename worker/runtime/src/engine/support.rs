@@ -1,0 +1,91 @@
+//! Describes whether a node runs container images, for the scheduler and for people. Pure.
+
+use crate::engine::client::EngineState;
+use crate::engine::setup::Setup;
+use weft_proto::finding::Finding;
+
+/// Name of the check of `weft doctor`.
+const ABOUT: &str = "containers";
+/// What to do where Docker would end all containers when it restarts.
+const KEEP_CONTAINERS: &str =
+    "set \"live-restore\": true in /etc/docker/daemon.json, and run: systemctl reload docker";
+
+/// Whether a node runs container images.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ImageSupport {
+    /// True if it gets tasks with images.
+    pub usable: bool,
+    /// What runs them, or what is missing.
+    pub note: String,
+}
+
+impl ImageSupport {
+    /// A node that shall not run images.
+    pub fn off() -> Self {
+        Self { usable: false, note: "none: switched off with --container-engine none".to_owned() }
+    }
+
+    /// Judges the state of the engine. A silent one changes nothing: it may be restarting.
+    pub(super) fn of(state: &EngineState) -> Option<Self> {
+        Some(match state {
+            EngineState::Unknown => return None,
+            EngineState::Unusable(why) => Self { usable: false, note: format!("none: {why}") },
+            EngineState::Ready(engine, setup) => Self {
+                usable: true,
+                note: match setup {
+                    Setup::WithoutLiveRestore | Setup::InSwarm => {
+                        format!("{:?}, which ends them when it restarts", engine.kind)
+                    }
+                    Setup::Complete | Setup::WithoutRuntime => {
+                        format!("{:?}", engine.kind)
+                    }
+                },
+            },
+        })
+    }
+}
+
+/// Says whether images can run on this node, and whether they survive a restart of the engine.
+pub(super) fn judge(state: &EngineState) -> Finding {
+    match state {
+        EngineState::Unknown => Finding::warning(
+            ABOUT,
+            "the container engine does not answer at the moment: images wait for it",
+            "if it stays silent, look at: systemctl status docker podman.socket",
+        ),
+        EngineState::Unusable(why) => {
+            let text = format!("container images cannot run on this node: {why}");
+            let remedy = "services without an image need nothing of this; for others, mend it or add \
+                a node with Docker or Podman";
+            Finding::warning(ABOUT, text, remedy)
+        }
+        EngineState::Ready(_, Setup::WithoutLiveRestore) => Finding::warning(
+            ABOUT,
+            "Docker ends all containers when it restarts, because live-restore is off",
+            KEEP_CONTAINERS,
+        ),
+        EngineState::Ready(_, Setup::InSwarm) => Finding::warning(
+            ABOUT,
+            "Docker ends all containers when it restarts, as long as it is in Swarm mode",
+            "when nothing is left there: docker swarm leave, and then: systemctl restart weft",
+        ),
+        EngineState::Ready(engine, _) => {
+            let socket = engine.socket.display();
+            Finding::ok(ABOUT, format!("container images run on {:?} at {socket}", engine.kind))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_without_an_engine_says_what_is_missing() {
+        let state = EngineState::Unusable("install Docker or Podman".to_owned());
+        let support = ImageSupport::of(&state).unwrap();
+        assert!(!support.usable);
+        assert_eq!(support.note, "none: install Docker or Podman");
+        assert_eq!(ImageSupport::of(&EngineState::Unknown), None);
+    }
+}

@@ -1,0 +1,52 @@
+//! Lists and removes the volumes of the container engine.
+
+use crate::engine::client::{EngineError, EngineState, status};
+use bollard::query_parameters::{ListVolumesOptions, RemoveVolumeOptions};
+use std::collections::BTreeSet;
+
+/// Status code of an answer about a volume that does not exist.
+const MISSING: u16 = 404;
+
+/// Returns the names of all volumes; `None` while the engine does not answer.
+pub(super) async fn list(state: &EngineState) -> Option<BTreeSet<String>> {
+    let engine = match state {
+        EngineState::Unknown => return None,
+        EngineState::Unusable(_) => return Some(BTreeSet::new()),
+        EngineState::Ready(engine, _) => engine,
+    };
+    let listed = engine.docker.list_volumes(None::<ListVolumesOptions>);
+    let volumes = listed.await.ok()?.volumes.unwrap_or_default();
+    Some(volumes.into_iter().map(|volume| volume.name).collect())
+}
+
+/// Removes a volume. Succeeds if there is none. `had_engine`: the node has an engine with volumes, even if
+/// that is off now.
+pub(super) async fn remove(
+    state: &EngineState,
+    had_engine: bool,
+    name: &str,
+) -> Result<(), String> {
+    let engine = match state {
+        EngineState::Unknown => return Err("the container engine was not found yet".to_owned()),
+        EngineState::Unusable(why) if had_engine => return Err(why.clone()),
+        EngineState::Unusable(_) => return Ok(()),
+        EngineState::Ready(engine, _) => engine,
+    };
+    let removed = engine.docker.remove_volume(name, None::<RemoveVolumeOptions>);
+    match removed.await {
+        Err(error) if status(&error) == Some(MISSING) => Ok(()),
+        removed => removed.map_err(|error| EngineError::of(error, &engine.socket).to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_engine_that_is_only_off_still_has_its_volumes() {
+        let off = EngineState::Unusable("no answer".to_owned());
+        assert_eq!(remove(&off, true, "db").await, Err("no answer".to_owned()));
+        assert_eq!(remove(&off, false, "db").await, Ok(()));
+    }
+}

@@ -1,0 +1,331 @@
+//! Follows the containers of this node's tasks: a list first, then the engine's events.
+//!
+//! Level-triggered: an event only says which container to look at. When the engine stops answering,
+//! all tasks keep their last known state until it answers again. After two minutes the node no longer
+//! counts as having an engine, and tasks that wait for it fail; those that run go on.
+
+use crate::engine::body::{NODE_LABEL, TASK_LABEL};
+use crate::engine::client::{Engine, EngineError, EngineKind, EngineState, connect, status};
+use crate::engine::files::RunningRecord;
+use crate::engine::registry::Entry;
+use crate::engine::setup::Setup;
+use crate::engine::state::{health_check, observation};
+use crate::engine::{Shared, firewall, setup};
+use crate::{Exit, ExitReason, TaskObservation};
+use bollard::errors::Error;
+use bollard::models::ContainerInspectResponse;
+use bollard::query_parameters::{EventsOptionsBuilder, ListContainersOptionsBuilder};
+use futures::StreamExt;
+use std::collections::{BTreeSet, HashMap};
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::time::{Instant, timeout};
+use tracing::{info, warn};
+use weft_proto::TaskId;
+use weft_proto::spec::HealthCheck;
+
+/// Pause before an engine that does not answer is asked again: a restart takes about a second.
+pub(super) const RETRY: Duration = Duration::from_millis(500);
+/// Pause before a node without a usable engine looks for one again.
+const LOOK_AGAIN: Duration = Duration::from_secs(10);
+/// Time after which a silent engine counts as gone: many times that of a restart.
+const GONE_AFTER: Duration = Duration::from_secs(120);
+/// Interval of asking an engine whether it still answers, since one that hangs ends no connection.
+const PING_EVERY: Duration = Duration::from_secs(30);
+/// Pause before a container in a passing state is looked at again, and how often that is done.
+const PASSING: Duration = Duration::from_millis(100);
+const PASSING_LOOKS: u32 = 50;
+/// Status code for a container that does not exist.
+const NOT_FOUND: u16 = 404;
+/// Events that change the state of a task; the last two are Podman's: for the end of a container's
+/// clean-up, and for `destroy`.
+const EVENTS: [&str; 6] = ["start", "die", "oom", "destroy", "cleanup", "remove"];
+
+/// Follows the engine until it is dropped.
+pub(super) async fn follow(shared: Arc<Shared>) {
+    // The engine may start after this daemon.
+    let mut heard = Instant::now();
+    loop {
+        let pause = match find(&shared, heard).await {
+            Ok((engine, setup)) => {
+                let error = follow_engine(&shared, &engine, setup).await;
+                warn!(%error, "the container engine does not answer: its tasks count as unchanged");
+                shared.set_state(EngineState::Unknown);
+                heard = Instant::now();
+                RETRY
+            }
+            Err(why) => match verdict(&why, shared.record.exists(), heard.elapsed()) {
+                Some(why) => {
+                    shared.unusable(why);
+                    shared.end_lost_tasks();
+                    LOOK_AGAIN
+                }
+                None => RETRY,
+            },
+        };
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Says why a node runs no images. `None` as long as its engine may only be restarting.
+fn verdict(why: &EngineError, had_engine: bool, silent_for: Duration) -> Option<String> {
+    let silent = matches!(why, EngineError::Missing | EngineError::Silent { .. });
+    match silent && had_engine {
+        true if silent_for < GONE_AFTER => None,
+        // Without the exact time, since managers keep this text.
+        true => {
+            Some(format!("{why} (no answer for more than {} minutes)", GONE_AFTER.as_secs() / 60))
+        }
+        false => Some(why.to_string()),
+    }
+}
+
+/// Connects to an engine, and sets it up. `heard`: when one answered last.
+async fn find(shared: &Shared, heard: Instant) -> Result<(Engine, Setup), EngineError> {
+    let waits = heard.elapsed() < GONE_AFTER || shared.registry.runs_any();
+    let tasks_at = shared.record.socket().filter(|_| waits);
+    let socket = shared.config.choice.socket(tasks_at);
+    let engine = connect(&socket.ok_or(EngineError::Missing)?).await?;
+    let setup = setup::ensure(&engine, &shared.config.program, &shared.record).await?;
+    if engine.kind == EngineKind::Docker {
+        firewall::accept_mesh(shared.config.iptables).await;
+    }
+    Ok((engine, setup))
+}
+
+/// Follows an engine until it stops answering.
+async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error {
+    let label = format!("{NODE_LABEL}={}", shared.config.node);
+    let now = (shared.config.now)().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let mut filters = HashMap::from([("label", vec![label.as_str()]), ("type", vec!["container"])]);
+    // Podman's filter has other names for some of them.
+    if engine.kind == EngineKind::Docker {
+        filters.insert("event", EVENTS.to_vec());
+    }
+    // From before the list, so that nothing between the two is missed.
+    let options =
+        EventsOptionsBuilder::default().since(&now.as_secs().to_string()).filters(&filters).build();
+    let mut events = Box::pin(engine.docker.events(Some(options)));
+    if let Err(error) = sync(shared, engine, &label).await {
+        return error;
+    }
+    shared.set_state(EngineState::Ready(engine.clone(), setup));
+    info!(socket = %engine.socket.display(), kind = ?engine.kind, "container engine ready");
+    loop {
+        let event = match timeout(PING_EVERY, events.next()).await {
+            Ok(Some(Ok(event))) => event,
+            Ok(Some(Err(error))) => return error,
+            Ok(None) => return closed(),
+            Err(_) => match engine.docker.ping().await {
+                Ok(_) => continue,
+                Err(error) => return error,
+            },
+        };
+        // Each health check is an event, too.
+        if !event.action.is_some_and(|action| EVENTS.contains(&action.as_str())) {
+            continue;
+        }
+        let Some(container) = event.actor.and_then(|actor| actor.id) else {
+            continue;
+        };
+        if let Err(error) = look(shared, engine, &container).await {
+            return error;
+        }
+    }
+}
+
+fn closed() -> Error {
+    std::io::Error::other("the connection was closed").into()
+}
+
+/// Compares all containers of this node with the registry.
+async fn sync(shared: &Shared, engine: &Engine, label: &str) -> Result<(), Error> {
+    let filters = HashMap::from([("label", vec![label])]);
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+    let mut seen = BTreeSet::new();
+    for container in engine.docker.list_containers(Some(options)).await? {
+        if let Some(id) = container.id {
+            look(shared, engine, &id).await?;
+            seen.insert(id);
+        }
+    }
+    // Those that the engine does not list have been removed.
+    for task in shared.registry.tasks() {
+        if let Ok(entry) = shared.registry.get(task)
+            && !seen.contains(&entry.container)
+        {
+            look(shared, engine, &entry.container).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Updates the state of one container's task.
+///
+/// # Errors
+/// The engine does not answer.
+async fn look(shared: &Shared, engine: &Engine, container: &str) -> Result<(), Error> {
+    for _ in 0..PASSING_LOOKS {
+        let looked = match engine.docker.inspect_container(container, None).await {
+            Ok(found) => update(shared, engine, found).await,
+            Err(error) => Err(error),
+        };
+        let Err(error) = looked else {
+            return Ok(());
+        };
+        if status(&error) == Some(NOT_FOUND) {
+            removed(shared, container);
+            return Ok(());
+        }
+        // It is being removed, or between two states: Podman calls a container "stopped" until it
+        // has cleaned up behind it.
+        if status(&error).is_none() && !matches!(error, Error::JsonDataError { .. }) {
+            return Err(error);
+        }
+        tokio::time::sleep(PASSING).await;
+    }
+    warn!(container, "the engine does not describe a container");
+    Ok(())
+}
+
+/// Ends the task of a container that somebody removed. One that was only prepared is prepared again.
+fn removed(shared: &Shared, container: &str) {
+    for task in shared.registry.tasks() {
+        match shared.registry.get(task) {
+            Ok(entry) if entry.container != container => {}
+            Ok(entry) if entry.observation == TaskObservation::Prepared => {
+                if let Err(error) = shared.files.remove(task) {
+                    warn!(%task, %error, "the files of a removed container cannot be removed");
+                }
+                shared.registry.remove(task);
+            }
+            Ok(_) => shared.set(task, shared.lost("its container was removed")),
+            Err(_) => {}
+        }
+    }
+}
+
+async fn update(
+    shared: &Shared,
+    engine: &Engine,
+    found: ContainerInspectResponse,
+) -> Result<(), Error> {
+    let Some((task, id, seen)) = task_of(&found) else {
+        return Ok(());
+    };
+    shared.record_running(task, &seen);
+    let Ok(entry) = shared.registry.get(task) else {
+        let launch = shared.files.launch(task).map(Arc::new);
+        let observation = match launch {
+            Some(_) => seen,
+            None => after_reboot(seen, (shared.config.now)()),
+        };
+        let entry = Entry {
+            container: id,
+            launch,
+            health: Some(image_health(engine, found.image.as_deref()).await?),
+            observation,
+        };
+        shared.registry.insert(task, entry);
+        return Ok(());
+    };
+    // An earlier daemon recorded its name only.
+    shared.registry.identify(task, id);
+    if entry.health.is_none() {
+        let health = image_health(engine, found.image.as_deref()).await?;
+        shared.registry.set_health(task, health);
+    }
+    // Whoever starts it knows more.
+    if entry.observation != TaskObservation::Starting || seen != TaskObservation::Prepared {
+        shared.set(task, seen);
+    }
+    Ok(())
+}
+
+/// State of a container whose files were lost in a reboot, and its process with them. Only a
+/// success was one before.
+fn after_reboot(seen: TaskObservation, now: SystemTime) -> TaskObservation {
+    let at = match &seen {
+        TaskObservation::Running { .. } | TaskObservation::Starting => return seen,
+        TaskObservation::Exited(exit) if exit.is_success() => return seen,
+        TaskObservation::Exited(exit) => exit.at,
+        // So Podman describes those that ran.
+        TaskObservation::Prepared => now,
+    };
+    TaskObservation::Exited(Exit { reason: ExitReason::Rebooted, oom_killed: false, at })
+}
+
+fn task_of(found: &ContainerInspectResponse) -> Option<(TaskId, String, TaskObservation)> {
+    let labels = found.config.as_ref()?.labels.as_ref()?;
+    let task = labels.get(TASK_LABEL)?.parse().ok()?;
+    Some((task, found.id.clone()?, observation(found.state.as_ref()?)))
+}
+
+/// Health check of a container's image, since the container's own is switched off.
+async fn image_health(engine: &Engine, image: Option<&str>) -> Result<Option<HealthCheck>, Error> {
+    let Some(image) = image else {
+        return Ok(None);
+    };
+    match engine.docker.inspect_image(image).await {
+        Ok(found) => Ok(found.config.and_then(|config| health_check(&config.healthcheck?))),
+        Err(error) if status(&error) == Some(NOT_FOUND) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+impl Shared {
+    /// Records a running container for the next daemon, which may start before the engine does.
+    pub(super) fn record_running(&self, task: TaskId, seen: &TaskObservation) {
+        if let TaskObservation::Running { pid, started_at } = *seen {
+            let record = RunningRecord { pid, started_at };
+            if let Err(error) = self.files.set_running(task, record) {
+                warn!(%task, %error, "cannot record that the container runs");
+            }
+        }
+    }
+
+    fn unusable(&self, why: String) {
+        if !matches!(&*self.state.borrow(), EngineState::Unusable(_)) {
+            info!(%why, "this node runs no container images");
+        }
+        self.set_state(EngineState::Unusable(why));
+    }
+
+    /// Ends the tasks whose processes have ended while there is no engine to tell it.
+    fn end_lost_tasks(&self) {
+        for task in self.registry.tasks() {
+            let Ok(entry) = self.registry.get(task) else {
+                continue;
+            };
+            let netns = entry.launch.and_then(|launch| launch.netns.clone());
+            if let TaskObservation::Running { pid, .. } = entry.observation
+                && !runs_in(pid, netns.as_deref())
+            {
+                let why = "it ended while its container engine was gone";
+                self.set(task, self.lost(why));
+            }
+        }
+    }
+
+    fn lost(&self, why: &str) -> TaskObservation {
+        TaskObservation::Exited(Exit {
+            reason: ExitReason::Lost(why.to_owned()),
+            oom_killed: false,
+            at: (self.config.now)(),
+        })
+    }
+}
+
+/// Whether a process runs, and is in a network namespace: another one may have got its PID.
+pub(super) fn runs_in(pid: u32, netns: Option<&Path>) -> bool {
+    let inode = |path: &Path| fs::metadata(path).map(|found| found.ino()).ok();
+    let own = inode(Path::new(&format!("/proc/{pid}/ns/net")));
+    own.is_some() && netns.and_then(inode).is_none_or(|wanted| own == Some(wanted))
+}
+
+#[cfg(test)]
+#[path = "watch_tests.rs"]
+mod tests;

@@ -1,0 +1,103 @@
+//! Defines the interface of a task runtime.
+
+use crate::cgroup::Usage;
+use crate::{
+    LogLines, LogQuery, RuntimeError, StopPolicy, TaskAccess, TaskLaunch, TaskObservation,
+};
+use async_trait::async_trait;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+use tokio::sync::watch;
+use weft_proto::TaskId;
+use weft_proto::spec::{HealthCheck, Protocol};
+
+/// A port that a program listens on.
+pub type Port = (Protocol, u16);
+
+/// Runs tasks on this machine.
+///
+/// All operations are idempotent: they can be repeated after they failed or were cancelled.
+/// [`observe`] is authoritative; [`changes`] only tells when to call it.
+///
+/// [`observe`]: Runtime::observe
+/// [`changes`]: Runtime::changes
+#[async_trait]
+pub trait Runtime: fmt::Debug + Send + Sync {
+    /// Prepares a task: everything that can be done before its command is executed. Repeating it
+    /// with the same configuration is fine; another configuration for the same ID is refused.
+    async fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError>;
+
+    /// Starts a prepared task, and returns when its command was executed. If it could not be, the
+    /// observation is `Exited` with `NotStarted`, which is not an error. Does nothing if the task
+    /// was started before.
+    async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError>;
+
+    /// Stops a task: sends the stop signal, kills it after the grace period, and returns how it
+    /// ended. A task that never started is recorded as `NotStarted`.
+    async fn stop(&self, task: TaskId, policy: StopPolicy)
+    -> Result<TaskObservation, RuntimeError>;
+
+    /// Kills a task, and removes everything it has, including its logs. Removing an unknown task
+    /// succeeds.
+    async fn remove(&self, task: TaskId) -> Result<(), RuntimeError>;
+
+    /// Executes a command in a running task, with the same isolation as the task's own. Its
+    /// processes are killed after `timeout`.
+    ///
+    /// # Errors
+    /// The command failed or could not be executed; the message for users has its exit code and
+    /// last output.
+    async fn check(
+        &self,
+        task: TaskId,
+        command: &[String],
+        timeout: Duration,
+    ) -> Result<(), String>;
+
+    /// Returns the way into a running task, for people; `None` if its runtime has none.
+    fn access(&self, _task: TaskId) -> Option<&dyn TaskAccess> {
+        None
+    }
+
+    /// Describes a preparation that takes long, such as pulling an image; `None` if there is none.
+    fn progress(&self, _task: TaskId) -> Option<String> {
+        None
+    }
+
+    /// Returns the health check that the image of a task brings, if any.
+    fn image_health(&self, _task: TaskId) -> Option<HealthCheck> {
+        None
+    }
+
+    /// Lists the ports on which a running task accepts traffic from other machines; empty if it
+    /// does not run.
+    fn open_ports(&self, task: TaskId) -> BTreeSet<Port>;
+
+    /// Lists all tasks with their observed states.
+    fn observe(&self) -> BTreeMap<TaskId, TaskObservation>;
+
+    /// Reads what each running task uses. Blocks for some microseconds per task.
+    fn usage(&self) -> BTreeMap<TaskId, Usage> {
+        BTreeMap::new()
+    }
+
+    /// Subscribes to a counter that changes whenever the result of [`Runtime::observe`] does.
+    fn changes(&self) -> watch::Receiver<u64>;
+
+    /// Lists the names of the volumes that the runtime keeps; `None` while that is not known.
+    async fn volumes(&self) -> Option<BTreeSet<String>> {
+        Some(BTreeSet::new())
+    }
+
+    /// Deletes a volume with its data. Deleting an unknown one succeeds.
+    ///
+    /// # Errors
+    /// It is in use, or the runtime cannot be reached; the message is for users.
+    async fn remove_volume(&self, _name: &str) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Reads the logs of a task, oldest line first.
+    async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError>;
+}

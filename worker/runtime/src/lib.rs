@@ -1,0 +1,58 @@
+//! Runs tasks as isolated processes of this machine, like a container runtime with its shims.
+//!
+//! A task has its own root file system (an overlay over the host's), process, mount, UTS and IPC
+//! namespaces, a network namespace passed in by the caller, a cgroup with its limits, and log
+//! files. It is supervised by a [`shim`]: one small process per task, which outlives the daemon. A
+//! daemon that starts again reads the task directories and adopts the tasks that still run; none is
+//! restarted for it.
+//!
+//! ```text
+//! daemon --spawn--> shim --spawn in new namespaces--> task-init (PID 1) --exec--> the command
+//!        <--pidfd--      <--pipes: output--------------------------------------------
+//!        <--exit.json, log.N--
+//! ```
+//!
+//! Tasks with a container image run in containers of an [`engine`] instead; [`Runtimes`] combines both
+//! kinds.
+//!
+//! This crate knows task identifiers and Linux, and nothing else of clusters.
+#![forbid(unsafe_code)]
+
+pub mod access;
+mod async_fd;
+mod byte_source;
+pub mod cgroup;
+pub mod companion;
+mod dir_watch;
+pub mod engine;
+mod error;
+#[cfg(any(test, feature = "test-util"))]
+pub mod fake;
+mod fd_socket;
+#[cfg(test)]
+mod fixture;
+mod interface;
+mod launch;
+mod launch_options;
+pub mod log;
+mod observation;
+pub mod pidfd;
+mod process;
+mod session_process;
+mod several;
+pub mod shim;
+mod task_dir;
+mod task_file;
+mod task_port;
+
+pub use access::{AccessError, FilesOrder, OpenProgram, Program, ProgramEvent, TaskAccess};
+pub use error::RuntimeError;
+pub use interface::{Port, Runtime};
+pub use launch::{InvalidLaunch, Limits, NanoCpus, StopPolicy, TaskLaunch};
+pub use launch_options::{Bind, LaunchOptions, Origin, Tmpfs, Ulimit};
+pub use log::{LogLine, LogLines, LogQuery, LogStream, Tail};
+pub use observation::{Exit, ExitReason, TaskObservation};
+pub use process::{ProcessRuntime, ProcessRuntimeConfig};
+pub use several::Runtimes;
+pub use task_file::TaskFile;
+pub use task_port::connect_to_port;

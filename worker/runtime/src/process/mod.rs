@@ -1,0 +1,282 @@
+//! Implements the task runtime with processes of this machine, each under a supervisor (shim) of
+//! its own.
+
+mod access;
+mod adopt;
+mod end_turns;
+mod health_command;
+mod idle;
+mod ports;
+mod registry;
+mod start_turns;
+mod stop;
+mod supervise;
+
+use crate::cgroup::{Cgroups, Group, Usage};
+use crate::shim::Clock;
+use crate::task_dir::LaunchRecord;
+use crate::{
+    LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess, TaskLaunch,
+    TaskObservation, log,
+};
+use async_recursion::async_recursion as boxed;
+use async_trait::async_trait;
+use end_turns::EndTurns;
+use parking_lot::Mutex;
+use registry::{Entry, Registry};
+use start_turns::StartTurns;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tracing::info;
+use weft_proto::TaskId;
+
+/// The configuration of a process runtime.
+#[derive(Clone, Debug)]
+pub struct ProcessRuntimeConfig {
+    /// Directory with one subdirectory per task and nothing else. Must be hidden from tasks.
+    pub tasks_dir: PathBuf,
+    /// Directory for launch records that must not survive a reboot, on a tmpfs. `None` stores them
+    /// in the tasks' directories.
+    pub launch_records_dir: Option<PathBuf>,
+    /// Name of the base cgroup, such as `weft-3f2a`. Two runtimes on one machine need two.
+    pub cgroup_base: String,
+    /// The program with the `shim` and `task-init` subcommands.
+    pub shim_program: PathBuf,
+    /// Provides the time.
+    pub now: Clock,
+}
+
+impl ProcessRuntimeConfig {
+    /// Uses the running program as supervisor. It must pass `shim` and `task-init` on to
+    /// [`shim::main`](crate::shim::main).
+    pub fn new(tasks_dir: PathBuf, cgroup_base: String, now: Clock) -> Self {
+        Self {
+            tasks_dir,
+            launch_records_dir: None,
+            cgroup_base,
+            shim_program: PathBuf::from("/proc/self/exe"),
+            now,
+        }
+    }
+}
+
+/// Time after which the next task starts, whether this one has or not: a mount may hang.
+const START_TURN: Duration = Duration::from_secs(2);
+
+/// Runs tasks as processes. Dropping it leaves them running; opening it again adopts them.
+#[derive(Debug)]
+pub struct ProcessRuntime {
+    shared: Arc<Shared>,
+    /// One watcher per running task. Watchers end with the runtime, tasks do not.
+    watchers: Arc<Watchers>,
+    starts: StartTurns,
+}
+
+/// Watches tasks until they have ended.
+#[derive(Debug, Default)]
+struct Watchers(Mutex<JoinSet<()>>);
+
+impl Watchers {
+    fn add(&self, watcher: impl Future<Output = ()> + Send + 'static) {
+        let mut watchers = self.0.lock();
+        while watchers.try_join_next().is_some() {}
+        watchers.spawn(watcher);
+    }
+}
+
+#[derive(Debug)]
+struct Shared {
+    config: ProcessRuntimeConfig,
+    cgroups: Cgroups,
+    registry: Registry,
+    ends: EndTurns,
+}
+
+impl ProcessRuntime {
+    /// Opens the task directories, adopts the tasks that still run, and determines how the others
+    /// ended. Must be called in a tokio runtime.
+    #[boxed]
+    pub async fn open(config: ProcessRuntimeConfig) -> Result<Self, RuntimeError> {
+        let cgroups = Cgroups::detect(&config.cgroup_base)?;
+        let shared = Arc::new(Shared {
+            config,
+            cgroups,
+            registry: Registry::default(),
+            ends: EndTurns::default(),
+        });
+        let runtime = Self {
+            shared: Arc::clone(&shared),
+            watchers: Arc::default(),
+            starts: StartTurns::default(),
+        };
+        let living = blocking(move || shared.adopt_all()).await?;
+        for task in living {
+            let watcher = supervise::watch(Arc::clone(&runtime.shared), task, None);
+            runtime.watchers.add(watcher);
+        }
+        Ok(runtime)
+    }
+
+    /// Removes the base cgroup, for a node that leaves. Fails while there are tasks.
+    pub fn remove_base_cgroup(&self) -> Result<(), RuntimeError> {
+        Ok(self.shared.cgroups.remove_base()?)
+    }
+}
+
+#[async_trait]
+impl Runtime for ProcessRuntime {
+    async fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError> {
+        let shared = Arc::clone(&self.shared);
+        blocking(move || shared.prepare(launch)).await
+    }
+
+    async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
+        let registry = &self.shared.registry;
+        let started = |seen: &TaskObservation| *seen != TaskObservation::Starting;
+        let turn = self.starts.next().await;
+        if registry.begin_start(task)? {
+            let (shared, watchers) = (Arc::clone(&self.shared), Arc::clone(&self.watchers));
+            // All of it on the other thread, which ends its work even if this future is dropped: a
+            // supervisor that nobody watches would leave the task starting for ever.
+            blocking(move || match supervise::spawn(&shared, task) {
+                Ok(shim) => {
+                    info!(%task, "task supervised");
+                    watchers.add(supervise::watch(shared, task, Some(shim)));
+                    Ok(())
+                }
+                Err(error) => {
+                    shared.registry.set(task, TaskObservation::Prepared);
+                    Err(error)
+                }
+            })
+            .await?;
+        }
+        if let Ok(seen) = timeout(START_TURN, registry.wait(task, started)).await {
+            return seen;
+        }
+        drop(turn);
+        registry.wait(task, started).await
+    }
+
+    async fn stop(
+        &self,
+        task: TaskId,
+        policy: StopPolicy,
+    ) -> Result<TaskObservation, RuntimeError> {
+        self.shared.stop(task, policy).await
+    }
+
+    async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {
+        self.shared.remove(task).await
+    }
+
+    async fn check(
+        &self,
+        task: TaskId,
+        command: &[String],
+        timeout: Duration,
+    ) -> Result<(), String> {
+        self.shared.check(task, command, timeout).await
+    }
+
+    fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {
+        match self.shared.registry.observe().get(&task) {
+            Some(TaskObservation::Running { pid, .. }) => open_ports(*pid),
+            Some(_) | None => BTreeSet::new(),
+        }
+    }
+
+    fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
+        self.shared.registry.observe()
+    }
+
+    fn usage(&self) -> BTreeMap<TaskId, Usage> {
+        let seen = self.shared.registry.observe().into_iter();
+        let running = seen.filter(|(_, seen)| matches!(seen, TaskObservation::Running { .. }));
+        let usage = |task| self.shared.cgroups.usage(Group::Task(task));
+        running.map(|(task, _)| (task, usage(task))).collect()
+    }
+
+    fn changes(&self) -> watch::Receiver<u64> {
+        self.shared.registry.changes()
+    }
+
+    fn access(&self, _: TaskId) -> Option<&dyn TaskAccess> {
+        Some(self)
+    }
+
+    async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {
+        let dir = self.shared.registry.dir(task)?;
+        log::stream(task, dir, query).await.map_err(|source| RuntimeError::Logs { task, source })
+    }
+}
+
+impl Shared {
+    fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError> {
+        let task = launch.id;
+        launch.check().map_err(|source| RuntimeError::Launch { task, source })?;
+        if let Some(known) = self.registry.launch(task) {
+            return if *known == launch.without_files() {
+                self.registry.hold_files(task, launch.files);
+                Ok(())
+            } else {
+                Err(RuntimeError::Conflict(task))
+            };
+        }
+        let dir = self.task_dir(task);
+        let failed = |source| RuntimeError::Prepare { task, path: dir.path().to_owned(), source };
+        let limits = launch.limits;
+        let files = launch.files.clone();
+        let launch = launch.without_files();
+        let record = LaunchRecord { launch, cgroups: self.cgroups.clone(), files: files.len() };
+        let prepared = dir
+            .create()
+            .map_err(failed)
+            .and_then(|()| Ok(self.cgroups.create(Group::Task(task), &limits)?))
+            // The launch record comes last: a directory without it counts as not prepared.
+            .and_then(|()| {
+                let aside = self.config.launch_records_dir.as_deref();
+                dir.write_launch(&record, aside).map_err(failed)
+            });
+        if let Err(error) = prepared {
+            // Only the first error matters; leftovers are removed at the next start.
+            let _ = self.cgroups.remove(Group::Task(task));
+            let _ = fs::remove_dir_all(dir.path());
+            return Err(error);
+        }
+        let launch = Arc::new(record.launch);
+        self.registry.insert(task, Entry::new(dir, launch, TaskObservation::Prepared));
+        self.registry.hold_files(task, files);
+        Ok(())
+    }
+}
+
+/// Lists the open ports in the network namespace of a process; empty if it has ended.
+pub(crate) fn open_ports(pid: u32) -> BTreeSet<Port> {
+    ports::open(pid).unwrap_or_default()
+}
+
+/// Lists the addresses that accept TCP connections in the network namespace of a process; empty if it has
+/// ended.
+pub(crate) fn tcp_listeners(pid: u32) -> Vec<SocketAddr> {
+    ports::tcp_listeners(pid).unwrap_or_default()
+}
+
+/// Runs blocking file system operations on a thread for them.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, RuntimeError> + Send + 'static,
+) -> Result<T, RuntimeError> {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(done) => done,
+        Err(error) => std::panic::resume_unwind(
+            error.try_into_panic().unwrap_or_else(|error| Box::new(io::Error::other(error))),
+        ),
+    }
+}

@@ -1,0 +1,160 @@
+//! Implements `task-exec`: executes another command in a running task's cgroup and namespaces, with
+//! its privileges. [`enter`] is also for the commands of people.
+
+use super::init::environment;
+use super::reaper::Reaper;
+use super::setup_error::{SetupError, step};
+use super::stderr::log_error;
+use super::{account, capabilities, command, limits, priority, privileges};
+use crate::cgroup::Group;
+use crate::pidfd::Process;
+use crate::task_dir::TaskDir;
+use nix::sched::CloneFlags;
+use nix::sys::signal::Signal;
+use nix::sys::stat::Mode;
+use nix::unistd::{Gid, Pid, Uid};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::fd::OwnedFd;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
+use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+/// Exit code if the command could not be executed, the same as of `docker exec`.
+pub(super) const NOT_RUN: u8 = 126;
+/// Exit code after a timeout, the same as of `timeout`.
+pub(super) const TOO_LONG: u8 = 124;
+/// Interval of checks whether the command has ended.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// Executes `command` in the task of `dir`, with a timeout in milliseconds, and returns its exit
+/// code.
+pub(super) fn run(dir: &TaskDir, millis: &str, command: &[OsString]) -> ExitCode {
+    let timeout = Duration::from_millis(millis.parse().unwrap_or_default());
+    match execute(dir, timeout, command) {
+        Ok(Some(status)) => ExitCode::from(exit_code(status)),
+        Ok(None) => {
+            log_error(format_args!("it took longer than {timeout:?}"));
+            ExitCode::from(TOO_LONG)
+        }
+        Err(error) => {
+            log_error(error.message());
+            ExitCode::from(NOT_RUN)
+        }
+    }
+}
+
+/// Returns the exit code that a shell would report.
+pub(super) fn exit_code(status: ExitStatus) -> u8 {
+    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
+    code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
+}
+
+/// Who enters a task, where that differs from the task itself.
+#[derive(Debug, Default)]
+pub(super) struct Visitor<'a> {
+    /// User and group.
+    pub(super) user: Option<&'a str>,
+    /// Working directory.
+    pub(super) working_dir: Option<&'a Path>,
+    /// Pipes for its input and output.
+    pub(super) streams: &'a [OwnedFd],
+}
+
+/// Enters a running task with this process: its cgroup, namespaces, limits, user and working directory.
+/// Returns the task's environment. Only children are in its process namespace.
+pub(super) fn enter(
+    dir: &TaskDir,
+    visitor: &Visitor<'_>,
+) -> Result<BTreeMap<String, String>, SetupError> {
+    let not_running = || io::Error::from(io::ErrorKind::NotFound);
+    let record = dir.launch().and_then(|record| record.ok_or_else(not_running));
+    let record = record.map_err(step("cannot read the launch record"))?;
+    let launch = record.launch;
+    let running = dir.running().and_then(|record| record.ok_or_else(not_running));
+    let running = running.map_err(step("the task does not run"))?;
+    // The record identifies the process even if its PID was reused.
+    let process = Process::reopen(running.process).and_then(|found| found.ok_or_else(not_running));
+    let process = process.map_err(step("the task does not run"))?;
+
+    record.cgroups.join(Group::Task(launch.id))?;
+    // The daemon's standing is not for others. Best effort: a container may forbid it.
+    let _ = fs::write("/proc/self/oom_score_adj", launch.options.oom_score_adj.to_string());
+    priority::reset();
+    nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
+    // Until a child has become the command, the task sees it: its program and its open files are the node's.
+    nix::sys::prctl::set_dumpable(false).map_err(step("cannot hide from the task"))?;
+    let all = CloneFlags::CLONE_NEWNS
+        | CloneFlags::CLONE_NEWPID
+        | CloneFlags::CLONE_NEWNET
+        | CloneFlags::CLONE_NEWUTS
+        | CloneFlags::CLONE_NEWIPC
+        | CloneFlags::CLONE_NEWCGROUP;
+    nix::sched::setns(process.fd(), all).map_err(step("cannot enter the task"))?;
+    limits::set(&launch.options)?;
+    let user = visitor.user.or(launch.user.as_deref());
+    let account = account::find(user, &launch.options.groups)?;
+    for pipe in visitor.streams {
+        // Lets a user other than root open /dev/stdout.
+        let (uid, gid) = (Uid::from_raw(account.uid), Gid::from_raw(account.gid));
+        nix::unistd::fchown(pipe, Some(uid), Some(gid)).map_err(step("cannot give away output"))?;
+    }
+    privileges::drop_to(&account, capabilities::of(&launch.options)?)?;
+    let cwd = visitor.working_dir.unwrap_or(&launch.working_dir);
+    nix::unistd::chdir(cwd).map_err(step(format!("working directory {}", cwd.display())))?;
+    Ok(environment(&launch, &account.home))
+}
+
+fn execute(
+    dir: &TaskDir,
+    timeout: Duration,
+    words: &[OsString],
+) -> Result<Option<ExitStatus>, SetupError> {
+    let env = enter(dir, &Visitor::default())?;
+    let name = words.first().map(|word| word.to_string_lossy().into_owned());
+    let name = name.unwrap_or_default();
+    let program = command::find(&name, env.get("PATH").map_or("", String::as_str))?;
+    let reaper = Reaper::open();
+    let mut command = match &reaper {
+        Some(reaper) => {
+            let mut command = reaper.command(timeout.as_millis().to_string());
+            command.arg(&program).arg(&name);
+            command
+        }
+        None => {
+            let mut command = Command::new(&program);
+            // All processes of the group can be killed together.
+            command.arg0(&name).process_group(0);
+            command
+        }
+    };
+    let child =
+        command.args(words.iter().skip(1)).env_clear().envs(env).stdin(Stdio::null()).spawn();
+    let mut child = child.map_err(command::cannot_execute(name.as_ref(), program.as_ref()))?;
+    let ended = match reaper {
+        // It ends the command in time.
+        Some(_) => child.wait().map(Some),
+        None => wait(child, timeout),
+    };
+    ended.map_err(step("cannot wait for the command"))
+}
+
+/// Waits for a command without a reaper, and kills its process group after `timeout`.
+fn wait(mut child: Child, timeout: Duration) -> io::Result<Option<ExitStatus>> {
+    let until = Instant::now() + timeout;
+    loop {
+        if let Some(status) = child.try_wait()? {
+            return Ok(Some(status));
+        }
+        if Instant::now() >= until {
+            let group = Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX));
+            // The group may have ended just now.
+            let _ = nix::sys::signal::killpg(group, Signal::SIGKILL);
+            child.wait()?;
+            return Ok(None);
+        }
+        std::thread::sleep(LOOK);
+    }
+}

@@ -1,0 +1,123 @@
+//! Implements `task-init`, the first process (PID 1) of a task: mounts its root, drops privileges,
+//! executes its command.
+
+use super::reaper::Reaper;
+use super::rootfs::Root;
+use super::setup_error::{SetupError, step};
+use super::stderr::log_error;
+use super::{account, capabilities, command, files, limits, priority, privileges, reaper, rootfs};
+use crate::cgroup::Group;
+use crate::task_dir::TaskDir;
+use crate::{TaskFile, TaskLaunch, task_file};
+use nix::sched::CloneFlags;
+use nix::sys::stat::Mode;
+use nix::unistd::{Gid, Uid};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::fs::File;
+use std::io::Write;
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode, Stdio};
+use std::{fs, io};
+
+/// Default `PATH`, the same as of a root login.
+const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// Executes the task's command, and only returns after an error. The error message goes to the
+/// supervisor through standard input, which a successful exec closes.
+pub(super) fn run(dir: &TaskDir) -> ExitCode {
+    // The copy is closed by exec; the original is replaced by /dev/null.
+    let status = io::stdin().as_fd().try_clone_to_owned().map(File::from);
+    let files = status
+        .as_ref()
+        .map_err(|error| io::Error::from(error.kind()))
+        .and_then(|mut status| task_file::receive(&mut status))
+        .and_then(|bytes| task_file::decode(&bytes))
+        .map_err(step("cannot receive the task's secrets and configs"));
+    let Err(error) = files.and_then(|files| execute(dir, files));
+    let message = error.message();
+    if status.and_then(|mut status| status.write_all(message.as_bytes())).is_err() {
+        log_error(format_args!("weft: {message}"));
+    }
+    ExitCode::FAILURE
+}
+
+fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError> {
+    let record = dir.launch().map_err(step("cannot read the launch record"))?;
+    let record = record
+        .ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
+        .map_err(step("there is no launch record"))?;
+    let launch = record.launch;
+    // The first step, so that everything from here on counts against the task's limits.
+    record.cgroups.join(Group::Task(launch.id))?;
+    // The supervisor's does not suit a task. Best effort: a container may forbid it.
+    let _ = fs::write("/proc/self/oom_score_adj", launch.options.oom_score_adj.to_string());
+    nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP)
+        .map_err(step("cannot make a control group namespace"))?;
+    nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
+    let Root { run, reaper } = rootfs::enter_root(dir, &launch)?;
+    files::mount_files(&files)?;
+    drop(files);
+    // Only now: the list of users may be a mount or a config.
+    let account = account::find(launch.user.as_deref(), &launch.options.groups)?;
+    let (uid, gid) = (Uid::from_raw(account.uid), Gid::from_raw(account.gid));
+    // Lets the task's user create files there.
+    nix::unistd::fchown(&run, Some(uid), Some(gid)).map_err(step("cannot give away /run"))?;
+    drop(run);
+    if launch.options.read_only {
+        rootfs::make_read_only()?;
+    }
+    nix::unistd::sethostname(&launch.hostname).map_err(step("cannot set the host name"))?;
+    limits::set(&launch.options)?;
+    let capabilities = capabilities::of(&launch.options)?;
+    for pipe in [io::stdout().as_fd(), io::stderr().as_fd()] {
+        // Lets a task that is not root open /dev/stdout.
+        nix::unistd::fchown(pipe, Some(uid), Some(gid)).map_err(step("cannot give away output"))?;
+    }
+    priority::reset();
+    privileges::drop_to(&account, capabilities)?;
+
+    let cwd = &launch.working_dir;
+    nix::unistd::chdir(cwd).map_err(step(format!("working directory {}", cwd.display())))?;
+    let env = environment(&launch, &account.home);
+    run_command(&launch, &env, reaper)
+}
+
+/// Executes the task's command, or a reaper that runs it. The reaper keeps the status socket.
+fn run_command(
+    launch: &TaskLaunch,
+    env: &BTreeMap<String, String>,
+    reaper: Option<Reaper>,
+) -> Result<Infallible, SetupError> {
+    let name = launch.command.first().map_or("", String::as_str);
+    let path = env.get("PATH").map_or("", String::as_str);
+    let program = command::find(name, path)?;
+    // Stays open until the reaper is executed.
+    let reaper = reaper.filter(|_| launch.options.init);
+    let mut command = match &reaper {
+        Some(reaper) => {
+            let mut command = reaper.command(reaper::INIT);
+            command.arg(&program).arg(name);
+            command
+        }
+        None if launch.options.init => return Err(SetupError::NoReaper),
+        None => {
+            let mut command = Command::new(&program);
+            command.arg0(name).stdin(Stdio::null());
+            command
+        }
+    };
+    let error = command.args(launch.command.iter().skip(1)).env_clear().envs(env).exec();
+    Err(command::cannot_execute(name.as_ref(), program.as_ref())(error))
+}
+
+/// Adds defaults that every program expects to the task's environment.
+pub(super) fn environment(launch: &TaskLaunch, home: &str) -> BTreeMap<String, String> {
+    let defaults = [("PATH", DEFAULT_PATH), ("HOME", home), ("HOSTNAME", &launch.hostname)];
+    let mut env = launch.env.clone();
+    for (name, value) in defaults {
+        env.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+    }
+    env
+}

@@ -1,0 +1,62 @@
+//! Sets the resource limits (rlimits) of a task's processes.
+
+use super::setup_error::{SetupError, step};
+use crate::{LaunchOptions, Ulimit};
+use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit, setrlimit};
+use std::fs;
+
+/// Open files: enough for a server, small enough for programs that iterate over all possible
+/// descriptors. The hard limit is systemd's default for services.
+const OPEN_FILES: (u64, u64) = (65_536, 524_288);
+
+/// Resources by the names that Docker uses.
+const RESOURCES: [(&str, Resource); 16] = [
+    ("as", Resource::RLIMIT_AS),
+    ("core", Resource::RLIMIT_CORE),
+    ("cpu", Resource::RLIMIT_CPU),
+    ("data", Resource::RLIMIT_DATA),
+    ("fsize", Resource::RLIMIT_FSIZE),
+    ("locks", Resource::RLIMIT_LOCKS),
+    ("memlock", Resource::RLIMIT_MEMLOCK),
+    ("msgqueue", Resource::RLIMIT_MSGQUEUE),
+    ("nice", Resource::RLIMIT_NICE),
+    ("nofile", Resource::RLIMIT_NOFILE),
+    ("nproc", Resource::RLIMIT_NPROC),
+    ("rss", Resource::RLIMIT_RSS),
+    ("rtprio", Resource::RLIMIT_RTPRIO),
+    ("rttime", Resource::RLIMIT_RTTIME),
+    ("sigpending", Resource::RLIMIT_SIGPENDING),
+    ("stack", Resource::RLIMIT_STACK),
+];
+
+/// Sets limits that suit one task instead of the daemon, and then those that were asked for.
+pub(super) fn set(options: &LaunchOptions) -> Result<(), SetupError> {
+    let failed = "cannot set resource limits";
+    let (_, daemon) = getrlimit(Resource::RLIMIT_NOFILE).map_err(step(failed))?;
+    let (soft, hard) = OPEN_FILES;
+    // Only the kernel's root may raise the hard limit, which a container need not have.
+    setrlimit(Resource::RLIMIT_NOFILE, soft, hard)
+        .or_else(|_| setrlimit(Resource::RLIMIT_NOFILE, soft.min(daemon), hard.min(daemon)))
+        .map_err(step(failed))?;
+    // A core dump would fill the task's memory.
+    let (_, hard) = getrlimit(Resource::RLIMIT_CORE).map_err(step(failed))?;
+    setrlimit(Resource::RLIMIT_CORE, 0, hard).map_err(step(failed))?;
+    for (name, limit) in &options.ulimits {
+        let known = RESOURCES.iter().find(|(known, _)| known == name);
+        let (_, resource) = known.ok_or_else(|| SetupError::NoSuchLimit(name.clone()))?;
+        let Ulimit { soft, hard } = limit;
+        let most = unlimited(*resource);
+        setrlimit(*resource, soft.unwrap_or(most), hard.unwrap_or(most))
+            .map_err(step(format!("cannot set the limit {name}")))?;
+    }
+    Ok(())
+}
+
+/// Returns the value for "unlimited". For open files the kernel has a limit of its own.
+fn unlimited(resource: Resource) -> u64 {
+    let most = || fs::read_to_string("/proc/sys/fs/nr_open").ok()?.trim().parse().ok();
+    match resource == Resource::RLIMIT_NOFILE {
+        true => most().unwrap_or(RLIM_INFINITY),
+        false => RLIM_INFINITY,
+    }
+}

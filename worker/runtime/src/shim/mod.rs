@@ -1,0 +1,90 @@
+//! Implements the programs behind a task: its supervisor (shim), its init process, and `task-exec`.
+//!
+//! They are hidden subcommands of the daemon's own binary, so that one file is all there is to
+//! install, and they find all they need in the task's directory.
+#![deny(clippy::print_stderr, reason = "it panics where nobody hears it: `log_error` instead")]
+
+mod account;
+mod capabilities;
+mod command;
+mod devices;
+mod exec;
+mod files;
+mod init;
+mod limits;
+mod mounts;
+mod output;
+mod priority;
+mod privileges;
+mod proxy_protocol;
+mod reaper;
+mod rootfs;
+mod run_dirs;
+mod scratch;
+mod session;
+mod setup_error;
+mod stderr;
+mod supervisor;
+mod sysctls;
+mod task_files;
+mod volume;
+
+pub(crate) use proxy_protocol::local_header as proxy_protocol_header;
+
+use crate::task_dir::TaskDir;
+use std::ffi::{OsStr, OsString};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::SystemTime;
+use stderr::log_error;
+
+/// Name of the subcommand that supervises one task.
+pub const SHIM: &str = "shim";
+
+/// Name of the subcommand that becomes a task's init process.
+pub const TASK_INIT: &str = "task-init";
+
+/// Name of the subcommand that executes another command in a task.
+pub const TASK_EXEC: &str = "task-exec";
+
+/// Name of the subcommand that runs a command inside a task and reaps what is left to it.
+pub const TASK_REAPER: &str = "task-reaper";
+
+/// Name of the subcommand that reaches into a running task for a person.
+pub const TASK_SESSION: &str = "task-session";
+
+/// All subcommands of this module.
+pub const SUBCOMMANDS: [&str; 5] = [SHIM, TASK_INIT, TASK_EXEC, TASK_REAPER, TASK_SESSION];
+
+/// Provides the time; passed in by the main program.
+pub type Clock = fn() -> SystemTime;
+
+/// Runs `shim <task directory>`, `task-init <task directory>`, `task-exec <task directory>
+/// <milliseconds> <command>...`, `task-session`, or `task-reaper` inside a task. The second returns only if the
+/// task's command could not be executed.
+pub fn main(mut args: impl Iterator<Item = OsString>, now: Clock) -> ExitCode {
+    let verb = args.next();
+    if verb.as_ref().is_some_and(|verb| verb == TASK_REAPER) {
+        return reaper::run(&args.collect::<Vec<_>>());
+    }
+    if verb.as_ref().is_some_and(|verb| verb == TASK_SESSION) {
+        return session::run();
+    }
+    let dir = args.next();
+    let rest: Vec<OsString> = args.collect();
+    let dir = dir.map(|dir| TaskDir::at(PathBuf::from(dir)));
+    match (verb.as_deref().and_then(OsStr::to_str), dir, rest.as_slice()) {
+        (Some(SHIM), Some(dir), []) => supervisor::run(&dir, now),
+        (Some(TASK_INIT), Some(dir), []) => init::run(&dir),
+        (Some(TASK_EXEC), Some(dir), [millis, command @ ..]) => {
+            exec::run(&dir, &millis.to_string_lossy(), command)
+        }
+        _ => {
+            log_error(format_args!(
+                "usage: {SHIM}|{TASK_INIT}|{TASK_EXEC} TASK_DIRECTORY (started by the daemon, not by \
+                 hand)"
+            ));
+            ExitCode::from(2)
+        }
+    }
+}

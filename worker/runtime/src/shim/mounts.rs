@@ -1,0 +1,250 @@
+//! Mounts what the user asked for inside a task's root: host directories, volumes, memory.
+
+use super::account::Account;
+use super::rootfs::{OLD_ROOT, below, bind, make_dir, mask, mount, remount};
+use super::setup_error::{SetupError, step};
+use super::volume;
+use crate::{Bind, Origin, TaskLaunch, Tmpfs};
+use nix::mount::MsFlags;
+use procfs::process::{MountInfo, Process};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// Mounts that were checked on the host.
+#[derive(Debug)]
+pub(super) struct Mounts<'a> {
+    binds: Vec<Bind>,
+    tmpfs: &'a [Tmpfs],
+    hidden: &'a [PathBuf],
+}
+
+/// Checks the sources of all mounts, and creates missing ones where the user wants that. Must be
+/// called in the host's root.
+pub(super) fn check<'a>(
+    launch: &'a TaskLaunch,
+    hidden: &'a [PathBuf],
+) -> Result<Mounts<'a>, SetupError> {
+    let binds = launch.mounts.iter().map(|bind| check_source(bind, hidden));
+    Ok(Mounts { binds: binds.collect::<Result<_, _>>()?, tmpfs: &launch.options.tmpfs, hidden })
+}
+
+fn check_source(bind: &Bind, hidden: &[PathBuf]) -> Result<Bind, SetupError> {
+    let shown = || bind.source.display().to_string();
+    if let Origin::Volume { .. } = bind.origin {
+        // Created later, when the task's own files can be seen, and links of the host lead elsewhere.
+        return Ok(Bind { source: without_links(&bind.source), ..bind.clone() });
+    }
+    if let Origin::Host { create: true, .. } = bind.origin
+        && !bind.source.exists()
+    {
+        // Hidden directories exist, and nothing may be created in them.
+        let known = bind.source.ancestors().find_map(|path| path.canonicalize().ok());
+        if known.is_some_and(|known| is_hidden(&known, hidden)) {
+            return Err(SetupError::HiddenSource(shown()));
+        }
+        make_dir(&bind.source, 0o755)?;
+    }
+    let source = match bind.source.canonicalize() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return Err(SetupError::NoSource(shown()));
+        }
+        source => source.map_err(step(format!("mount source {}", shown())))?,
+    };
+    let refused = match bind.origin {
+        Origin::Daemon => hidden.contains(&source),
+        Origin::Host { .. } | Origin::Volume { .. } => is_hidden(&source, hidden),
+    };
+    if refused {
+        return Err(SetupError::HiddenSource(shown()));
+    }
+    Ok(Bind { source, ..bind.clone() })
+}
+
+/// Resolves the part of a path that exists.
+fn without_links(path: &Path) -> PathBuf {
+    let known = { path.ancestors() }.find_map(|known| {
+        let rest = path.strip_prefix(known).ok()?;
+        Some((known.canonicalize().ok()?, rest))
+    });
+    match known {
+        // Joining nothing would add a slash.
+        Some((known, rest)) if rest == Path::new("") => known,
+        Some((known, rest)) => known.join(rest),
+        None => path.to_owned(),
+    }
+}
+
+fn is_hidden(path: &Path, hidden: &[PathBuf]) -> bool {
+    hidden.iter().any(|hidden| path.starts_with(hidden))
+}
+
+impl Mounts<'_> {
+    /// Creates missing volumes. Must be called before [`Mounts::apply`].
+    pub(super) fn create_volumes(&self, account: &Account) -> Result<(), SetupError> {
+        for bind in &self.binds {
+            if let Origin::Volume { copy, .. } = bind.origin {
+                volume::create(&on_host(&bind.source), &bind.target, copy, account)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes all mounts, outer ones first, so that none hides another.
+    pub(super) fn apply(&self) -> Result<(), SetupError> {
+        let binds = self.binds.iter().map(|bind| (&bind.target, Wanted::Bind(bind)));
+        let tmpfs = self.tmpfs.iter().map(|tmpfs| (&tmpfs.target, Wanted::Tmpfs(tmpfs)));
+        let mut all: Vec<_> = binds.chain(tmpfs).collect();
+        all.sort_by_key(|(target, _)| target.components().count());
+        for (target, wanted) in all {
+            check_target(target)?;
+            match wanted {
+                Wanted::Bind(bind) => mount_bind(bind, self.hidden)?,
+                Wanted::Tmpfs(tmpfs) => mount_tmpfs(tmpfs)?,
+            }
+        }
+        Ok(())
+    }
+}
+
+enum Wanted<'a> {
+    Bind(&'a Bind),
+    Tmpfs(&'a Tmpfs),
+}
+
+fn on_host(path: &Path) -> PathBuf {
+    below(Path::new(OLD_ROOT), path)
+}
+
+/// Refuses a target outside the task's root. An earlier task could have left a symbolic link to the
+/// host's root in a volume, and that is still mounted here.
+fn check_target(target: &Path) -> Result<(), SetupError> {
+    let known = target.ancestors().find_map(|path| path.canonicalize().ok());
+    match known.is_none_or(|path| path.starts_with(OLD_ROOT)) {
+        true => Err(SetupError::TargetEscapes(target.display().to_string())),
+        false => Ok(()),
+    }
+}
+
+fn mount_tmpfs(wanted: &Tmpfs) -> Result<(), SetupError> {
+    let target = &wanted.target;
+    make_dir(target, 0o755)?;
+    let size = wanted.size_bytes.map(|size| format!(",size={size}"));
+    let options = format!("mode={:o}{}", wanted.mode, size.unwrap_or_default());
+    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | read_only(wanted.read_only);
+    mount("tmpfs", target, Some("tmpfs"), flags, &options)
+        .map_err(step(format!("cannot mount memory at {}", target.display())))
+}
+
+fn mount_bind(wanted: &Bind, hidden: &[PathBuf]) -> Result<(), SetupError> {
+    let source = match &wanted.origin {
+        Origin::Volume { subpath, .. } => volume_part(&wanted.source, subpath)?,
+        Origin::Daemon | Origin::Host { .. } => on_host(&wanted.source),
+    };
+    let target = &wanted.target;
+    if source.is_dir() {
+        make_dir(target, 0o755)?;
+    } else {
+        target.parent().map_or(Ok(()), |parent| make_dir(parent, 0o755))?;
+        fs::OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(target)
+            .map_err(step(format!("mount target {}", target.display())))?;
+    }
+    if wanted.origin == Origin::Daemon {
+        // Without the mounts below it: the daemon's sources have none.
+        bind(&source, target, MsFlags::empty())?;
+        let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | read_only(wanted.read_only);
+        remount(target, flags)?;
+    } else {
+        bind(&source, target, MsFlags::MS_REC)?;
+        if !matches!(wanted.origin, Origin::Host { follow: true, .. }) {
+            mount("none", target, None, MsFlags::MS_REC | MsFlags::MS_PRIVATE, "")
+                .map_err(step(format!("cannot detach {}", target.display())))?;
+        }
+        restrict(target, wanted.read_only)?;
+    }
+    // A mount of a parent directory would expose a hidden one again.
+    let exposed = hidden.iter().filter_map(|path| path.strip_prefix(&wanted.source).ok());
+    exposed.map(|inner| target.join(inner)).try_for_each(|path| mask(&path))
+}
+
+/// Resolves a directory in a volume, whose links must not lead out of it.
+fn volume_part(volume: &Path, subpath: &Path) -> Result<PathBuf, SetupError> {
+    let volume = on_host(volume);
+    let part = volume.join(subpath);
+    let failed = format!("directory {} of the volume", subpath.display());
+    let part = part.canonicalize().map_err(step(failed))?;
+    match part.starts_with(&volume) {
+        true => Ok(part),
+        false => Err(SetupError::TargetEscapes(subpath.display().to_string())),
+    }
+}
+
+/// Forbids devices and set-user-ID programs in a mount and those below it, and writes if wanted.
+fn restrict(target: &Path, wanted: bool) -> Result<(), SetupError> {
+    let failed = "cannot list the task's mounts";
+    let target = target.canonicalize().map_err(step(failed))?;
+    let mounts = Process::myself().and_then(|own| own.mountinfo());
+    let mounts = mounts.map_err(io::Error::other).map_err(step(failed))?;
+    for mount in mounts {
+        let point = unescape(&mount.mount_point);
+        if !point.starts_with(&target) {
+            continue;
+        }
+        let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | kept_flags(&mount);
+        match remount(&point, flags | read_only(wanted)) {
+            // Another mount lies over it, so nothing in the task can reach it.
+            Err(SetupError::Step { source, .. })
+                if point != target
+                    && [io::ErrorKind::NotFound, io::ErrorKind::InvalidInput]
+                        .contains(&source.kind()) => {}
+            done => done?,
+        }
+    }
+    Ok(())
+}
+
+/// Reads a path of `/proc/self/mountinfo`, where blanks and backslashes are octal numbers.
+fn unescape(path: &Path) -> PathBuf {
+    let codes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
+    let text = path.to_string_lossy().into_owned();
+    let text = codes.iter().fold(text, |text, (code, character)| text.replace(code, character));
+    PathBuf::from(text)
+}
+
+/// Returns the restrictions that a mount has on the host.
+fn kept_flags(mount: &MountInfo) -> MsFlags {
+    let has = |name| mount.mount_options.contains_key(name);
+    read_only(has("ro")) | if has("noexec") { MsFlags::MS_NOEXEC } else { MsFlags::empty() }
+}
+
+fn read_only(wanted: bool) -> MsFlags {
+    match wanted {
+        true => MsFlags::MS_RDONLY,
+        false => MsFlags::empty(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_behind_a_link_of_the_host_is_found_before_and_after_it_is_made() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = dir.path().canonicalize().unwrap();
+        fs::create_dir(home.join("disk")).unwrap();
+        std::os::unix::fs::symlink(home.join("disk"), home.join("volumes")).unwrap();
+        let volume = home.join("volumes/db/data");
+        assert_eq!(without_links(&volume), home.join("disk/db/data"));
+        fs::create_dir_all(&volume).unwrap();
+        assert_eq!(without_links(&volume), home.join("disk/db/data"));
+    }
+
+    #[test]
+    fn paths_with_blanks_are_found_among_the_mounts() {
+        let listed = Path::new("/my\\040data/a\\134b");
+        assert_eq!(unescape(listed), Path::new("/my data/a\\b"));
+    }
+}

@@ -1,0 +1,201 @@
+//! Implements `task-session`: runs a command in a running task for a person, or reads and writes files
+//! there.
+//!
+//! Standard input is a socket to the daemon. The order comes by it, with the streams of the command, and
+//! then signals for the command, one byte each. When it ends, the person has left.
+
+use super::exec::{Visitor, enter, exit_code};
+use super::reaper::{Reaper, TERMINAL};
+use super::setup_error::{SetupError, step};
+use super::task_files;
+use crate::access::{Ending, NOT_EXECUTABLE, NOT_FOUND};
+use crate::fd_socket;
+use crate::pidfd::Process;
+use crate::session_process::{HelperOrder, HelperReply, window};
+use crate::task_dir::TaskDir;
+use nix::sys::signal::{Signal, kill, killpg};
+use nix::unistd::Pid;
+use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::io::Errno;
+use rustix::pty::OpenptFlags;
+use std::io;
+use std::io::Read;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
+use weft_proto::access::{ExecOrder, TerminalSize};
+
+/// Time for a command to end after its terminal or connection was hung up.
+const HANG_UP: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };
+
+/// Runs one session. All results go to the daemon by the socket.
+pub(super) fn run() -> ExitCode {
+    let socket = io::stdin().as_fd().try_clone_to_owned();
+    let Ok(socket) = socket.map(UnixStream::from) else {
+        return ExitCode::FAILURE;
+    };
+    let ending = match fd_socket::receive(&socket) {
+        Ok((HelperOrder::Exec { dir, order }, fds)) => exec(&socket, dir.as_path(), &order, fds),
+        Ok((HelperOrder::Files { process, cgroup, order }, fds)) => {
+            task_files::run(&socket, process, cgroup, &order, fds)
+        }
+        Err(error) => Err(step("the order did not arrive")(error)),
+    };
+    let ending =
+        ending.unwrap_or_else(|error| Ending { code: code_of(&error), message: error.message() });
+    match fd_socket::send(&socket, &HelperReply::Ended(ending), &[]) {
+        Ok(()) => ExitCode::SUCCESS,
+        // The person has left.
+        Err(_) => ExitCode::FAILURE,
+    }
+}
+
+/// Returns the exit code that a shell and Docker use for an error.
+fn code_of(error: &SetupError) -> i32 {
+    let missing = matches!(error, SetupError::NotInPath { .. } | SetupError::NoSuchFile(_));
+    if missing { NOT_FOUND } else { NOT_EXECUTABLE }
+}
+
+/// Runs a command in the task of `dir`. Without a terminal, `streams` are its input, output and error.
+fn exec(
+    socket: &UnixStream,
+    dir: &Path,
+    order: &ExecOrder,
+    streams: Vec<OwnedFd>,
+) -> Result<Ending, SetupError> {
+    let visitor = Visitor {
+        user: order.user.as_deref(),
+        working_dir: order.working_dir.as_deref().map(Path::new),
+        streams: &streams,
+    };
+    let mut env = enter(&TaskDir::at(dir.to_owned()), &visitor)?;
+    if order.terminal.is_some() {
+        env.insert("TERM".to_owned(), "xterm".to_owned());
+    }
+    let given = order.environment.iter();
+    let given = given.filter_map(|variable| variable.split_once('='));
+    env.extend(given.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    let name = order.command.first().map_or("", String::as_str);
+    let path = env.get("PATH").map_or("", String::as_str);
+    let program = super::command::find(name, path)?;
+
+    let terminal = order.terminal.map(Terminal::open).transpose()?;
+    let mut command = match &terminal {
+        Some(terminal) => terminal.command(&program, name)?,
+        None => with_streams(&program, name, streams)?,
+    };
+    command.args(order.command.iter().skip(1)).env_clear().envs(&env);
+    let child = command.spawn();
+    let child = child.map_err(super::command::cannot_execute(name.as_ref(), program.as_ref()))?;
+    // The streams end when the command closes them, and not with this process.
+    drop(command);
+    let fds: Vec<_> = terminal.iter().map(|open| open.outside.as_fd()).collect();
+    // If the daemon is gone, the socket has ended too.
+    let _ = fd_socket::send(socket, &HelperReply::Begun(None), &fds);
+    drop(fds);
+    drop(terminal);
+    let status = wait(child, socket).map_err(step("cannot wait for the command"))?;
+    Ok(Ending { code: exit_code(status).into(), message: String::new() })
+}
+
+fn with_streams(program: &Path, name: &str, streams: Vec<OwnedFd>) -> Result<Command, SetupError> {
+    let streams = <[OwnedFd; 3]>::try_from(streams);
+    let missing = |_| io::Error::from(io::ErrorKind::InvalidInput);
+    let streams = streams.map_err(missing).map_err(step("the streams did not arrive"))?;
+    let [stdin, stdout, stderr] = streams.map(Stdio::from);
+    let mut command = Command::new(program);
+    // Signals are for all its processes.
+    command.arg0(name).process_group(0);
+    command.stdin(stdin).stdout(stdout).stderr(stderr);
+    Ok(command)
+}
+
+/// A new terminal in the task.
+struct Terminal {
+    /// The person's end.
+    outside: OwnedFd,
+    /// The command's end.
+    inside: OwnedFd,
+    /// Open until the command is started.
+    reaper: Reaper,
+}
+
+impl Terminal {
+    fn open(size: TerminalSize) -> Result<Self, SetupError> {
+        let open = || {
+            let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+            let outside = rustix::pty::openpt(flags)?;
+            rustix::pty::unlockpt(&outside)?;
+            rustix::termios::tcsetwinsize(&outside, window(size))?;
+            let inside = rustix::pty::ioctl_tiocgptpeer(&outside, flags)?;
+            Ok::<_, Errno>((outside, inside))
+        };
+        let (outside, inside) = open().map_err(step("cannot open a terminal in the task"))?;
+        Ok(Self { outside, inside, reaper: Reaper::open().ok_or(SetupError::NoTerminal)? })
+    }
+
+    /// Builds the command line up to the arguments. Only a process of the task itself can become the
+    /// leader of a session there, so the program is started by another one.
+    fn command(&self, program: &Path, name: &str) -> Result<Command, SetupError> {
+        let inside = || self.inside.try_clone().map(Stdio::from);
+        let streams = || Ok::<_, io::Error>((inside()?, inside()?, inside()?));
+        let (stdin, stdout, stderr) = streams().map_err(step("cannot use the terminal"))?;
+        let mut command = self.reaper.command(TERMINAL);
+        command.arg(program).arg(name);
+        command.stdin(stdin).stdout(stdout).stderr(stderr);
+        Ok(command)
+    }
+}
+
+/// Waits for the command. Passes signals on to it, and ends it when the person leaves.
+fn wait(mut child: Child, socket: &UnixStream) -> io::Result<ExitStatus> {
+    // Not reaped before this function returns, so the number is not used again.
+    let pid = Pid::from_raw(i32::try_from(child.id()).map_err(io::Error::other)?);
+    let Some(process) = Process::open(child.id())? else {
+        return child.wait();
+    };
+    let ended = process.fd();
+    loop {
+        let mut fds = [PollFd::new(&ended, PollFlags::IN), PollFd::new(socket, PollFlags::IN)];
+        match rustix::event::poll(&mut fds, None) {
+            Ok(_) => {}
+            Err(Errno::INTR) => continue,
+            Err(error) => return Err(error.into()),
+        }
+        let [ended, told] = fds.map(|fd| !fd.revents().is_empty());
+        if ended {
+            return child.wait();
+        }
+        if told {
+            let (mut byte, mut socket) = ([0], socket);
+            match socket.read(&mut byte) {
+                Ok(1) => send(pid, i32::from(byte[0])),
+                Ok(_) | Err(_) => {
+                    hang_up(pid, &process);
+                    return child.wait();
+                }
+            }
+        }
+    }
+}
+
+fn send(pid: Pid, signal: i32) {
+    if let Ok(signal) = Signal::try_from(signal) {
+        // It may be about to make its own group, or have ended just now.
+        let _ = killpg(pid, signal).or_else(|_| kill(pid, signal));
+    }
+}
+
+/// Ends a command and all processes of its group.
+fn hang_up(pid: Pid, process: &Process) {
+    for signal in [Signal::SIGHUP, Signal::SIGCONT] {
+        let _ = killpg(pid, signal).or_else(|_| kill(pid, signal));
+    }
+    let ended = process.fd();
+    // After an error it is killed at once.
+    let _ = rustix::event::poll(&mut [PollFd::new(&ended, PollFlags::IN)], Some(&HANG_UP));
+    let _ = killpg(pid, Signal::SIGKILL);
+    let _ = kill(pid, Signal::SIGKILL);
+}
