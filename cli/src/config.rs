@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use weft_proto::{Name, defaults};
 use weft_runtime::engine::oci::OCI_RUNTIME;
 use weft_runtime::shim::SUBCOMMANDS;
-use weft_worker::encryption::ENCRYPTOR;
+use weft_worker::network::encryption::ENCRYPTOR;
 
 /// Command line of `weft`.
 #[derive(Debug, Parser)]

@@ -29,7 +29,7 @@ fn main() -> ExitCode {
         return weft_runtime::engine::oci::main(args);
     }
     if let Some(args) = config::encryptor_process() {
-        return weft_worker::encryption::main(args);
+        return weft_worker::network::encryption::main(args);
     }
     let cli = config::parse();
     match command::run(cli) {

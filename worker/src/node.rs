@@ -3,11 +3,12 @@
 //! The worker's parts are generic over the data plane, and the body of an async function is compiled
 //! by whoever polls it. Here both are compiled once, instead of in each program that runs a worker.
 
-use crate::dataplane::{DataPlane, DataPlaneConfig};
-use crate::dns::NamesOfTasks;
-use crate::ingress::{Ingress, IngressConfig};
+use crate::http_router;
+use crate::network::dataplane::{DataPlane, DataPlaneConfig};
+use crate::network::dns::NamesOfTasks;
+use crate::network::ingress::{Ingress, IngressConfig};
+use crate::network::{dataplane, dns_standby, ingress};
 use crate::run::{RunError, WorkerConfig, clear, run};
-use crate::{dataplane, dns_standby, http_router, ingress};
 use async_recursion::async_recursion as boxed;
 use std::path::Path;
 use std::sync::Arc;

@@ -4,14 +4,14 @@ use crate::agent::{
     Agent, CertificateValidity, Dial, Hello, Managers, Membership, Outbox, Renewal, keep_outbox,
     persist_assignments,
 };
-use crate::dataplane::Network;
 use crate::db::Db;
 use crate::desired::Desired;
-use crate::dns::NodeResolvers;
 use crate::health::{Health, MetricsPage};
 use crate::keys::KeyTable;
 use crate::metrics::{AgentMetrics, TaskMetrics, TrafficMetrics};
-use crate::peers::PeerHealth;
+use crate::network::dataplane::Network;
+use crate::network::dns::NodeResolvers;
+use crate::network::peers::PeerHealth;
 use crate::reconciler::{
     DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,
     RoundCounts,

@@ -1,7 +1,7 @@
 use super::*;
 use crate::agent::fake_manager::FakeManager;
-use crate::dataplane::ReconcileOutcome;
 use crate::fixture::{desired, node_id, task, task_id};
+use crate::network::dataplane::ReconcileOutcome;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_pki::{Credentials, NodeIdentity, PrivateKey, Root};

@@ -14,8 +14,8 @@ use std::time::Duration;
 use weft_kernel::netns::Netns;
 use weft_proto::defaults;
 use weft_runtime::engine::{EngineChoice, ImageLimits};
-use weft_worker::dataplane::VipChoice;
-use weft_worker::encryption::WireguardChoice;
+use weft_worker::network::dataplane::VipChoice;
+use weft_worker::network::encryption::WireguardChoice;
 
 /// Options of `weft daemon`.
 #[derive(Debug, Args)]

@@ -12,5 +12,5 @@ pub(crate) struct DnsStandbyArgs {
 
 /// Waits for the end of the daemon, and answers until the next one does.
 pub(crate) fn run(args: &DnsStandbyArgs) -> anyhow::Result<()> {
-    Ok(weft_worker::dns_standby::run(&args.dir)?)
+    Ok(weft_worker::network::dns_standby::run(&args.dir)?)
 }

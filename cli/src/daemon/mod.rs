@@ -46,7 +46,7 @@ use weft_proto::object::VipBackend;
 use weft_proto::spec::GenericResources;
 use weft_proto::time::SystemClock;
 use weft_runtime::engine::{EngineChoice, ImageLimits};
-use weft_worker::encryption::{WireguardChoice, probe};
+use weft_worker::network::encryption::{WireguardChoice, probe};
 
 /// Configuration of the daemon.
 #[derive(Clone, Debug)]

@@ -17,12 +17,12 @@ use weft_runtime::engine::{
     DiskSpace, EngineChoice, EngineConfig, EngineRuntime, IPTABLES, ImageLink, ImageSupport,
 };
 use weft_runtime::{ProcessRuntime, ProcessRuntimeConfig, Runtime, Runtimes};
-use weft_worker::dataplane::{CHECK_EVERY, DataPlaneConfig};
 use weft_worker::db::Db;
 use weft_worker::describe::describe;
-use weft_worker::dns::NodeResolvers;
-use weft_worker::encryption::EncryptionConfig;
 use weft_worker::keys::own_key;
+use weft_worker::network::dataplane::{CHECK_EVERY, DataPlaneConfig};
+use weft_worker::network::dns::NodeResolvers;
+use weft_worker::network::encryption::EncryptionConfig;
 use weft_worker::node::{NodeDataPlane, clear_node, open_data_plane, run_node};
 use weft_worker::reconciler::MachineStop;
 use weft_worker::run::WorkerConfig;

@@ -13,7 +13,7 @@ use weft_proto::finding::Finding;
 use weft_proto::object::{VipBackend, WireguardKind};
 use weft_proto::wire;
 use weft_runtime::cgroup::Cgroups;
-use weft_worker::encryption::{WireguardChoice, probe};
+use weft_worker::network::encryption::{WireguardChoice, probe};
 
 /// Features found by trying them.
 #[derive(Clone, Debug, PartialEq, Eq)]

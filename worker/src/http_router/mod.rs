@@ -28,7 +28,7 @@ pub use process::{ENVIRONMENT, clear};
 
 use crate::desired::Desired;
 use crate::network::error_chain;
-use crate::peers::PeerHealth;
+use crate::network::peers::PeerHealth;
 use process::RouterProcess;
 use progress::Progress;
 use std::path::{Path, PathBuf};

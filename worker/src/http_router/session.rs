@@ -8,7 +8,7 @@ use super::progress::{DRAIN, Progress};
 use super::{Keeper, RouterError, process};
 use crate::desired::Desired;
 use crate::network::error_chain;
-use crate::peers::{PeerHealth, eject};
+use crate::network::peers::{PeerHealth, eject};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::future::pending;

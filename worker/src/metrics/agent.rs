@@ -1,7 +1,7 @@
 //! Writes the metrics of the agent and the reconciler.
 
 use crate::desired::Desired;
-use crate::peers::PeerHealth;
+use crate::network::peers::PeerHealth;
 use crate::reconciler::RoundCounts;
 use futures::future::{BoxFuture, ready};
 use std::sync::Arc;
@@ -120,7 +120,7 @@ impl AgentMetrics {
 mod tests {
     use super::*;
     use crate::fixture::{desired, node_id, task};
-    use crate::peers::PeerState;
+    use crate::network::peers::PeerState;
 
     #[tokio::test]
     async fn an_agent_tells_how_far_it_is_and_who_does_not_answer() {

@@ -2,9 +2,8 @@
 //! them.
 
 use crate::desired::Desired;
-use crate::encryption::{tunnel_address, tunnel_peers};
-use crate::ingress;
-use crate::network::{NetnsPaths, error_chain, overlay};
+use crate::network::encryption::{tunnel_address, tunnel_peers};
+use crate::network::{NetnsPaths, error_chain, ingress, overlay};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use std::collections::BTreeMap;

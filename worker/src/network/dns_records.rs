@@ -1,7 +1,7 @@
 //! Collects the names of a network: its services and tasks, their aliases and host names. Pure.
 
 use crate::desired::Desired;
-use crate::dns::{DnsTable, DnsTableBuilder, InvalidName, NetworkNames};
+use crate::network::dns::{DnsTable, DnsTableBuilder, InvalidName, NetworkNames};
 use crate::network::service_view;
 use crate::network::service_view::{Ready, endpoints_of, virtual_addresses};
 use std::collections::BTreeMap;
@@ -92,7 +92,7 @@ fn task_names<'a>(
 
 #[cfg(test)]
 mod tests {
-    use crate::dns::Outcome;
+    use crate::network::dns::Outcome;
     use crate::network::fixture::{Cluster, ip, network};
     use crate::network::service_view::ServiceViews;
     use hickory_proto::op::Query;

@@ -1,6 +1,6 @@
 //! Errors of overlay networks and of tasks' attachments.
 
-use crate::dns::{BindError, StartError};
+use crate::network::dns::{BindError, StartError};
 use crate::network::task::vip::IpvsFault;
 use std::error::Error;
 use std::fmt::Write;

@@ -1,7 +1,7 @@
 //! Generates a task's `/etc/hosts` and `/etc/resolv.conf`. Pure.
 
 use crate::desired::Desired;
-use crate::dns::{ResolvConf, host_resolv_conf, task_resolv_conf};
+use crate::network::dns::{ResolvConf, host_resolv_conf, task_resolv_conf};
 use crate::network::service_view::derived_ipv6;
 use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};

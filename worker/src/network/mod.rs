@@ -6,17 +6,26 @@
 //!   rules.
 //! - [`task`]: one namespace per task, with its links, its virtual IPs and its DNS resolver.
 //!
-//! Their nftables tables are synchronized by [`rules`](crate::rules).
+//! Their nftables tables are synchronized by [`rules`](crate::network::rules).
 
+pub mod dataplane;
+pub mod diff;
+pub mod dns;
 mod dns_records;
+pub mod dns_standby;
+pub mod drift;
+pub mod encryption;
 mod error;
 mod etc_files;
 #[cfg(test)]
 pub(crate) mod fixture;
+pub mod ingress;
 mod mac;
 mod netns_paths;
 pub mod node_networks;
 pub mod overlay;
+pub mod peers;
+pub mod rules;
 mod service_view;
 pub mod task;
 

@@ -5,7 +5,7 @@ use super::service_view::ServiceViews;
 use super::task::vip::Vips;
 use super::{mac_of, service_view};
 use crate::desired::Desired;
-use crate::dns::DnsTable;
+use crate::network::dns::DnsTable;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};

@@ -5,7 +5,7 @@ use super::dns_records;
 use super::node_networks::ServiceView;
 use super::task::vip::Vip;
 use crate::desired::Desired;
-use crate::dns::{DnsTable, NetworkNames};
+use crate::network::dns::{DnsTable, NetworkNames};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;

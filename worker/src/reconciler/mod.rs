@@ -13,9 +13,9 @@ mod round_counts;
 pub use machine_stop::MachineStop;
 pub use round_counts::RoundCounts;
 
-use crate::dataplane::{Network, ReconcileOutcome};
 use crate::desired::Desired;
-use crate::dns::ResolvConf;
+use crate::network::dataplane::{Network, ReconcileOutcome};
+use crate::network::dns::ResolvConf;
 use crate::network::task_files;
 use crate::observed::TaskReport;
 use crate::task::{

@@ -1,6 +1,6 @@
 use super::*;
-use crate::dataplane::ReconcileOutcome;
 use crate::fixture::{desired, node_facts, task, task_id};
+use crate::network::dataplane::ReconcileOutcome;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use weft_proto::SecretOrConfigId;

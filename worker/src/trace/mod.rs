@@ -11,10 +11,9 @@ mod resolve;
 mod targets;
 
 use crate::agent::{NodeSnapshot, Tracer};
-use crate::encryption;
 use crate::network::overlay::PathEnd;
 use crate::network::task::vip::balancer_status;
-use crate::network::{NetnsPaths, error_chain, overlay};
+use crate::network::{NetnsPaths, encryption, error_chain, overlay};
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use std::collections::BTreeSet;

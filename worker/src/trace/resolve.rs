@@ -1,7 +1,7 @@
 //! Resolves a name through a task's own resolver, in the task's network namespace, so that the
 //! answer is what the task gets.
 
-use crate::dns::RESOLVER_ADDRESS;
+use crate::network::dns::RESOLVER_ADDRESS;
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use std::io;

@@ -2,8 +2,8 @@
 
 use crate::desired::Desired;
 use crate::keys::KeyTable;
-use crate::network::mac_of;
-use crate::{encryption, network};
+use crate::network;
+use crate::network::{encryption, mac_of};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_kernel::netlink::Mac;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 use weft_proto::object::VipBackend;
-use weft_worker::dataplane::{DataPlane, IngressPlane, MeshUnderlay, Network};
 use weft_worker::desired::Desired;
+use weft_worker::network::dataplane::{DataPlane, IngressPlane, MeshUnderlay, Network};
 
 async fn world(underlay: &'static str) -> World {
     let tasks =

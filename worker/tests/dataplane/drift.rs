@@ -4,7 +4,7 @@ use crate::traffic::{PATIENCE, ask, connect, oracle, serve};
 use crate::world::{World, ip, placed};
 use std::time::Duration;
 use weft_kernel::netns::Netns;
-use weft_worker::dataplane::Network;
+use weft_worker::network::dataplane::Network;
 
 async fn world() -> World {
     let tasks =

@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
-use weft_worker::dataplane::{Network, ReconcileOutcome};
+use weft_worker::network::dataplane::{Network, ReconcileOutcome};
 
 async fn world() -> World {
     let tasks = vec![

@@ -12,7 +12,7 @@ use weft_kernel::wireguard::Wireguard;
 use weft_proto::object::WireguardKind;
 use weft_wireguard::key::Secret;
 use weft_wireguard::spec::DeviceSpec;
-use weft_worker::dataplane::Network;
+use weft_worker::network::dataplane::Network;
 
 /// A caller and a backend on node 1, a backend and the only task of another service on node 2.
 async fn world() -> World {

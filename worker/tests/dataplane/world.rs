@@ -22,11 +22,13 @@ use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
 use weft_wireguard::control::Client;
-use weft_worker::dataplane::{CHECK_EVERY, DataPlane, DataPlaneConfig, Network, NoIngress};
 use weft_worker::desired::Desired;
-use weft_worker::dns::ResolvConf;
-use weft_worker::encryption::{EncryptionConfig, WireguardChoice, probe};
 use weft_worker::keys::KeyTable;
+use weft_worker::network::dataplane::{
+    CHECK_EVERY, DataPlane, DataPlaneConfig, Network, NoIngress,
+};
+use weft_worker::network::dns::ResolvConf;
+use weft_worker::network::encryption::{EncryptionConfig, WireguardChoice, probe};
 
 pub(crate) fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()

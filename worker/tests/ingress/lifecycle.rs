@@ -5,8 +5,8 @@ use std::process::Command;
 
 use weft_kernel::netns::Netns;
 use weft_proto::spec::Protocol;
-use weft_worker::dataplane::{IngressPlane, MeshUnderlay};
 use weft_worker::desired::Desired;
+use weft_worker::network::dataplane::{IngressPlane, MeshUnderlay};
 
 use crate::traffic::{GIVE_UP, call, call_within, serve, to};
 use crate::world::{A, B, C, World, ip, oracle};

@@ -20,9 +20,9 @@ use weft_proto::spec::{Protocol, TaskSpec};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
-use weft_worker::dataplane::{IngressPlane, MeshUnderlay};
 use weft_worker::desired::Desired;
-use weft_worker::ingress::{Ingress, IngressConfig};
+use weft_worker::network::dataplane::{IngressPlane, MeshUnderlay};
+use weft_worker::network::ingress::{Ingress, IngressConfig};
 
 use crate::traffic::PATIENCE;
 

@@ -22,11 +22,11 @@ use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::{Clock, SystemClock, Timestamp};
 use weft_proto::{NodeId, ServiceId, TaskId};
 use weft_runtime::{LogQuery, ProcessRuntime, ProcessRuntimeConfig, Runtime};
-use weft_worker::dataplane::{CHECK_EVERY, DataPlane, DataPlaneConfig, NoIngress};
 use weft_worker::desired::Desired;
-use weft_worker::dns::ResolvConf;
-use weft_worker::encryption::EncryptionConfig;
 use weft_worker::network::NetnsPaths;
+use weft_worker::network::dataplane::{CHECK_EVERY, DataPlane, DataPlaneConfig, NoIngress};
+use weft_worker::network::dns::ResolvConf;
+use weft_worker::network::encryption::EncryptionConfig;
 use weft_worker::observed::TaskReport;
 use weft_worker::reconciler::{
     DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,

@@ -3,7 +3,7 @@
 
 use super::port_name;
 use crate::network::node_networks::Overlay;
-use crate::rules::{Contents, Ruleset};
+use crate::network::rules::{Contents, Ruleset};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_kernel::netlink::BadName;

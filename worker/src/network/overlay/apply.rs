@@ -5,8 +5,8 @@ use super::observe::{read_forwarding, tunnel_name};
 use super::plan::{Step, plan, stale_ports};
 use super::{BRIDGE, alias, anti_spoofing, observe};
 use crate::network::node_networks::Overlay;
+use crate::network::rules::TableSync;
 use crate::network::{NetnsPaths, NetworkError};
-use crate::rules::TableSync;
 use std::collections::BTreeSet;
 use weft_kernel::netlink::{
     BadName, BridgeSpec, Device, IfName, Mac, Netlink, NetlinkError, PortFlags, Vni, VxlanSpec,

@@ -2,7 +2,7 @@
 //! ones. Pure.
 
 use super::observe::ForwardingState;
-use crate::diff::diff;
+use crate::network::diff::diff;
 use crate::network::node_networks::Overlay;
 use std::collections::BTreeSet;
 use std::net::IpAddr;

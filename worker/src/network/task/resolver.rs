@@ -1,7 +1,9 @@
 //! Runs the DNS resolver of a task.
 
-use crate::dns::{DnsServer, DnsTable, Forwarding, Outside, TaskNames, Upstreams, bind_in};
 use crate::network::NetworkError;
+use crate::network::dns::{
+    DnsServer, DnsTable, Forwarding, Outside, TaskNames, Upstreams, bind_in,
+};
 use crate::network::node_networks::TaskNet;
 use std::sync::Arc;
 use weft_kernel::netns::Netns;

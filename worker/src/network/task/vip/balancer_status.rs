@@ -2,7 +2,7 @@
 
 use super::ipvs::STREAMS;
 use super::{ALL_VIPS, Caller, Vips, per_family, rules};
-use crate::rules::{Contents, installed};
+use crate::network::rules::{Contents, installed};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_kernel::ipvs::{Ipvs, ServiceKey};

@@ -9,7 +9,7 @@ use super::{
     same_family, table, to_vip,
 };
 use crate::network::node_networks::TaskLink;
-use crate::rules::{Contents, Ruleset};
+use crate::network::rules::{Contents, Ruleset};
 use ipnet::IpNet;
 use std::net::IpAddr;
 use std::time::Duration;

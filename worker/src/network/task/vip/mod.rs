@@ -18,7 +18,7 @@ pub use balancer_status::balancer_status;
 pub use ipvs::IpvsFault;
 pub(super) use ipvs::{sync_local_routes, sync_services};
 
-use crate::rules::Ruleset;
+use crate::network::rules::Ruleset;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use weft_kernel::conntrack::Flow;

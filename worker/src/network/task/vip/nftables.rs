@@ -10,9 +10,9 @@ use super::{
     ALL_VIPS, Caller, Vip, Vips, destination, per_family, redirect_unserved, reject_unserved,
     same_family, table, to_vip,
 };
-use crate::dns::{RESOLVER_ADDRESS, RESOLVER_PORT};
-use crate::rules::lb_table::{TABLE_SIZES, assign_slots, splitmix64, table_size};
-use crate::rules::{Contents, Ruleset};
+use crate::network::dns::{RESOLVER_ADDRESS, RESOLVER_PORT};
+use crate::network::rules::lb_table::{TABLE_SIZES, assign_slots, splitmix64, table_size};
+use crate::network::rules::{Contents, Ruleset};
 use std::net::IpAddr;
 use weft_kernel::nft::{Chain, ChainType, Expr, Field, Hook, Set, Value};
 use weft_proto::spec::VipScheduler;

@@ -1,0 +1,69 @@
+//! Defines the configuration of the data plane, and the errors of opening it.
+
+use crate::network::dns::{NamesOfTasks, ResolvConf};
+use crate::network::encryption::EncryptionConfig;
+use crate::network::peers::PeerHealth;
+use std::io;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+use tokio::sync::watch;
+use weft_kernel::netlink::NetlinkError;
+use weft_kernel::netns::Netns;
+use weft_proto::NodeId;
+use weft_proto::object::VipBackend;
+
+/// Interval of full comparisons with the kernel: long enough to cost a node with many tasks little,
+/// short enough that no user has to step in.
+pub const CHECK_EVERY: Duration = Duration::from_secs(120);
+
+/// The configuration of the data plane.
+#[derive(Clone, Debug)]
+pub struct DataPlaneConfig {
+    /// The daemon's runtime directory, `/run/weft`; namespaces are mounted in `netns` below it.
+    pub run_dir: PathBuf,
+    /// The ID of this node.
+    pub me: NodeId,
+    /// Address for VXLAN packets from other nodes.
+    pub data_addr: IpAddr,
+    /// The node's DNS resolvers, from its resolv.conf.
+    pub resolv_conf: watch::Receiver<ResolvConf>,
+    /// The load balancer for service VIPs: IPVS or nftables.
+    pub vip_backend: VipBackend,
+    /// The network namespace of the underlay: the daemon's own, except in tests.
+    pub host: Netns,
+    /// The WireGuard configuration.
+    pub encryption: EncryptionConfig,
+    /// Interval of full comparisons with the kernel: not every deleted object causes a
+    /// notification.
+    pub check_every: Duration,
+    /// Counts repairs of network configuration that other programs deleted.
+    pub repairs: watch::Sender<u64>,
+    /// Set to true when the MTU between nodes is too small for IPv6 on overlay networks.
+    pub ipv4_only: watch::Sender<bool>,
+    /// Receives which other nodes answer.
+    pub peers: watch::Sender<PeerHealth>,
+    /// Receives what the tasks' resolvers answer with, as soon as they do.
+    pub names: watch::Sender<NamesOfTasks>,
+}
+
+/// Reasons for the data plane to fail at start.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The directory for network namespaces cannot be created.
+    #[error("failed to make the directory {} for network namespaces", dir.display())]
+    Directory {
+        /// The directory.
+        dir: PathBuf,
+        /// The underlying I/O error.
+        #[source]
+        cause: io::Error,
+    },
+    /// No netlink connection to the kernel.
+    #[error("failed to reach the node's own network")]
+    Host {
+        /// The underlying netlink error.
+        #[source]
+        cause: NetlinkError,
+    },
+}

@@ -1,0 +1,76 @@
+//! Marks applied configuration as stale, so that the next round compares it with the kernel again.
+
+use super::DataPlane;
+use crate::network::dataplane::IngressPlane;
+use crate::network::drift::ManagedNetns;
+use crate::network::node_networks::TaskNet;
+use crate::network::overlay;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_kernel::monitor::KernelObject;
+use weft_kernel::netns::Netns;
+
+impl<I: IngressPlane> DataPlane<I> {
+    /// Marks everything as stale.
+    pub(super) fn invalidate_all(&mut self) {
+        self.overlays.values_mut().for_each(|overlay| overlay.applied = None);
+        self.tasks.values_mut().for_each(|task| task.applied = None);
+        self.ingress.invalidate();
+        self.encryption.invalidate();
+    }
+
+    /// Marks as stale what deleted objects belong to.
+    pub(super) fn invalidate(&mut self, missing: &BTreeMap<ManagedNetns, BTreeSet<KernelObject>>) {
+        for (netns, things) in missing {
+            match netns {
+                ManagedNetns::Network(id) => {
+                    if let Some(overlay) = self.overlays.get_mut(id) {
+                        overlay.applied = None;
+                    }
+                    // A new bridge has no ports, so every task must be connected to it again.
+                    let bridge = KernelObject::Link(overlay::BRIDGE.to_owned());
+                    let all = things.contains(&KernelObject::Unknown) || things.contains(&bridge);
+                    // One end of a veth pair is a task's. Only that task is concerned: each one that
+                    // ends deletes a link, and hundreds may share the network.
+                    let concerned = |net: &TaskNet| {
+                        let port = overlay::port_name(net.id);
+                        let on = net.links.iter().any(|link| link.network == *id);
+                        let is_its_port = |thing: &KernelObject| {
+                            matches!((thing, &port), (KernelObject::Link(name), Ok(port))
+                                if port.as_str() == name)
+                        };
+                        on && (all || things.iter().any(is_its_port))
+                    };
+                    let tasks = self.tasks.values_mut();
+                    tasks.for_each(|task| _ = task.applied.take_if(|net| concerned(net)));
+                }
+                ManagedNetns::Task(id) => {
+                    if let Some(task) = self.tasks.get_mut(id) {
+                        task.applied = None;
+                    }
+                    // Each task has a link to the routing mesh.
+                    self.ingress.invalidate();
+                }
+                ManagedNetns::Host | ManagedNetns::Ingress | ManagedNetns::Encryption => {
+                    // The mesh's packets may go through the tunnel.
+                    self.ingress.invalidate();
+                    self.encryption.invalidate();
+                }
+            }
+        }
+    }
+
+    /// Lists the network namespaces that exist now.
+    pub(super) fn managed_namespaces(&self) -> BTreeMap<ManagedNetns, Netns> {
+        let overlays = self.overlays.iter();
+        let overlays = overlays
+            .map(|(id, held)| (ManagedNetns::Network(*id), held.joined.netlink.netns().clone()));
+        let tasks = self.tasks.iter();
+        let tasks = tasks.map(|(id, held)| (ManagedNetns::Task(*id), held.netns.clone()));
+        let ingress = self.ingress.netns().map(|netns| (ManagedNetns::Ingress, netns));
+        let tunnel = self.encryption.netns();
+        let tunnel = tunnel.map(|netns| (ManagedNetns::Encryption, netns));
+        let host = (ManagedNetns::Host, self.host.netns().clone());
+        let single = [Some(host), ingress, tunnel].into_iter().flatten();
+        single.chain(overlays).chain(tasks).collect()
+    }
+}

@@ -1,0 +1,381 @@
+//! Implements the data plane's reconcile loop.
+
+mod cleanup;
+mod invalidate;
+mod tunnel;
+
+use crate::desired::Desired;
+use crate::network::dataplane::handles::{OverlayHandle, TaskNetHandle, attach};
+use crate::network::dataplane::retained::RetainedTasks;
+use crate::network::dataplane::{
+    DataPlaneConfig, IngressPlane, MeshUnderlay, Network, OpenError, ReconcileOutcome,
+};
+use crate::network::dns::{NamesOfTasks, Upstreams};
+use crate::network::drift::DriftMonitor;
+use crate::network::encryption::{Encryption, LocalNode, tunnel_mtu, tunnels};
+use crate::network::node_networks::{NodeNetworks, NotReady};
+use crate::network::peers::{PeerHealth, Prober};
+use crate::network::{NetnsPaths, NetworkError, error_chain, node_networks, overlay, peers, task};
+use futures::StreamExt;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tunnel::{needs_encryption, tunnel};
+use weft_kernel::netlink::{Family, Netlink, vxlan_overhead};
+use weft_kernel::netns::Netns;
+use weft_proto::object::{DataPorts, VipBackend};
+use weft_proto::{NetworkId, NodeId, TaskId};
+
+/// Minimum MTU for IPv6 in bytes (RFC 8200).
+const IPV6_MIN_MTU: u32 = 1280;
+
+/// Ethernet's MTU in bytes, assumed as long as the underlay's was never known.
+const ETHERNET_MTU: u32 = 1500;
+
+/// Number of tasks configured concurrently. Each takes a thread while its rules change.
+const TASKS_AT_ONCE: usize = 8;
+
+/// Manages the networks of this node's tasks. Adopts what an earlier daemon left.
+#[derive(Debug)]
+pub struct DataPlane<I> {
+    me: NodeId,
+    data_addr: IpAddr,
+    places: NetnsPaths,
+    upstreams: Arc<Upstreams>,
+    vip_backend: VipBackend,
+    host: Netlink,
+    encryption: Encryption,
+    /// Detects unresponsive nodes.
+    prober: Prober,
+    /// Receives which nodes answer.
+    peers: watch::Sender<PeerHealth>,
+    /// Receives what the resolvers answer with.
+    names: watch::Sender<NamesOfTasks>,
+    /// Detects configuration that other programs deleted.
+    drift: DriftMonitor,
+    /// Set to true when the MTU between nodes is too small for IPv6.
+    ipv4_only: watch::Sender<bool>,
+    /// MTU of the underlay in bytes, as it was known last.
+    underlay_mtu: u32,
+    ingress: I,
+    retained: RetainedTasks,
+    overlays: BTreeMap<NetworkId, OverlayHandle>,
+    tasks: BTreeMap<TaskId, TaskNetHandle>,
+    /// Interval of full comparisons with the kernel.
+    check_every: Duration,
+    /// Time of the next one; `None` before the first round, which compares everything anyway.
+    check_at: Option<Instant>,
+    /// The arguments of the last round.
+    last_request: Option<(Desired, BTreeSet<TaskId>)>,
+}
+
+impl<I: IngressPlane> DataPlane<I> {
+    /// Opens the data plane, and changes nothing yet: the first round reconciles it.
+    ///
+    /// # Errors
+    /// Network namespaces or netlink are not available.
+    pub async fn open(config: DataPlaneConfig, ingress: I) -> Result<Self, OpenError> {
+        let places = NetnsPaths::below(&config.run_dir);
+        let dir = places.dir().to_owned();
+        let made = tokio::fs::create_dir_all(&dir).await;
+        made.map_err(|cause| OpenError::Directory { dir, cause })?;
+        let host = Netlink::open(&config.host).map_err(|cause| OpenError::Host { cause })?;
+        let place = LocalNode {
+            run_dir: config.run_dir,
+            me: config.me,
+            listen: config.data_addr,
+            host: host.clone(),
+        };
+        let mut plane = Self {
+            encryption: Encryption::new(config.encryption, place),
+            me: config.me,
+            data_addr: config.data_addr,
+            places,
+            upstreams: Arc::new(Upstreams::new(config.resolv_conf)),
+            vip_backend: config.vip_backend,
+            host,
+            prober: Prober::default(),
+            peers: config.peers,
+            names: config.names,
+            drift: DriftMonitor::new(config.repairs),
+            ipv4_only: config.ipv4_only,
+            underlay_mtu: ETHERNET_MTU,
+            ingress,
+            retained: RetainedTasks::default(),
+            overlays: BTreeMap::new(),
+            tasks: BTreeMap::new(),
+            check_every: config.check_every,
+            check_at: None,
+            last_request: None,
+        };
+        // Every round repeats this, and reports its errors.
+        plane.update_underlay_mtu(&mut Vec::new()).await;
+        Ok(plane)
+    }
+
+    /// Updates the MTU of the underlay, and `ipv4_only`. If it cannot be read, the last one stays:
+    /// packets that are suddenly too large for the underlay would vanish.
+    async fn update_underlay_mtu(&mut self, problems: &mut Vec<String>) {
+        let mtu = match self.host.owner_of(self.data_addr).await {
+            Ok(Some(link)) => link.mtu,
+            Ok(None) => {
+                let addr = self.data_addr;
+                problems.push(format!("no link of this node has address {addr}"));
+                return;
+            }
+            Err(error) => {
+                problems.push(error_chain(&error));
+                return;
+            }
+        };
+        // Networks are encrypted by default.
+        let inside = tunnel_mtu(mtu, self.data_addr).saturating_sub(vxlan_overhead(Family::V4));
+        let ipv4_only = inside < IPV6_MIN_MTU;
+        self.ipv4_only.send_if_modified(|told| std::mem::replace(told, ipv4_only) != ipv4_only);
+        self.underlay_mtu = mtu;
+    }
+
+    async fn round(&mut self, desired: &Desired, active: &BTreeSet<TaskId>) -> ReconcileOutcome {
+        let mut problems = Vec::new();
+        let now = Instant::now();
+        if self.check_at.is_none_or(|at| at <= now) {
+            self.invalidate_all();
+            self.check_at = Some(now + self.check_every);
+        }
+        let everybody = peers::backend_nodes(desired);
+        let silent = self.prober.silent();
+        if !silent.is_empty() {
+            self.encryption.invalidate();
+        }
+        let desired = &*peers::eject(desired, &silent);
+        self.retained.update(desired, active);
+        self.update_underlay_mtu(&mut problems).await;
+        let underlay_mtu = self.underlay_mtu;
+        let tunnels = tunnels(desired, self.me, underlay_mtu, self.data_addr);
+        let supported = self.encryption.supported();
+        let me = desired.peers.get(&self.me);
+        let mesh = me.is_some_and(|me| me.encrypted);
+        let data_ports = me.map_or_else(DataPorts::default, |me| me.data_ports);
+        let here = node_networks::LocalNode {
+            node: self.me,
+            data_addr: self.data_addr,
+            mtu: underlay_mtu.saturating_sub(vxlan_overhead(Family::of(self.data_addr))),
+            port: data_ports.vxlan,
+            tunnel: supported.and(tunnels.as_ref().map(tunnel).map_err(Clone::clone)),
+        };
+        let wanted = node_networks::node_networks(
+            &here,
+            &self.retained.tasks,
+            &self.retained.networks,
+            desired,
+        );
+        // Tasks that no manager has described since the daemon started stay as they are, and so do
+        // their networks.
+        let unknown: BTreeSet<TaskId> =
+            active.iter().filter(|id| !wanted.tasks.contains_key(id)).copied().collect();
+        let secure = self.apply_encryption(desired, &wanted, (&tunnels, mesh), &mut problems).await;
+        if let (Ok(tunnels), Ok(inside)) = (&tunnels, &secure) {
+            self.probe_peers((everybody, &*silent), desired, tunnels, inside);
+        }
+        self.join_overlays(&wanted, &unknown, secure.as_ref(), &mut problems).await;
+        let mut tasks = self.attach_tasks(&wanted, &unknown).await;
+        self.fail_tasks_without_tunnel(&wanted, &secure, &mut tasks);
+        match self.mesh_underlay(mesh, &tunnels, &secure).await {
+            Ok(way) => self.publish(desired, &way, &mut tasks).await,
+            // No task starts without outbound connectivity.
+            Err(problem) => {
+                tasks.values_mut().for_each(|task| *task = Err(problem.clone()));
+                problems.push(problem);
+            }
+        }
+        self.remove_unused_tasks(active, &mut problems).await;
+        self.publish_names();
+        self.remove_unused_overlays(&wanted, &unknown, &mut problems).await;
+        if unknown.is_empty() && !mesh && !needs_encryption(&wanted) {
+            self.remove_encryption(&mut problems).await;
+        }
+        ReconcileOutcome { tasks, problems }
+    }
+
+    async fn join_overlays(
+        &mut self,
+        wanted: &NodeNetworks,
+        unknown: &BTreeSet<TaskId>,
+        secure: Result<&Netlink, &String>,
+        problems: &mut Vec<String>,
+    ) {
+        for (id, overlay) in &wanted.overlays {
+            let held = self.overlays.get(id);
+            if held.is_some_and(|held| held.applied.as_ref() == Some(overlay)) {
+                continue;
+            }
+            // An encrypted network never uses another underlay. The reason is already reported.
+            let under = match secure {
+                _ if !overlay.encrypted => &self.host,
+                Ok(secure) => secure,
+                Err(_) => continue,
+            };
+            if let Some(held) = held.filter(|_| !Netns::exists(self.places.network(*id)))
+                && let Err(error) = overlay::delete_tunnel(&held.joined).await
+            {
+                problems.push(error_chain(&error));
+            }
+            let joined = match overlay::ensure(under, &self.places, overlay, unknown).await {
+                Ok(joined) => joined,
+                Err(error) => {
+                    self.overlays.remove(id);
+                    problems.push(error_chain(&error));
+                    continue;
+                }
+            };
+            let settled = overlay::sync_forwarding(&joined, overlay, unknown).await;
+            let applied = settled
+                .map_err(|error| problems.push(error_chain(&error)))
+                .ok()
+                .map(|()| overlay.clone());
+            self.overlays.insert(*id, OverlayHandle { joined, applied });
+        }
+    }
+
+    async fn attach_tasks(
+        &mut self,
+        wanted: &NodeNetworks,
+        unknown: &BTreeSet<TaskId>,
+    ) -> BTreeMap<TaskId, Result<PathBuf, String>> {
+        let mut answers = BTreeMap::new();
+        for (id, net) in &wanted.tasks {
+            let held = match net {
+                Ok(net) => self.ensure_task_netns(net.id).map_err(|error| error_chain(&error)),
+                Err(error) => Err(NotReady::to_string(error)),
+            };
+            answers.insert(*id, held.map(|()| self.places.task(*id)));
+        }
+        let joined = self.overlays.iter();
+        let joined: BTreeMap<_, _> = joined.map(|(id, held)| (*id, held.joined.clone())).collect();
+        let mut work = Vec::new();
+        for (id, held) in &mut self.tasks {
+            if let (Some(Ok(net)), Some(Ok(_))) = (wanted.tasks.get(id), answers.get(id)) {
+                work.push(attach(held, net, &joined, &self.upstreams, self.vip_backend));
+            }
+        }
+        // Most of the time is spent waiting for the kernel.
+        let mut done = futures::stream::iter(work).buffer_unordered(TASKS_AT_ONCE);
+        while let Some((id, result)) = done.next().await {
+            if let Err(error) = result {
+                answers.insert(id, Err(error_chain(&error)));
+            }
+        }
+        for id in unknown {
+            let path = self.places.task(*id);
+            let answer = if Netns::exists(&path) {
+                Ok(path)
+            } else {
+                Err("no manager described this task yet".to_owned())
+            };
+            answers.insert(*id, answer);
+        }
+        answers
+    }
+
+    /// Creates or adopts a task's network namespace.
+    fn ensure_task_netns(&mut self, id: TaskId) -> Result<(), NetworkError> {
+        let held = self.tasks.get(&id);
+        // A deleted namespace is noticed when its configuration is marked as stale.
+        let held =
+            held.filter(|held| held.applied.is_some() || Netns::exists(self.places.task(id)));
+        if held.is_none() {
+            let fresh = TaskNetHandle {
+                netns: task::ensure_netns(&self.places, id)?,
+                resolver: None,
+                applied: None,
+                draining: false,
+            };
+            self.tasks.insert(id, fresh);
+        }
+        Ok(())
+    }
+
+    /// Says what the resolvers answer with, for whoever takes over from them.
+    fn publish_names(&self) {
+        let names = { self.tasks.iter() }
+            .filter_map(|(id, held)| Some((*id, held.resolver.as_ref()?.names())));
+        let names = Some(Arc::new(names.collect()));
+        self.names.send_if_modified(|told| {
+            let news = *told != names;
+            *told = names;
+            news
+        });
+    }
+
+    async fn publish(
+        &mut self,
+        desired: &Desired,
+        way: &MeshUnderlay,
+        tasks: &mut BTreeMap<TaskId, Result<PathBuf, String>>,
+    ) {
+        // Tasks with an error are included: it must not break what works.
+        let mut attached = BTreeMap::new();
+        for id in tasks.keys() {
+            let held = self.tasks.get(id).map(|held| held.netns.clone());
+            // Tasks that stay as they are keep their outbound connectivity.
+            let netns = held.or_else(|| Netns::open(self.places.task(*id)).ok());
+            attached.extend(netns.map(|netns| (*id, netns)));
+        }
+        for (id, problem) in self.ingress.reconcile(desired, &attached, way).await {
+            if let Some(answer @ Ok(_)) = tasks.get_mut(&id) {
+                *answer = Err(problem);
+            }
+        }
+    }
+}
+
+impl<I: IngressPlane> Network for DataPlane<I> {
+    async fn reconcile(
+        &mut self,
+        desired: &Desired,
+        active: &BTreeSet<TaskId>,
+    ) -> ReconcileOutcome {
+        let missing = self.drift.begin().await;
+        self.invalidate(&missing);
+        let round = self.round(desired, active).await;
+        let same = |(told, of): &(Desired, BTreeSet<TaskId>)| told.is_like(desired) && of == active;
+        let news = !self.last_request.as_ref().is_some_and(same);
+        if news {
+            self.last_request = Some((desired.clone(), active.clone()));
+        }
+        self.drift.end(self.managed_namespaces(), news);
+        round
+    }
+
+    async fn changed(&mut self) {
+        let check_at = self.check_at;
+        let check = async {
+            match check_at {
+                Some(at) => tokio::time::sleep_until(at).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = check => {}
+            () = self.encryption.changed() => {}
+            () = self.prober.changed() => {}
+            () = self.drift.changed() => {}
+        }
+    }
+
+    async fn clear(&mut self) -> Vec<String> {
+        let mut problems = Vec::new();
+        self.drift.end(BTreeMap::new(), true);
+        self.ingress.clear().await;
+        self.retained = RetainedTasks::default();
+        self.remove_unused_tasks(&BTreeSet::new(), &mut problems).await;
+        self.remove_unused_overlays(&NodeNetworks::default(), &BTreeSet::new(), &mut problems)
+            .await;
+        self.remove_encryption(&mut problems).await;
+        problems
+    }
+}

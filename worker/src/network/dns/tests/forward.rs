@@ -1,0 +1,143 @@
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::support::{FakeUpstream, Manner, UPSTREAM_ANSWER, conf, serve, table, to};
+use crate::network::dns::forward::Patience;
+use crate::network::dns::{Forwarding, Upstreams};
+use tokio::sync::watch;
+
+#[tokio::test]
+async fn unknown_names_are_forwarded_and_known_ones_never() {
+    let upstream = FakeUpstream::start(Manner::Normal);
+    let served = serve(table(), upstream.forwarding());
+    for known in [
+        "web A",
+        "web AAAA",
+        "web MX",
+        "sick A",
+        "-x 10.0.9.9",
+        "tasks.gone A",
+        "gone.1 A",
+        "www.example.com.1 A",
+    ] {
+        served.dig(known).await;
+    }
+    assert_eq!(upstream.asked(), 0);
+    assert_eq!(served.short("example.com A").await, [UPSTREAM_ANSWER]);
+    assert_eq!(served.short("+tcp example.com A").await, [UPSTREAM_ANSWER]);
+    assert_eq!(served.short("single A").await, [UPSTREAM_ANSWER]);
+    assert_eq!(upstream.asked(), 3);
+}
+
+#[tokio::test]
+async fn an_internal_task_forwards_nothing() {
+    let upstream = FakeUpstream::start(Manner::Normal);
+    let served = serve(table(), upstream.forwarding());
+    served.server.handle().update(table(), Forwarding::Denied);
+    assert!(served.dig("example.com A").await.contains("NXDOMAIN"));
+    assert_eq!(upstream.asked(), 0);
+}
+
+#[tokio::test]
+async fn without_a_resolver_the_failure_comes_at_once() {
+    let served = serve(table(), to(&[]));
+    let before = Instant::now();
+    assert!(served.dig("example.com A").await.contains("SERVFAIL"));
+    assert!(before.elapsed() < Duration::from_secs(1));
+}
+
+#[tokio::test]
+async fn forged_answers_are_passed_over() {
+    let upstream = FakeUpstream::start(Manner::ForgedFirst);
+    let served = serve(table(), upstream.forwarding());
+    assert_eq!(served.short("example.com A").await, [UPSTREAM_ANSWER]);
+}
+
+#[tokio::test]
+async fn a_truncated_answer_is_fetched_over_tcp() {
+    let upstream = FakeUpstream::start(Manner::TruncatedOverUdp);
+    let served = serve(table(), upstream.forwarding());
+    assert_eq!(served.short("+ignore example.com A").await, [UPSTREAM_ANSWER]);
+}
+
+#[tokio::test]
+async fn an_answer_larger_than_the_client_takes_is_truncated() {
+    let upstream = FakeUpstream::start(Manner::Large);
+    let served = serve(table(), upstream.forwarding());
+    let text = served.dig("+noedns +ignore example.com A").await;
+    let flags = text.lines().find(|line| line.contains("flags:")).unwrap();
+    assert!(flags.contains(" tc"), "{text}");
+    assert_eq!(served.short("+bufsize=1232 +ignore example.com A").await.len(), 60);
+}
+
+#[tokio::test]
+async fn the_next_resolver_is_asked_when_one_fails_or_is_silent_and_then_first() {
+    let silent = FakeUpstream::start(Manner::Silent);
+    let failing = FakeUpstream::start(Manner::ServFail);
+    let good = FakeUpstream::start(Manner::Normal);
+    let served = serve(table(), to(&[silent.address, failing.address, good.address]));
+    assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
+    assert!(silent.asked() > 0);
+    assert_eq!((failing.asked(), good.asked()), (1, 1));
+    let before = silent.asked();
+    assert_eq!(served.short("b.example A").await, [UPSTREAM_ANSWER]);
+    assert_eq!((silent.asked(), failing.asked()), (before, 1));
+    assert_eq!(good.asked(), 2);
+}
+
+#[tokio::test]
+async fn a_lost_question_is_asked_again_and_a_slow_resolver_heard_while_another_is_asked() {
+    let late = FakeUpstream::start(Manner::Late);
+    let served = serve(table(), late.forwarding());
+    assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
+    assert_eq!(late.asked(), 2);
+    let (late, silent) = (FakeUpstream::start(Manner::Late), FakeUpstream::start(Manner::Silent));
+    let patience = Patience {
+        resend: Duration::from_millis(100),
+        turn: Duration::from_millis(10),
+        total: Duration::from_secs(5),
+    };
+    let (_, node) = watch::channel(conf(&[late.address, silent.address]));
+    let upstreams = Upstreams::with_patience(node, patience);
+    let served = serve(table(), Forwarding::To(Arc::new(upstreams)));
+    assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
+    assert!(silent.asked() > 0);
+}
+
+#[tokio::test]
+async fn a_question_goes_to_the_resolvers_that_the_node_has_now() {
+    let (before, after) =
+        (FakeUpstream::start(Manner::Normal), FakeUpstream::start(Manner::Normal));
+    let (node, seen) = watch::channel(conf(&[before.address]));
+    let served = serve(table(), Forwarding::To(Arc::new(Upstreams::new(seen))));
+    assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
+    node.send_replace(conf(&[after.address]));
+    assert_eq!(served.short("b.example A").await, [UPSTREAM_ANSWER]);
+    assert_eq!((before.asked(), after.asked()), (1, 1));
+    // An administrator who puts another resolver first wants it asked, though the old one still
+    // answers.
+    node.send_replace(conf(&[before.address, after.address]));
+    assert_eq!(served.short("c.example A").await, [UPSTREAM_ANSWER]);
+    assert_eq!((before.asked(), after.asked()), (2, 1));
+}
+
+#[tokio::test]
+async fn if_all_resolvers_fail_the_client_is_told_before_it_gives_up() {
+    let silent = FakeUpstream::start(Manner::Silent);
+    let servers = [silent.address; 5];
+    let served = serve(table(), to(&servers));
+    assert!(served.dig("a.example A").await.contains("SERVFAIL"));
+}
+
+#[tokio::test]
+async fn a_silent_resolver_does_not_hold_up_known_names() {
+    let silent = FakeUpstream::start(Manner::Silent);
+    let served = serve(table(), silent.forwarding());
+    let (slow, fast) = tokio::join!(served.dig("a.example A"), async {
+        let before = Instant::now();
+        assert_eq!(served.short("web A").await, ["10.0.1.2"]);
+        before.elapsed()
+    });
+    assert!(slow.contains("SERVFAIL"), "{slow}");
+    assert!(fast < Duration::from_secs(1));
+}

@@ -1,0 +1,97 @@
+//! The process that answers while the daemon is away.
+
+use super::SOCKET;
+use crate::network::NetnsPaths;
+use crate::network::dns::{
+    DnsServer, Forwarding, NodeResolvers, Outside, Sockets, TaskNames, Upstreams, bind_in,
+    load_names,
+};
+use std::os::fd::AsFd;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+use tokio::io::AsyncReadExt;
+use tokio::net::unix::pipe;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::runtime::Builder;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+use weft_kernel::netns::Netns;
+use weft_proto::{TaskId, defaults};
+
+/// The node's own resolvers.
+const RESOLV_CONF: &str = "/etc/resolv.conf";
+/// A daemon that runs, and does not end this process, is of an older version and needs the addresses: how often
+/// it is looked for, and how many times it must be there.
+const LOOK: Duration = Duration::from_secs(1);
+const LOOKS: u32 = 5;
+
+/// Runs `weft dns-standby DIRECTORY`: waits for the end of the daemon, and answers until another one does.
+///
+/// # Errors
+/// The directory or the daemon's namespaces cannot be used.
+pub fn run(dir: &Path) -> io::Result<()> {
+    // A terminal's signals are for the daemon.
+    let _ = rustix::process::setsid();
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async {
+        let socket = dir.join(SOCKET);
+        match fs::remove_file(&socket) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Ok(()) | Err(_) => {}
+        }
+        let listener = UnixListener::bind(&socket)?;
+        let mut daemon = pipe::Receiver::from_owned_fd(io::stdin().as_fd().try_clone_to_owned()?)?;
+        let work = async {
+            // Nothing is ever written to it.
+            let _ = daemon.read_u8().await;
+            let run_dir = dir.parent().unwrap_or(dir);
+            let _servers = answer(dir, run_dir)?;
+            older_daemon(&run_dir.join(defaults::SOCKET_NAME)).await;
+            Ok(())
+        };
+        tokio::select! {
+            ended = work => ended,
+            _ = listener.accept() => Ok(()),
+        }
+    })
+}
+
+/// Answers for all tasks whose names are known.
+fn answer(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
+    // First all addresses: questions wait there.
+    let tasks = Netns::list(NetnsPaths::below(run_dir).dir()).map_err(io::Error::other)?;
+    let tasks = tasks.iter().filter_map(|path| {
+        let task = NetnsPaths::task_at(path)?;
+        let sockets = bind_in(Netns::open(path).ok()?);
+        let sockets = sockets.inspect_err(|error| warn!(%task, %error, "no lookups"));
+        Some((task, sockets.ok()?))
+    });
+    let tasks: Vec<(TaskId, Sockets)> = tasks.collect();
+    let mut names = load_names(dir)?;
+    let resolvers = NodeResolvers::read(RESOLV_CONF);
+    let node = Arc::new(Upstreams::new(resolvers.subscribe()));
+    tokio::spawn(resolvers.follow(CancellationToken::new()));
+    let servers = tasks.into_iter().filter_map(|(task, sockets)| {
+        let TaskNames { table, outside } = names.remove(&task)?;
+        let outside = match outside {
+            Outside::Nobody => Forwarding::Denied,
+            Outside::Node => Forwarding::To(Arc::clone(&node)),
+            Outside::Own(servers) => Forwarding::To(Arc::new(Upstreams::fixed(servers))),
+        };
+        DnsServer::start(sockets, table, outside).ok()
+    });
+    Ok(servers.collect())
+}
+
+/// Returns when a daemon has run for some seconds.
+async fn older_daemon(socket: &Path) {
+    let mut seen = 0;
+    while seen < LOOKS {
+        sleep(LOOK).await;
+        let runs = UnixStream::connect(socket).await.is_ok();
+        seen = if runs { seen + 1 } else { 0 };
+    }
+}

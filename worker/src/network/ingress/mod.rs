@@ -1,0 +1,334 @@
+//! Routing mesh (Swarm's ingress network) and tasks' egress: every node answers published ports and
+//! load balances them to tasks, which see the client's own address. Tasks reach the outside through
+//! masquerading.
+//!
+//! Each node has one ingress namespace. It is connected to the host by a veth pair, to the ingress
+//! namespaces of other nodes by a routed VXLAN (inside the WireGuard tunnel if the mesh is
+//! encrypted), and to each task by a veth pair of its own. The node that a client calls rewrites
+//! the destination only. The node of the task remembers, by the source MAC of the frame, which node
+//! the connection came through, and sends the replies back there.
+//!
+//! Pure functions compute the wanted state (`mesh`, `host_rules`, `netns_rules`, `routes`); the
+//! other modules apply the differences to the kernel.
+
+mod apply_routes;
+mod devices;
+mod error;
+mod host_ports;
+mod host_rules;
+mod mesh;
+mod names;
+mod netns_rules;
+mod path_check;
+mod port_conflicts;
+mod port_status;
+mod reply_routing;
+mod routes;
+mod stale_flows;
+mod task_veths;
+mod traffic;
+mod wiring;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::os::fd::AsFd;
+use std::path::PathBuf;
+
+use nix::errno::Errno;
+use tracing::warn;
+use weft_kernel::netlink::{IfName, Netlink};
+use weft_kernel::netns::{Netns, NetnsId};
+use weft_kernel::nft::{Batch, Nft};
+use weft_proto::defaults::VXLAN_PORT;
+use weft_proto::{NodeId, TaskId};
+
+use crate::desired::Desired;
+use crate::network::dataplane::{IngressPlane, MeshUnderlay};
+use crate::network::rules::{TableChange, TableSync};
+
+pub use error::OpenError;
+pub use path_check::{MeshPath, PathEnd, check_path};
+pub use port_status::{PortStatus, port_status};
+pub use traffic::traffic;
+
+use devices::VxlanUnderlay;
+use error::{MeshError, error_chain};
+use host_ports::HostPorts;
+use mesh::Mesh;
+use names::{WEFT0, netns_path};
+use port_conflicts::PortConflicts;
+use reply_routing::ReplyRouting;
+use routes::MeshLinks;
+use stale_flows::FlowTargets;
+use task_veths::TaskVeths;
+use wiring::Wiring;
+
+/// Configuration of the ingress.
+#[derive(Clone, Debug)]
+pub struct IngressConfig {
+    /// The daemon's directory below `/run`; the namespace is `netns/ingress` in it.
+    pub run_dir: PathBuf,
+    /// This node.
+    pub me: NodeId,
+    /// Address at which this node receives VXLAN packets; it belongs to one of the node's
+    /// interfaces.
+    pub data_addr: IpAddr,
+    /// Host's network namespace; `None` for that of the process.
+    pub host: Option<Netns>,
+}
+
+/// The routing mesh on this node. Dropping it leaves everything in place.
+#[derive(Debug)]
+pub struct Ingress {
+    config: IngressConfig,
+    host: Netlink,
+    host_rules: TableSync,
+    host_ports: HostPorts,
+    port_conflicts: PortConflicts,
+    /// What the tracked flows were last checked against; `None` if they have to be checked.
+    flow_targets: Option<FlowTargets>,
+    /// What devices and routes were made for; `None` when they may differ from that.
+    wiring: Option<Wiring>,
+    inner: Option<IngressNetns>,
+}
+
+/// The ingress namespace while it is open.
+#[derive(Debug)]
+struct IngressNetns {
+    id: NetnsId,
+    netlink: Netlink,
+    rules: TableSync,
+    reply_rules: TableSync,
+    veths: TaskVeths,
+}
+
+impl Ingress {
+    /// Prepares for the first [`reconcile`](IngressPlane::reconcile), which adopts what an earlier
+    /// daemon left and interrupts no connection. Changes no network by itself.
+    ///
+    /// # Errors
+    /// When the run directory or the host's namespace cannot be used.
+    pub fn open(config: IngressConfig) -> Result<Ingress, OpenError> {
+        let path = netns_path(&config.run_dir);
+        if let Some(dir) = path.parent() {
+            std::fs::create_dir_all(dir)
+                .map_err(|cause| OpenError::Directory { path: dir.to_owned(), cause })?;
+        }
+        let netns = config
+            .host
+            .clone()
+            .map_or_else(Netns::current, Ok)
+            .map_err(|cause| OpenError::Host { cause })?;
+        let host = Netlink::open(&netns).map_err(|cause| OpenError::Connect { cause })?;
+        Ok(Ingress {
+            config,
+            host,
+            host_rules: TableSync::default(),
+            host_ports: HostPorts::default(),
+            port_conflicts: PortConflicts::default(),
+            flow_targets: None,
+            wiring: None,
+            inner: None,
+        })
+    }
+
+    async fn try_reconcile(
+        &mut self,
+        desired: &Desired,
+        tasks: &BTreeMap<TaskId, Netns>,
+        way: &MeshUnderlay,
+    ) -> Result<BTreeMap<TaskId, String>, MeshError> {
+        let addresses = self.host.addresses().await?;
+        let own: Vec<_> = addresses
+            .iter()
+            .map(|address| address.net.addr())
+            .filter(|ip| !ip.is_loopback())
+            .collect();
+        let active = tasks.keys().copied().collect();
+        let (mut mesh, mut problems) =
+            Mesh::of(desired, self.config.me, &own, &active).map_err(MeshError::NoMesh)?;
+        let taken = self.host_ports.conflicts(desired, &active, self.host.netns(), &own);
+        for (protocol, port) in self.port_conflicts.new_conflicts(&mesh, self.host.netns()) {
+            warn!(
+                "{port}/{protocol} is published: another program of this node listens there, and gets no new \
+                 connections while it is"
+            );
+        }
+        mesh.publish_host_ports(desired, &active, &taken);
+        let underlay = self.underlay(way, mesh.vxlan_port).await?;
+        if let MeshUnderlay::Tunnel(tunnel) = way {
+            mesh.reach_through_tunnel(desired, &tunnel.nodes);
+        }
+        problems.extend(taken);
+        let inner = self.ensure_netns().await?;
+        let (netlink, id) = (inner.netlink.clone(), inner.id);
+        // Filter rules before the rules and devices that let packets in.
+        inner
+            .rules
+            .sync(netlink.netns(), netns_rules::rules(&mesh))
+            .await
+            .map_err(MeshError::NetnsRules)?;
+        let changed = self
+            .host_rules
+            .sync(self.host.netns(), host_rules::rules(&mesh))
+            .await
+            .map_err(MeshError::HostRules)?;
+        self.drop_stale_flows(changed, FlowTargets::of(&mesh)).await;
+        let wiring = Wiring::of(&mesh, id, &underlay, tasks);
+        if wiring.is_some() && self.wiring == wiring {
+            return Ok(problems);
+        }
+        self.wiring = None;
+        let devices = devices::ensure(&self.host, &netlink, &mesh, &underlay).await?;
+        let inner = self.ensure_netns().await?;
+        let reply_rules = netns_rules::reply_rules(&mesh);
+        let synced = inner.reply_rules.sync(netlink.netns(), reply_rules).await;
+        let replies = match synced {
+            Ok(_) => ReplyRouting::MacRewrite,
+            Err(error) if error.errno() == Some(Errno::EOPNOTSUPP) => ReplyRouting::PolicyRouting,
+            Err(error) => return Err(MeshError::NetnsRules(error)),
+        };
+        let veths = inner.veths.sync(&netlink, &mesh, devices.mtu, tasks);
+        let unfinished = veths.await?;
+        let links = MeshLinks {
+            host0: devices.host0.index(),
+            vxi: devices.vxi.index(),
+            ports: inner.veths.links(),
+        };
+        apply_routes::apply(&devices, &mesh, &links, replies, underlay.local).await?;
+        self.wiring = wiring.filter(|_| unfinished.is_empty());
+        problems.extend(unfinished);
+        Ok(problems)
+    }
+
+    /// Returns the underlay of the VXLAN device.
+    async fn underlay(&self, way: &MeshUnderlay, port: u16) -> Result<VxlanUnderlay, MeshError> {
+        match way {
+            MeshUnderlay::Direct => {
+                devices::host_underlay(&self.host, self.config.data_addr, port).await
+            }
+            MeshUnderlay::Tunnel(tunnel) => Ok(VxlanUnderlay {
+                netlink: tunnel.netlink.clone(),
+                local: tunnel.local,
+                port: VXLAN_PORT,
+                mtu: tunnel.mtu,
+            }),
+        }
+    }
+
+    /// Drops conntrack entries from before the last change. Runs after the rules are in place, so
+    /// that the next packet picks a backend by the new ones. A failure only affects old flows.
+    async fn drop_stale_flows(&mut self, changed: TableChange, targets: FlowTargets) {
+        let before = self.flow_targets.take();
+        if before.is_some_and(|before| !before.leaves_stale_flows(changed, &targets)) {
+            self.flow_targets = Some(targets);
+            return;
+        }
+        self.flow_targets = match stale_flows::drop_stale_flows(self.host.netns(), &targets).await {
+            Ok(()) => Some(targets),
+            Err(error) => {
+                warn!(problem = error_chain(&error), "old flows keep their tasks");
+                None
+            }
+        };
+    }
+
+    /// Opens the ingress namespace, or creates it.
+    async fn ensure_netns(&mut self) -> Result<&mut IngressNetns, MeshError> {
+        let netns =
+            Netns::ensure(netns_path(&self.config.run_dir)).map_err(MeshError::Namespace)?;
+        let id = netns.id().map_err(MeshError::Namespace)?;
+        let open = self.inner.take().filter(|inner| inner.id == id);
+        let inner = match open {
+            Some(inner) => inner,
+            None => {
+                devices::set_netns_sysctls(&netns)?;
+                IngressNetns {
+                    id,
+                    netlink: Netlink::open(&netns)?,
+                    rules: TableSync::default(),
+                    reply_rules: TableSync::default(),
+                    veths: TaskVeths::default(),
+                }
+            }
+        };
+        Ok(self.inner.insert(inner))
+    }
+
+    /// Removes everything, continuing after each failure, and returns the failures.
+    async fn remove(&mut self) -> Vec<MeshError> {
+        (self.inner, self.wiring) = (None, None);
+        self.host_rules = TableSync::default();
+        self.flow_targets = None;
+        let mut failures = Vec::new();
+        failures.extend(self.remove_from_host().await.err());
+        failures.extend(self.remove_inner().await.err());
+        failures
+    }
+
+    async fn remove_from_host(&self) -> Result<(), MeshError> {
+        let table = host_rules::table();
+        let remove = || {
+            let mut nft = Nft::open_in(self.host.netns().as_fd())?;
+            if nft.tables()?.contains(&table) {
+                nft.commit(Batch::new().delete_table(&table))?;
+            }
+            Ok(())
+        };
+        let removed = remove().map_err(MeshError::HostRules);
+        devices::delete_own_link(&self.host, &IfName::new(WEFT0)?).await?;
+        removed
+    }
+
+    async fn remove_inner(&self) -> Result<(), MeshError> {
+        let path = netns_path(&self.config.run_dir);
+        if Netns::exists(&path) {
+            let netns = Netns::open(&path).map_err(MeshError::Namespace)?;
+            let inner = Netlink::open(&netns)?;
+            // The kernel destroys a namespace asynchronously; the tasks' links and the VXLAN port
+            // of the host must be free before.
+            for link in inner.links().await? {
+                devices::delete_own_link(&inner, &link.name).await?;
+            }
+        }
+        Netns::delete(&path).map_err(MeshError::Namespace)
+    }
+}
+
+impl IngressPlane for Ingress {
+    async fn reconcile(
+        &mut self,
+        desired: &Desired,
+        tasks: &BTreeMap<TaskId, Netns>,
+        way: &MeshUnderlay,
+    ) -> BTreeMap<TaskId, String> {
+        match self.try_reconcile(desired, tasks, way).await {
+            Ok(problems) => problems,
+            Err(error) => {
+                let problem = error_chain(&error);
+                warn!(%problem, "the routing mesh is not as it should be");
+                let of_mesh = |id: &&TaskId| {
+                    let task = desired.tasks.get(id);
+                    task.is_some_and(|task| task.ingress_addr.is_some())
+                };
+                let tasks = tasks.keys().filter(of_mesh);
+                tasks.map(|id| (*id, problem.clone())).collect()
+            }
+        }
+    }
+
+    fn invalidate(&mut self) {
+        self.wiring = None;
+    }
+
+    fn netns(&self) -> Option<Netns> {
+        let inner = self.inner.as_ref()?;
+        Some(inner.netlink.netns().clone())
+    }
+
+    async fn clear(&mut self) {
+        for failure in self.remove().await {
+            warn!(problem = error_chain(&failure), "a part of the routing mesh is left");
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Builds the nftables rules of the ingress namespace: connection marks for the return path of
+//! replies, anti-spoofing, and a filter for what tasks may reach.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use weft_kernel::nft::{
+    Chain, ChainType, Expr, Family, Field, Hook, Reject, Set, Source, Table, Target, Value,
+};
+use weft_proto::addr::NodeNumber;
+use weft_proto::ipv6::MESH;
+
+use crate::network::rules::Ruleset;
+
+use super::host_rules::{SERVICE, service_key};
+use super::mesh::Mesh;
+use super::names::{HOST0, ORIGIN, TABLE, VXI, mark_of, node_mac};
+use super::routes::derived_ipv6;
+
+/// Matches our ends of all tasks' veth pairs: no other name in the ingress namespace begins with
+/// `t`.
+const TASKS: &str = "t*";
+
+/// Builds the ruleset at the namespace's IP hooks.
+pub(super) fn rules(mesh: &Mesh) -> Ruleset {
+    let mut rules = Ruleset::new(Table::new(Family::Inet, TABLE));
+    mark_origin_node(&mut rules, mesh);
+    anti_spoofing(&mut rules, mesh);
+    input(&mut rules);
+    forward(&mut rules, mesh);
+    rules
+}
+
+/// Builds the egress rule of the VXLAN device, which sets a reply's destination MAC from its mark.
+/// One rule and one route are enough for any number of nodes; see
+/// [`ReplyRouting`](super::reply_routing::ReplyRouting) for kernels that refuse it.
+pub(super) fn reply_rules(mesh: &Mesh) -> Ruleset {
+    let mut rules = Ruleset::new(Table::new(Family::Netdev, TABLE));
+    let macs = mesh.peers.keys().map(|number| {
+        let mac = Value::Mac(node_mac(*number).0);
+        (vec![Value::Number(mark_of(*number))], vec![mac])
+    });
+    rules.set(Set::map("mac", [Field::Mark], [Field::EtherDestination]), macs);
+    rules.chain(
+        Chain::base("eg", ChainType::Filter, Hook::Egress(VXI.to_owned()), 0),
+        [vec![Expr::write_from_map(Target::EtherDestination, [Field::Mark], "mac")]],
+    );
+    rules
+}
+
+/// Marks each connection with the node that it came through, identified by the frame's source MAC.
+/// The node's number is also the conntrack zone: one client may use the same port towards three
+/// nodes that all lead to one task, and only the zone tells these connections apart.
+fn mark_origin_node(rules: &mut Ruleset, mesh: &Mesh) {
+    let ether = [Field::EtherSource];
+    let key = |number| vec![Value::Mac(node_mac(number).0)];
+    let zone = |number: &NodeNumber| (key(*number), vec![Value::Zone(number.get())]);
+    let mark = |number: &NodeNumber| (key(*number), vec![Value::Number(mark_of(*number))]);
+    let nodes = mesh.peers.keys();
+    rules.set(Set::map("zone", ether, [Field::CtZone]), nodes.clone().map(zone));
+    rules.set(Set::map("omark", ether, [Field::Mark]), nodes.map(mark));
+    rules.chain(
+        Chain::base("raw", ChainType::Filter, Hook::Prerouting, -300),
+        [vec![Expr::iifname(VXI), Expr::write_from_map(Target::CtOriginalZone, ether, "zone")]],
+    );
+    let back = Source::Field(Field::CtMark);
+    rules.chain(
+        Chain::base("pre", ChainType::Filter, Hook::Prerouting, -150),
+        [
+            vec![
+                Expr::iifname(VXI),
+                Expr::original_direction(),
+                Expr::write_from_map(Target::CtMark, ether, "omark"),
+            ],
+            vec![
+                Expr::iifname_not(VXI),
+                Expr::reply_direction(),
+                Expr::masked(Field::CtMark, ORIGIN, ORIGIN),
+                Expr::Write { target: Target::Mark, source: back },
+            ],
+        ],
+    );
+    // Empty but needed: a NAT chain makes the kernel pick another source port when two connections
+    // would look alike to the task.
+    rules.chain(Chain::base("nat", ChainType::Nat, Hook::Postrouting, 100), []);
+}
+
+/// Drops packets that a task sends from another address than its own.
+fn anti_spoofing(rules: &mut Ruleset, mesh: &Mesh) {
+    let mut spoof = Vec::new();
+    let families = [("own4", Field::Ip4Source, false), ("own6", Field::Ip6Source, true)];
+    for (name, source, v6) in families {
+        let key = [Field::InputName, source];
+        // Without IPv6 on this node a task has no address of its own in that family.
+        let tasks = mesh.tasks.iter().filter(|_| !v6 || mesh.has_ipv6());
+        let own = tasks.map(|(offset, port)| {
+            let ipv4 = IpAddr::V4(port.addr);
+            let addr = if v6 { derived_ipv6(ipv4) } else { ipv4 };
+            (vec![ifname(*offset), Value::from(addr)], Vec::new())
+        });
+        rules.set(Set::new(name, key), own);
+        spoof.push(vec![Expr::iifname(TASKS), Expr::not_in_set(key, name), Expr::drop()]);
+    }
+    let at = Chain::base("spoof", ChainType::Filter, Hook::Prerouting, -310);
+    rules.chain(at, spoof);
+}
+
+fn input(rules: &mut Ruleset) {
+    rules.chain(
+        Chain::base("inp", ChainType::Filter, Hook::Input, 0).dropping(),
+        [
+            vec![Expr::is(Field::IcmpType, Value::Byte(8)), Expr::accept()],
+            vec![Expr::is(Field::Icmpv6Type, Value::Byte(128)), Expr::accept()],
+            vec![Expr::established(), Expr::accept()],
+        ],
+    );
+}
+
+fn forward(rules: &mut Ruleset, mesh: &Mesh) {
+    for (name, destination, v6) in NODES {
+        let of_family = mesh.nodes.iter().filter(|node| node.is_ipv6() == v6);
+        let elements = of_family.map(|node| (vec![Value::from(*node)], Vec::new()));
+        rules.set(Set::new(name, [destination]), elements);
+    }
+    let published = mesh.ports.keys().copied().chain(mesh.http());
+    let published = published.map(|service| (service_key(service), Vec::new()));
+    rules.set(Set::new("pub", SERVICE), published);
+    let free = mesh.tasks.iter().filter(|(_, port)| port.egress);
+    rules.set(
+        Set::new("egress", [Field::InputName]),
+        free.map(|(offset, _)| (vec![ifname(*offset)], Vec::new())),
+    );
+    egress(rules, mesh);
+    let from_others = [VXI, HOST0].map(|name| Value::Ifname(name.to_owned()));
+    rules.chain(
+        Chain::base("forw", ChainType::Filter, Hook::Forward, 0).dropping(),
+        [
+            vec![Expr::established(), Expr::accept()],
+            vec![Expr::one_of(Field::InputName, from_others), Expr::oifname(TASKS), Expr::accept()],
+            vec![Expr::iifname(HOST0), Expr::oifname(VXI), Expr::accept()],
+            vec![Expr::iifname(TASKS), Expr::oifname(HOST0), Expr::jump("eg")],
+            vec![Expr::iifname(TASKS), Expr::jump("refuse")],
+        ],
+    );
+}
+
+/// Sets of node addresses: name, looked-up field, and true for IPv6.
+const NODES: [(&str, Field, bool); 2] =
+    [("nodes4", Field::Ip4Destination, false), ("nodes6", Field::Ip6Destination, true)];
+
+/// Filters the connections that tasks open. Refusals are sent back, so that callers do not wait for
+/// a timeout.
+fn egress(rules: &mut Ruleset, mesh: &Mesh) {
+    let refuse = || Expr::jump("refuse");
+    rules.chain(
+        Chain::regular("refuse"),
+        [
+            vec![Expr::tcp(), Expr::Reject(Reject::TcpReset)],
+            vec![Expr::Reject(Reject::HostUnreachable)],
+        ],
+    );
+    let to_nodes = NODES.map(|(name, to, _)| Expr::in_set([to], name));
+    let pools = [IpNet::V4(mesh.pool), IpNet::V6(MESH)];
+    let to_mesh = NODES
+        .iter()
+        .zip(pools)
+        .map(|((_, to, _), pool)| Expr::in_network(*to, pool.network(), pool.prefix_len()));
+    let published = |to| vec![to, Expr::in_set(SERVICE, "pub"), Expr::accept()];
+    let mut eg: Vec<_> = to_nodes.clone().map(published).into();
+    // Masquerading would make the task look like a member node, so its VXLAN packets would enter
+    // every unencrypted network. Nodes may have more addresses than we know, so the port is blocked
+    // towards all hosts.
+    eg.push(vec![Expr::udp(), Expr::dport(mesh.vxlan_port), refuse()]);
+    eg.extend(to_nodes.into_iter().chain(to_mesh).map(|to| vec![to, refuse()]));
+    eg.push(vec![Expr::in_set([Field::InputName], "egress"), Expr::accept()]);
+    eg.push(vec![refuse()]);
+    rules.chain(Chain::regular("eg"), eg);
+}
+
+fn ifname(offset: u8) -> Value {
+    Value::Ifname(format!("t{offset}"))
+}

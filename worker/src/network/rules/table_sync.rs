@@ -1,0 +1,186 @@
+//! Synchronizes one nftables table of a network namespace with its wanted ruleset.
+
+use nix::errno::Errno;
+use std::os::fd::AsFd;
+use weft_kernel::netns::{Netns, NetnsId};
+use weft_kernel::nft::{Batch, Nft, NftError};
+
+use crate::network::rules::{Contents, FINGERPRINT_PREFIX, Ruleset};
+
+/// Synchronizes one table. Caches the elements it installed, so that large maps are only read after
+/// a start or a failure; the table's existence is checked every time.
+#[derive(Debug, Default)]
+pub struct TableSync {
+    known: Option<(NetnsId, Contents)>,
+    rounds: u32,
+}
+
+/// What a synchronization did to the table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TableChange {
+    /// It was as wanted.
+    None,
+    /// Elements came or went.
+    Elements,
+    /// It was made anew.
+    Whole,
+}
+
+/// Interval, in calls, at which the elements are read again in case another program changed them.
+const ROUNDS_PER_CHECK: u32 = 30;
+
+impl TableSync {
+    /// Applies the differences to `wanted` in one transaction.
+    /// An error clears the cache, so the next call reads the kernel's state again.
+    ///
+    /// # Errors
+    /// When the kernel cannot be read, or refuses.
+    pub async fn sync(&mut self, netns: &Netns, wanted: Ruleset) -> Result<TableChange, NftError> {
+        let id = netns.id().ok();
+        self.rounds = self.rounds.wrapping_add(1);
+        let trusted = !self.rounds.is_multiple_of(ROUNDS_PER_CHECK);
+        let known = self
+            .known
+            .take()
+            .filter(|(of, _)| trusted && Some(*of) == id)
+            .map(|(_, contents)| contents);
+        let netns = netns.clone();
+        let work = move || {
+            let mut nft = Nft::open_in(netns.as_fd())?;
+            let changed = sync_table(&mut nft, &wanted, known)?;
+            Ok::<_, NftError>((changed, wanted.contents, nft))
+        };
+        let (changed, contents, nft) = match tokio::task::spawn_blocking(work).await {
+            Ok(synced) => synced?,
+            Err(source) => return Err(NftError::Lost { source }),
+        };
+        close(nft);
+        self.known = id.map(|id| (id, contents));
+        Ok(changed)
+    }
+}
+
+/// Closes a socket whose changes are in force, without waiting: that takes until the kernel has freed
+/// what was deleted, ten times as long as the change.
+fn close(nft: Nft) {
+    drop(tokio::task::spawn_blocking(move || drop(nft)));
+}
+
+/// Forces the next [`TableSync::sync`] to recreate the tables of this name, because another program
+/// removed a part of one. The rest of the table stays in force until then.
+///
+/// # Errors
+/// When the kernel cannot be read, or refuses.
+pub async fn invalidate(netns: &Netns, table: &str) -> Result<(), NftError> {
+    let (netns, table) = (netns.clone(), table.to_owned());
+    let work = move || {
+        let mut nft = Nft::open_in(netns.as_fd())?;
+        let mut batch = Batch::new();
+        for found in nft.tables()?.iter().filter(|found| found.name == table) {
+            let chains = nft.chains(found)?;
+            for made in chains.iter().filter(|chain| chain.starts_with(FINGERPRINT_PREFIX)) {
+                batch.delete_chain(found, made);
+            }
+        }
+        nft.commit(&batch)
+    };
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|source| Err(NftError::Lost { source }))
+}
+
+fn sync_table(
+    nft: &mut Nft,
+    wanted: &Ruleset,
+    known: Option<Contents>,
+) -> Result<TableChange, NftError> {
+    let recreate = |nft: &mut Nft| -> Result<TableChange, NftError> {
+        nft.commit(&wanted.recreate())?;
+        Ok(TableChange::Whole)
+    };
+    let update = |nft: &mut Nft, batch: &Batch| -> Result<TableChange, NftError> {
+        nft.commit(batch)?;
+        Ok(match batch.is_empty() {
+            true => TableChange::None,
+            false => TableChange::Elements,
+        })
+    };
+    let chains = nft.chains(&wanted.table)?;
+    if !wanted.expected_chains().all(|chain| chains.contains(&chain)) {
+        return recreate(nft);
+    }
+    if let Some(known) = known {
+        match update(nft, &wanted.diff(&known)) {
+            // Another program changed the elements.
+            Err(NftError::Refused { source: Errno::ENOENT | Errno::EEXIST, .. }) => {}
+            synced => return synced,
+        }
+    }
+    match read(nft, wanted) {
+        Ok(found) => update(nft, &wanted.diff(&found)),
+        // Another program changed its sets: recreate the table.
+        Err(NftError::List { .. } | NftError::Shape { .. }) => recreate(nft),
+        Err(error) => Err(error),
+    }
+}
+
+/// Replaces the elements of one ruleset by those of another with the same rules, in one
+/// transaction. Elements are not read first, so elements that both have in common may be left out
+/// of both. Returns false, and changes nothing, if the table is not as `from` describes it.
+///
+/// # Errors
+/// When the kernel cannot be read, or refuses.
+pub async fn replace_elements(netns: &Netns, from: Ruleset, to: Ruleset) -> Result<bool, NftError> {
+    let netns = netns.clone();
+    let work = move || {
+        let mut nft = Nft::open_in(netns.as_fd())?;
+        let replaced = replace_in_table(&mut nft, &from, &to)?;
+        Ok((replaced, nft))
+    };
+    let done = tokio::task::spawn_blocking(work).await;
+    let (replaced, nft) = done.unwrap_or_else(|source| Err(NftError::Lost { source }))?;
+    close(nft);
+    Ok(replaced)
+}
+
+fn replace_in_table(nft: &mut Nft, from: &Ruleset, to: &Ruleset) -> Result<bool, NftError> {
+    let chains = nft.chains(&to.table)?;
+    if !to.expected_chains().all(|chain| chains.contains(&chain)) {
+        return Ok(false);
+    }
+    match nft.commit(&to.diff(&from.contents)) {
+        // Another program changed the elements.
+        Err(NftError::Refused { source: Errno::ENOENT | Errno::EEXIST, .. }) => Ok(false),
+        done => done.map(|()| true),
+    }
+}
+
+/// Reads the installed elements of a table; `None` if it is missing or was made from another
+/// ruleset.
+///
+/// # Errors
+/// When the kernel cannot be read.
+pub async fn installed(netns: &Netns, of: Ruleset) -> Result<Option<Contents>, NftError> {
+    let netns = netns.clone();
+    let work = move || {
+        let mut nft = Nft::open_in(netns.as_fd())?;
+        let chains = nft.chains(&of.table)?;
+        if !of.expected_chains().all(|chain| chains.contains(&chain)) {
+            return Ok(None);
+        }
+        read(&mut nft, &of).map(Some)
+    };
+    match tokio::task::spawn_blocking(work).await {
+        Ok(held) => held,
+        Err(source) => Err(NftError::Lost { source }),
+    }
+}
+
+fn read(nft: &mut Nft, of: &Ruleset) -> Result<Contents, NftError> {
+    let mut found = Contents::new();
+    for set in &of.sets {
+        let elements = nft.elements(&of.table, set)?;
+        let pairs = elements.into_iter().map(|element| (element.key, element.value));
+        found.insert(set.name.clone(), pairs.collect());
+    }
+    Ok(found)
+}
