@@ -18,6 +18,7 @@ use tonic::{Request, Response, Status};
 use weft_pki::{peer_of, removed_status};
 use weft_proto::command::Change;
 use weft_proto::object::{Cluster, ManagerStatus, Node, NodeState};
+use weft_proto::quorum::Margin;
 use weft_proto::spec::Availability;
 use weft_proto::wire::membership_server::Membership;
 use weft_proto::{NodeId, Role, wire};
@@ -194,7 +195,7 @@ impl Membership for MembershipService {
         let force = request.get_ref().force;
         self.remove_node(node, force).await?;
         tracing::info!(%node, "node left");
-        let note = quorum::Margin::of(&self.members.members()).to_string();
+        let note = Margin::of(&self.members.members()).to_string();
         Ok(Response::new(wire::DepartResponse { note }))
     }
 

@@ -14,7 +14,7 @@ use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use weft_manager::recovery::Backup;
+use weft_proto::backup::Backup;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use weft_proto::wire::restore_part::Part;

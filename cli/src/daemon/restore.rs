@@ -8,9 +8,11 @@ use anyhow::{Context, bail};
 use futures::StreamExt;
 use tonic::{Status, Streaming};
 use weft_manager::ca::certify;
-use weft_manager::recovery::{Backup, RecoveringNode, create_log, take_over};
+use weft_manager::recovery::{RecoveringNode, create_log, take_over};
 use weft_manager::request_context;
+use weft_manager::store::State;
 use weft_pki::LiveCredentials;
+use weft_proto::backup::Backup;
 use weft_proto::wire::restore_part::Part;
 use weft_proto::{NodeId, wire};
 
@@ -66,7 +68,7 @@ impl NodeHandle {
             "restored a backup of revision {}",
             backup.snapshot.revision
         ));
-        let taken = take_over(&backup.state(), &founder)?;
+        let taken = take_over(&State::from_snapshot(backup.snapshot.clone()), &founder)?;
         let credentials = certify(&taken.cluster, founder.node, now)?;
         let paths = &self.config.paths;
         paths.forget(&self.vault).context("cannot remove the state of a failed attempt")?;

@@ -2,8 +2,8 @@
 
 use crate::client::Client;
 use crate::render::node::QuorumRow;
-use weft_manager::quorum::Margin;
 use weft_proto::finding::Finding;
+use weft_proto::quorum::Margin;
 use weft_proto::wire;
 
 /// Quorum as one manager sees it.

@@ -2,7 +2,7 @@
 
 use crate::api::cluster;
 use crate::api::error::ApiError;
-use crate::recovery::Backup;
+use crate::recovery::create_backup;
 use crate::store::View;
 use tonic::Status;
 use weft_proto::time::Timestamp;
@@ -19,7 +19,7 @@ pub(super) async fn parts(
     cluster::get(&view)?;
     // A large state takes some tenths of a second to encode.
     let bytes = tokio::task::spawn_blocking(move || {
-        let backup = Backup::of(&view, taken_at, env!("CARGO_PKG_VERSION"));
+        let backup = create_backup(&view, taken_at, env!("CARGO_PKG_VERSION"));
         backup.map(|backup| backup.encode()).unwrap_or_default()
     });
     let bytes = bytes.await.map_err(|_| ApiError::Incomplete("state"))?;

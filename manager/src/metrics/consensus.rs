@@ -1,10 +1,10 @@
 //! Writes what a manager knows of the Raft group. Pure, but for the count of leaders.
 
-use crate::quorum::Margin;
 use crate::store::State;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use weft_proto::metrics::{Counter, Kind, Page};
+use weft_proto::quorum::Margin;
 use weft_proto::wire::ManagerMember;
 use weft_raft::{RaftId, RaftStatus};
 

@@ -11,7 +11,7 @@ mod new_log;
 mod offline_state;
 mod takeover;
 
-pub use backup::{Backup, BackupError};
+pub use backup::create_backup;
 pub use new_log::{CreateLogError, create_log};
 pub use offline_state::{OfflineStateError, StoppedManager, read_offline_state};
 pub use takeover::{RecoveredCluster, RecoveringNode, TakeOverError, take_over};

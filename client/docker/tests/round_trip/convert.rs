@@ -2,9 +2,9 @@
 
 pub(crate) use weft_proto::convert::*;
 
-#[path = "../../../proto/src/convert/arbitrary.rs"]
+#[path = "../../../../proto/src/convert/arbitrary.rs"]
 mod arbitrary;
-#[path = "../../../proto/src/convert/arbitrary_container.rs"]
+#[path = "../../../../proto/src/convert/arbitrary_container.rs"]
 mod arbitrary_container;
-#[path = "../../../proto/src/convert/arbitrary_service.rs"]
+#[path = "../../../../proto/src/convert/arbitrary_service.rs"]
 pub(crate) mod arbitrary_service;
