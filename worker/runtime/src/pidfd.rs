@@ -9,11 +9,11 @@ use std::{fs, io};
 
 /// A process, referred to by a pidfd.
 #[derive(Debug)]
-pub(crate) struct Process(OwnedFd);
+pub struct Process(OwnedFd);
 
 impl Process {
     /// Opens the process that has this PID now; `None` if there is none.
-    pub(crate) fn open(pid: u32) -> io::Result<Option<Self>> {
+    pub fn open(pid: u32) -> io::Result<Option<Self>> {
         let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) else {
             return Ok(None);
         };
@@ -34,7 +34,7 @@ impl Process {
     }
 
     /// Returns another handle for the same process.
-    pub(crate) fn try_clone(&self) -> io::Result<Self> {
+    pub fn try_clone(&self) -> io::Result<Self> {
         Ok(Self(self.0.try_clone()?))
     }
 
@@ -44,7 +44,7 @@ impl Process {
     }
 
     /// Sends a signal. Returns false if the process has ended.
-    pub(crate) fn signal(&self, signal: Signal) -> io::Result<bool> {
+    pub fn signal(&self, signal: Signal) -> io::Result<bool> {
         match rustix::process::pidfd_send_signal(self.0.as_fd(), signal) {
             Ok(()) => Ok(true),
             Err(Errno::SRCH) => Ok(false),
@@ -53,7 +53,7 @@ impl Process {
     }
 
     /// Returns when the process has ended, and reaps it if it is a child of this process.
-    pub(crate) async fn ended(self) -> io::Result<()> {
+    pub async fn ended(self) -> io::Result<()> {
         let fd = async_fd::register(self.0)?;
         let _guard = fd.readable().await?;
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG;

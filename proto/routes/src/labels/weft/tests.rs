@@ -243,7 +243,6 @@ fn every_key_has_an_effect() {
 type Refused<'a> = (&'a [(&'a str, &'a str)], &'a str, &'a str);
 
 #[test]
-#[expect(clippy::too_many_lines, reason = "a table")]
 fn what_cannot_be_honoured_is_refused_with_a_remedy() {
     let cases: &[Refused<'_>] = &[
         (&[("weft.http.port", "80")], "host", "missing: write weft.http.host=app.example.com"),

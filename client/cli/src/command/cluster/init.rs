@@ -1,0 +1,103 @@
+//! `weft cluster init`.
+
+use crate::cli_context::CliContext;
+use crate::command::cluster::address::{AddressArgs, wire_availability};
+use crate::value::availability::Availability;
+use crate::{output, render};
+use clap::Args;
+use ipnet::IpNet;
+use weft_client::RequestError;
+use weft_proto::wire;
+use zeroize::Zeroizing;
+
+/// Options of `weft cluster init`.
+#[derive(Debug, Args)]
+pub(crate) struct InitArgs {
+    #[command(flatten)]
+    address: AddressArgs,
+    /// Address pool for network subnets (repeatable) [default: 10.0.0.0/9, and an IPv6 prefix of
+    /// the cluster's own]
+    #[arg(long, value_name = "CIDR")]
+    default_addr_pool: Vec<IpNet>,
+    /// Address pool for ingress traffic, with a /24 per node [default: 10.255.0.0/16]
+    #[arg(long, value_name = "CIDR")]
+    ingress_addr_pool: Option<IpNet>,
+    /// UDP port for unencrypted networks (VXLAN) on every node; must differ from the VXLAN port of
+    /// other software on the nodes, such as Docker Swarm [default: 4789]
+    #[arg(long, value_name = "PORT", alias = "data-path-port", value_parser = clap::value_parser!(u16).range(1..))]
+    vxlan_port: Option<u16>,
+    /// UDP port for encrypted networks and the routing mesh (WireGuard) on every node [default:
+    /// 51840]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    wireguard_port: Option<u16>,
+    /// Force a new cluster from this manager's state after a permanent loss of quorum; the other
+    /// managers are removed from the cluster
+    #[arg(long, conflicts_with_all = ["default_addr_pool", "ingress_addr_pool", "data_path_addr",
+          "vxlan_port", "wireguard_port"])]
+    force_new_cluster: bool,
+    /// Enable manager autolocking, which requires an unlock key to start a stopped manager
+    #[arg(long, conflicts_with = "force_new_cluster")]
+    autolock: bool,
+    /// Availability of this node; with drain it manages the cluster, and gets no tasks [default:
+    /// active]
+    #[arg(long, value_enum, conflicts_with = "force_new_cluster")]
+    availability: Option<Availability>,
+}
+
+fn init_request(args: InitArgs) -> wire::InitRequest {
+    let pools = args.default_addr_pool.iter().map(ToString::to_string);
+    let ingress = args.ingress_addr_pool.map(|pool| pool.to_string());
+    wire::InitRequest {
+        advertise_addr: args.address.advertise_addr,
+        data_path_addr: args.address.data_path_addr,
+        address_pools: pools.collect(),
+        ingress_pool: ingress.unwrap_or_default(),
+        force_new_cluster: args.force_new_cluster,
+        autolock: args.autolock,
+        data_ports: Some(wire::DataPorts {
+            vxlan: args.vxlan_port.unwrap_or_default().into(),
+            wireguard: args.wireguard_port.unwrap_or_default().into(),
+        }),
+        availability: wire_availability(args.availability),
+    }
+}
+
+/// Runs `weft cluster init` and `weft init`.
+pub(crate) async fn run(context: &CliContext, args: InitArgs) -> anyhow::Result<()> {
+    let recovered = args.force_new_cluster;
+    let request = init_request(args);
+    let answer = context.connect().await?.local().init(request).await;
+    let made = answer.map_err(RequestError::from)?.into_inner();
+    if recovered {
+        return output::text(&render::cluster::recovered(&made.fenced, &made.addr));
+    }
+    output::text(&render::cluster::initialized(
+        &made.node_id,
+        &made.worker_token,
+        &made.addr,
+        &Zeroizing::new(made.unlock_key),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::Command;
+    use crate::command::cluster::ClusterCommand;
+    use crate::test_cli::Cli;
+    use clap::Parser;
+
+    #[test]
+    fn a_cluster_can_begin_on_a_node_without_tasks() {
+        let availability = |words: &[&str]| {
+            let words = [&["weft", "cluster", "init"], words].concat();
+            let cli = Cli::try_parse_from(words).unwrap();
+            let Command::Cluster(ClusterCommand::Init(args)) = cli.command else {
+                panic!("not cluster init");
+            };
+            init_request(args).availability()
+        };
+        assert_eq!(availability(&["--availability", "drain"]), wire::Availability::Drain);
+        assert_eq!(availability(&[]), wire::Availability::Unspecified);
+    }
+}

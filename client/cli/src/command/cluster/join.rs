@@ -1,0 +1,114 @@
+//! `weft cluster join`.
+
+use crate::cli_context::CliContext;
+use crate::command::cluster::address::{AddressArgs, wire_availability};
+use crate::value::availability::Availability;
+use crate::{output, render};
+use anyhow::{Context, ensure};
+use clap::Args;
+use std::io;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::sleep;
+use weft_client::{RequestError, text_file};
+use weft_proto::wire;
+use zeroize::Zeroizing;
+
+/// Maximum bytes to read of a join token: more than any has.
+const MAX_TOKEN_BYTES: u64 = 4096;
+
+/// Polling interval while a join waits for approval.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Options of `weft cluster join`.
+#[derive(Debug, Args)]
+#[command(mut_arg("advertise_addr", |arg| arg.help(
+    "Address advertised to other nodes: IP[:PORT], port 2377 unless given [default: the source \
+     address of the route to MANAGER]"
+)))]
+pub(crate) struct JoinArgs {
+    #[command(flatten)]
+    address: AddressArgs,
+    /// Join token, as printed by `weft cluster join-token`
+    #[arg(long, value_name = "TOKEN", required_unless_present = "token_file")]
+    token: Option<String>,
+    /// File with the join token, so that it is not on the command line; - reads standard input
+    #[arg(long, value_name = "FILE", conflicts_with = "token")]
+    token_file: Option<PathBuf>,
+    /// Availability of this node; with drain it gets no tasks [default: active]
+    #[arg(long, value_enum)]
+    availability: Option<Availability>,
+    /// Manager to join through: HOST[:PORT] [default port: 2377]
+    #[arg(value_name = "MANAGER")]
+    remote: String,
+}
+
+/// Returns the token as it was given, or from its file.
+fn read_token(given: Option<String>, file: Option<&Path>) -> anyhow::Result<String> {
+    let Some(file) = file else {
+        return Ok(given.unwrap_or_default());
+    };
+    let text = if file.as_os_str() == "-" {
+        let mut text = Zeroizing::new(String::new());
+        let read = io::stdin().take(MAX_TOKEN_BYTES).read_to_string(&mut text);
+        read.context("cannot read the join token from standard input")?;
+        text
+    } else {
+        text_file::read(file).with_context(|| format!("cannot read {}", file.display()))?
+    };
+    let token = text.trim();
+    ensure!(!token.is_empty(), "there is no join token in {}", file.display());
+    Ok(token.to_owned())
+}
+
+/// Runs `weft cluster join` and `weft join`.
+pub(crate) async fn run(context: &CliContext, args: JoinArgs) -> anyhow::Result<()> {
+    let request = wire::JoinRequest {
+        token: read_token(args.token, args.token_file.as_deref())?,
+        remote_addr: args.remote,
+        advertise_addr: args.address.advertise_addr,
+        data_path_addr: args.address.data_path_addr,
+        availability: wire_availability(args.availability),
+    };
+    let client = context.connect().await?;
+    let mut told = false;
+    let joined = loop {
+        let answer = client.local().join(request.clone()).await;
+        let answer = answer.map_err(RequestError::from)?.into_inner();
+        if !answer.waits {
+            break answer;
+        }
+        if !told {
+            eprintln!("{}", render::cluster::pending_approval(&answer.node_id));
+            told = true;
+        }
+        sleep(POLL_INTERVAL).await;
+    };
+    let role = match joined.role() {
+        wire::NodeRole::Manager => "manager",
+        wire::NodeRole::Worker | wire::NodeRole::Unspecified => "worker",
+    };
+    if joined.again {
+        return output::text(&format!(
+            "This node's certificate was renewed; the node is still a {role}."
+        ));
+    }
+    output::text(&format!("This node joined the cluster as a {role}."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_join_token_is_read_from_its_file_without_the_end_of_the_line() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("token");
+        std::fs::write(&file, "WFTKN_1_w\n").unwrap();
+        assert_eq!(read_token(None, Some(&file)).unwrap(), "WFTKN_1_w");
+        std::fs::write(&file, "\n").unwrap();
+        let refused = read_token(None, Some(&file)).unwrap_err().to_string();
+        assert!(refused.starts_with("there is no join token in"), "{refused}");
+    }
+}

@@ -1,0 +1,229 @@
+//! `weft cluster join-token`.
+
+use crate::cli_context::CliContext;
+use crate::each::each;
+use crate::output::FormatArgs;
+use crate::output::row_format::ShownFields;
+use crate::render::join_token::TokenRow;
+use crate::value::duration;
+use crate::value::label::Label;
+use crate::{output, render};
+use anyhow::bail;
+use clap::{Args, Subcommand};
+use weft_client::{Control, RequestError};
+use weft_proto::time::Timestamp;
+use weft_proto::{Role, wire};
+
+/// Options of `weft cluster join-token`.
+#[derive(Debug, Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    subcommand_negates_reqs = true,
+    after_help = "Each role has a default token, which is valid until it is rotated with \
+                  --rotate. With --ttl, --uses, --label, --approve or --name, an additional token \
+                  is created, as by \"weft cluster join-token create\"; it is shown only once."
+)]
+pub(crate) struct JoinTokenArgs {
+    #[command(subcommand)]
+    command: Option<TokenCommand>,
+    /// Role of nodes that join with the token: worker or manager
+    #[arg(value_name = "ROLE", required = true)]
+    role: Option<Role>,
+    /// Rotate the default token: the old one no longer works
+    #[arg(long, conflicts_with_all = ["ttl", "uses", "label", "approve", "name"])]
+    rotate: bool,
+    #[command(flatten)]
+    limits: TokenLimits,
+    /// Only display the token
+    #[arg(short, long)]
+    quiet: bool,
+}
+
+/// Subcommands of `weft cluster join-token`.
+#[derive(Debug, Subcommand)]
+enum TokenCommand {
+    /// Create a join token with its own limits; it is shown only once
+    Create(CreateArgs),
+    /// List the tokens made with `weft cluster join-token create`
+    #[command(visible_alias = "list")]
+    Ls(LsArgs),
+    /// Revoke one or more join tokens; nodes that joined with them stay in the cluster
+    Rm(RmArgs),
+}
+
+/// Limits of a token, and settings of nodes that join with it.
+#[derive(Debug, Args)]
+struct TokenLimits {
+    /// Validity period, e.g. 30m or 24h [default: until it is removed]
+    #[arg(long, value_name = "DURATION", value_parser = ttl)]
+    ttl: Option<u64>,
+    /// Maximum number of nodes that can join with it [default: unlimited]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    uses: Option<u32>,
+    /// Add a label to nodes that join with it (repeatable)
+    #[arg(long, value_name = "KEY=VALUE")]
+    label: Vec<Label>,
+    /// Require approval of nodes that join with it, by "weft node accept"
+    #[arg(long)]
+    approve: bool,
+    /// Name of the token
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    name: String,
+}
+
+impl TokenLimits {
+    fn none(&self) -> bool {
+        self.ttl.is_none()
+            && self.uses.is_none()
+            && self.label.is_empty()
+            && !self.approve
+            && self.name.is_empty()
+    }
+}
+
+/// Options of `weft cluster join-token create`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Example: weft cluster join-token create --role worker --ttl 1h --uses 3 --label \
+                  zone=a"
+)]
+struct CreateArgs {
+    /// Role of nodes that join with the token: worker or manager
+    #[arg(long, value_name = "ROLE")]
+    role: Role,
+    #[command(flatten)]
+    limits: TokenLimits,
+    /// Only display the token
+    #[arg(short, long)]
+    quiet: bool,
+}
+
+/// Options of `weft cluster join-token ls`.
+#[derive(Debug, Args)]
+struct LsArgs {
+    #[command(flatten)]
+    output: FormatArgs,
+    /// Only display IDs
+    #[arg(short, long)]
+    quiet: bool,
+}
+
+/// Options of `weft cluster join-token rm`.
+#[derive(Debug, Args)]
+struct RmArgs {
+    /// Tokens: IDs, unique ID prefixes or names
+    #[arg(required = true, value_name = "TOKEN")]
+    targets: Vec<String>,
+}
+
+/// Parses a validity period, which must not be zero.
+fn ttl(text: &str) -> Result<u64, String> {
+    match duration::millis(text)? {
+        0 => Err("expected more than 0; omit --ttl for a token that does not expire".to_owned()),
+        millis => Ok(millis),
+    }
+}
+
+pub(super) async fn run(context: &CliContext, args: JoinTokenArgs) -> anyhow::Result<()> {
+    match args.command {
+        Some(TokenCommand::Create(args)) => {
+            create(context, args.role, args.limits, args.quiet).await
+        }
+        Some(TokenCommand::Ls(args)) => ls(context, &args).await,
+        Some(TokenCommand::Rm(args)) => rm(context, args).await,
+        None => match args.role {
+            None => bail!("missing role: expected worker or manager"),
+            Some(role) if args.limits.none() => {
+                default_token(context, role, args.rotate, args.quiet).await
+            }
+            Some(role) => create(context, role, args.limits, args.quiet).await,
+        },
+    }
+}
+
+/// Shows or rotates the default token of a role.
+async fn default_token(
+    context: &CliContext,
+    role: Role,
+    rotate: bool,
+    quiet: bool,
+) -> anyhow::Result<()> {
+    let request = wire::GetJoinTokenRequest {
+        request_id: context.request_id(),
+        role: wire::NodeRole::from(role).into(),
+        rotate,
+    };
+    let get = |mut control: Control| {
+        let request = request.clone();
+        async move { control.get_join_token(request).await }
+    };
+    let answer = context.connect().await?.retry(get).await?;
+    if quiet {
+        return output::text(&answer.token);
+    }
+    let command =
+        render::cluster::join_command(&role.to_string(), &answer.token, &answer.manager_addrs);
+    if rotate {
+        output::text(&format!(
+            "The {role} token was rotated; the old one no longer works.\n\n{command}"
+        ))
+    } else {
+        output::text(&command)
+    }
+}
+
+async fn create(
+    context: &CliContext,
+    role: Role,
+    limits: TokenLimits,
+    quiet: bool,
+) -> anyhow::Result<()> {
+    let request = wire::CreateJoinTokenRequest {
+        role: wire::NodeRole::from(role).into(),
+        name: limits.name,
+        ttl_ms: limits.ttl.unwrap_or(0),
+        uses: limits.uses.unwrap_or(0),
+        labels: limits.label.into_iter().map(Into::into).collect(),
+        approve: limits.approve,
+    };
+    let client = context.connect().await?;
+    let answer = client.control().create_join_token(request).await;
+    let answer = answer.map_err(RequestError::from)?.into_inner();
+    if quiet {
+        return output::text(&answer.token);
+    }
+    let made = answer.made.unwrap_or_default();
+    let row = render::join_token::row(made, context.now());
+    output::text(&format!(
+        "{}\n\n{}",
+        render::cluster::join_command(&role.to_string(), &answer.token, &answer.manager_addrs),
+        render::join_token::created(&row)
+    ))
+}
+
+async fn ls(context: &CliContext, args: &LsArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let request = wire::ListJoinTokensRequest {};
+    let answer = client.control().list_join_tokens(request).await;
+    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let now = Timestamp::from_millis(answer.now_ms);
+    let tokens = answer.tokens.into_iter();
+    let rows: Vec<TokenRow> = tokens.map(|token| render::join_token::row(token, now)).collect();
+    if args.quiet && !args.output.is_json() {
+        return output::lines(&rows.iter().map(|row| &row.id).collect::<Vec<_>>());
+    }
+    let none = |_: &TokenRow| ShownFields::new();
+    let whole = args.output.shows_all();
+    let table = |rows: &[TokenRow]| render::join_token::table(rows, now, whole);
+    args.output.print(&rows, none, table)
+}
+
+async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    each(args.targets, async |target| {
+        let request = wire::RemoveJoinTokenRequest { target };
+        let answer = client.control().remove_join_token(request).await;
+        output::text(&answer.map_err(RequestError::from)?.into_inner().id)
+    })
+    .await
+}

@@ -1,0 +1,27 @@
+//! `weft cluster leave`.
+
+use crate::cli_context::CliContext;
+use crate::output;
+use clap::Args;
+use weft_client::RequestError;
+use weft_proto::wire;
+
+/// Options of `weft cluster leave`.
+#[derive(Debug, Args)]
+pub(crate) struct LeaveArgs {
+    /// Leave even if the cluster may lose its quorum or no manager can be reached; on the last
+    /// manager, this deletes the cluster
+    #[arg(short, long)]
+    force: bool,
+}
+
+/// Runs `weft cluster leave` and `weft leave`.
+pub(crate) async fn run(context: &CliContext, args: &LeaveArgs) -> anyhow::Result<()> {
+    let request = wire::LeaveRequest { force: args.force };
+    let answer = context.connect().await?.local().leave(request).await;
+    let note = answer.map_err(RequestError::from)?.into_inner().note;
+    if note.is_empty() {
+        return output::text("This node left the cluster.");
+    }
+    output::text(&format!("This node left the cluster. Remaining: {note}."))
+}

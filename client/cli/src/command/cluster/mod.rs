@@ -1,0 +1,81 @@
+//! `weft cluster`.
+
+mod address;
+mod autolock;
+mod ca;
+mod import;
+mod info;
+pub(super) mod init;
+pub(super) mod join;
+mod join_token;
+mod keys;
+pub(super) mod leave;
+mod recovery;
+mod update;
+
+use crate::cli_context::CliContext;
+use crate::command::cluster::autolock::{UnlockArgs, UnlockKeyArgs};
+use crate::command::cluster::ca::CaArgs;
+use crate::command::cluster::import::ImportArgs;
+use crate::command::cluster::info::InfoArgs;
+use crate::command::cluster::init::InitArgs;
+use crate::command::cluster::join::JoinArgs;
+use crate::command::cluster::join_token::JoinTokenArgs;
+use crate::command::cluster::keys::KeysArgs;
+use crate::command::cluster::leave::LeaveArgs;
+use crate::command::cluster::recovery::{BackupArgs, RestoreArgs, UpdateAddrArgs};
+use crate::command::cluster::update::UpdateArgs;
+use clap::Subcommand;
+
+/// Subcommands of `weft cluster`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ClusterCommand {
+    /// Initialize a cluster with this node as its first manager
+    Init(InitArgs),
+    /// Join a cluster as a worker or manager, depending on the token; also renews this node's
+    /// certificate if it has expired
+    Join(JoinArgs),
+    /// Leave the cluster; this node's tasks are stopped and rescheduled on other nodes
+    Leave(LeaveArgs),
+    /// Manage join tokens, or print the command for joining as a worker or manager
+    JoinToken(JoinTokenArgs),
+    /// Show or rotate the keys of encrypted networks
+    Keys(KeysArgs),
+    /// Show the status of this node and the cluster's settings
+    Info(InfoArgs),
+    /// Back up the cluster state to a file
+    Backup(BackupArgs),
+    /// Restore a cluster from a backup, with this node as its only manager
+    Restore(RestoreArgs),
+    /// Update the cluster's settings
+    Update(UpdateArgs),
+    /// Unlock this manager after a restart
+    Unlock(UnlockArgs),
+    /// Show or rotate the unlock key
+    UnlockKey(UnlockKeyArgs),
+    /// Change the addresses that other nodes reach this node at
+    UpdateAddr(UpdateAddrArgs),
+    /// Show or rotate the root CA
+    Ca(CaArgs),
+    /// Copy the networks, configs and services of a Docker Swarm cluster
+    Import(ImportArgs),
+}
+
+pub(super) async fn run(context: &CliContext, command: ClusterCommand) -> anyhow::Result<()> {
+    match command {
+        ClusterCommand::Init(args) => init::run(context, args).await,
+        ClusterCommand::Join(args) => join::run(context, args).await,
+        ClusterCommand::Leave(args) => leave::run(context, &args).await,
+        ClusterCommand::JoinToken(args) => join_token::run(context, args).await,
+        ClusterCommand::Keys(args) => keys::run(context, &args).await,
+        ClusterCommand::Info(args) => info::run(context, &args).await,
+        ClusterCommand::Backup(args) => recovery::backup(context, &args).await,
+        ClusterCommand::Restore(args) => recovery::restore(context, args).await,
+        ClusterCommand::Unlock(args) => autolock::unlock(context, &args).await,
+        ClusterCommand::UnlockKey(args) => autolock::unlock_key(context, &args).await,
+        ClusterCommand::UpdateAddr(args) => recovery::update_addr(context, args).await,
+        ClusterCommand::Update(args) => update::run(context, &args).await,
+        ClusterCommand::Ca(args) => ca::run(context, &args).await,
+        ClusterCommand::Import(args) => import::run(context, args).await,
+    }
+}

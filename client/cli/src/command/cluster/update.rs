@@ -1,0 +1,235 @@
+//! `weft cluster update`.
+
+use crate::cli_context::CliContext;
+use crate::command::cluster::autolock::AutolockArgs;
+use crate::conflict_retry::until_current;
+use crate::output;
+use crate::value::duration;
+use anyhow::Context as _;
+use clap::Args;
+use ipnet::IpNet;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use weft_client::{Client, Control, RequestError, text_file};
+use weft_proto::object::HttpSettings;
+use weft_proto::spec::Constraint;
+use weft_proto::wire;
+
+/// Options of `weft cluster update`.
+#[derive(Debug, Args)]
+#[command(arg_required_else_help = true)]
+pub(crate) struct UpdateArgs {
+    /// Validity period of node certificates, 1h to 2160h (90 days); shortening it renews all
+    /// certificates
+    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    cert_ttl: Option<u64>,
+    /// Allow validity periods of seconds; for tests of weft itself
+    #[arg(long, hide = true, requires = "cert_ttl")]
+    development: bool,
+    /// Encrypt routing mesh traffic between nodes; changing this breaks open connections through
+    /// the mesh
+    #[arg(long, value_name = "true|false")]
+    ingress_encrypted: Option<bool>,
+    #[command(flatten)]
+    http: HttpArgs,
+    #[command(flatten)]
+    autolock: AutolockArgs,
+}
+
+/// Options about HTTP routing.
+#[derive(Debug, Default, Args)]
+struct HttpArgs {
+    /// Port of HTTP routes on the nodes, 80 at first
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    http_port: Option<u16>,
+    /// Port of HTTPS routes on the nodes, 443 at first
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    https_port: Option<u16>,
+    /// Route only on nodes that meet this constraint, e.g. node.labels.edge==yes (repeatable)
+    #[arg(long, value_name = "CONSTRAINT")]
+    http_node_add: Vec<Constraint>,
+    /// Remove a constraint on the nodes that route (repeatable)
+    #[arg(long, value_name = "CONSTRAINT")]
+    http_node_rm: Vec<Constraint>,
+    /// Trust a proxy, or all in a network, to say who the client is, e.g. 10.0.0.5 or 10.0.0.0/24
+    /// (repeatable)
+    #[arg(long, value_name = "CIDR", value_parser = network)]
+    http_trusted_proxy_add: Vec<IpNet>,
+    /// No longer trust this proxy or network (repeatable)
+    #[arg(long, value_name = "CIDR", value_parser = network)]
+    http_trusted_proxy_rm: Vec<IpNet>,
+    /// Log each request on the node that routes it, with the client's address
+    #[arg(long, value_name = "true|false")]
+    http_access_log: Option<bool>,
+    /// E-mail address for an account at Let's Encrypt, whose terms you agree to: it issues the certificates
+    /// of routes with tls=auto; empty: order none
+    #[arg(long, value_name = "ADDRESS")]
+    acme_email: Option<String>,
+    /// Order from another certificate authority, with this ACME directory; empty: Let's Encrypt
+    #[arg(long, value_name = "URL")]
+    acme_directory: Option<String>,
+    /// PEM file with the root certificate of that authority's server, if it is not a public one
+    #[arg(long, value_name = "FILE")]
+    acme_root: Option<PathBuf>,
+}
+
+impl HttpArgs {
+    fn is_given(&self) -> bool {
+        let lists = self.http_node_add.len() + self.http_node_rm.len();
+        let proxies = self.http_trusted_proxy_add.len() + self.http_trusted_proxy_rm.len();
+        let acme = self.acme_email.is_some() || self.acme_directory.is_some();
+        let ports = self.http_port.is_some() || self.https_port.is_some();
+        let rest = self.acme_root.is_some() || self.http_access_log.is_some();
+        lists + proxies > 0 || acme || ports || rest
+    }
+
+    /// Changes the settings. `root`: content of the file with the root certificate.
+    fn apply(&self, settings: &mut HttpSettings, root: Option<&String>) {
+        settings.port = self.http_port.unwrap_or(settings.port);
+        settings.tls_port = self.https_port.unwrap_or(settings.tls_port);
+        change(&mut settings.nodes, &self.http_node_add, &self.http_node_rm);
+        change(
+            &mut settings.trusted_proxies,
+            &self.http_trusted_proxy_add,
+            &self.http_trusted_proxy_rm,
+        );
+        settings.access_log = self.http_access_log.unwrap_or(settings.access_log);
+        let set = |setting: &mut Option<String>, given: Option<&String>| {
+            if let Some(given) = given {
+                *setting = Some(given.clone()).filter(|text| !text.is_empty());
+            }
+        };
+        set(&mut settings.acme_email, self.acme_email.as_ref());
+        set(&mut settings.acme_directory, self.acme_directory.as_ref());
+        set(&mut settings.acme_root, root);
+    }
+}
+
+/// Parses a network, or the address of a single machine.
+fn network(text: &str) -> Result<IpNet, String> {
+    let one = text.parse::<IpAddr>().map(IpNet::from);
+    let net = one.or_else(|_| text.parse::<IpNet>());
+    net.map_err(|_| "expected an address or a network, e.g. 10.0.0.5 or 10.0.0.0/24".to_owned())
+}
+
+/// Removes items from a list, and adds those that it lacks.
+fn change<T: Clone + PartialEq>(list: &mut Vec<T>, add: &[T], remove: &[T]) {
+    list.retain(|item| !remove.contains(item));
+    for item in add {
+        if !list.contains(item) {
+            list.push(item.clone());
+        }
+    }
+}
+
+/// Builds the request, if any option needs it; autolock has a call of its own.
+fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
+    let asked = args.cert_ttl.is_some() || args.ingress_encrypted.is_some();
+    asked.then(|| wire::UpdateClusterRequest {
+        certificate_ttl_ms: args.cert_ttl,
+        development: args.development,
+        ingress_encrypted: args.ingress_encrypted,
+        ..wire::UpdateClusterRequest::default()
+    })
+}
+
+async fn update(
+    context: &CliContext,
+    client: &Client,
+    request: wire::UpdateClusterRequest,
+) -> anyhow::Result<()> {
+    let request = wire::UpdateClusterRequest { request_id: context.request_id(), ..request };
+    let update = |mut control: Control| {
+        let request = request.clone();
+        async move { control.update_cluster(request).await }
+    };
+    client.retry(update).await?;
+    Ok(())
+}
+
+/// Changes the settings of HTTP routing as they are now.
+async fn update_http(context: &CliContext, client: &Client, args: &HttpArgs) -> anyhow::Result<()> {
+    let root = args.acme_root.as_ref().map(|path| {
+        let read = text_file::read(path).map(|text| text.as_str().to_owned());
+        read.with_context(|| format!("cannot read --acme-root {}", path.display()))
+    });
+    let root = root.transpose()?;
+    until_current(async || {
+        let request = wire::GetClusterRequest::default();
+        let answer = client.control().get_cluster(request).await;
+        let cluster = answer.map_err(RequestError::from)?.into_inner();
+        let settings = cluster.settings.unwrap_or_default().http;
+        let mut settings = HttpSettings::try_from(settings.unwrap_or_default())?;
+        args.apply(&mut settings, root.as_ref());
+        let request = wire::UpdateClusterRequest {
+            http: Some((&settings).into()),
+            version: cluster.meta.unwrap_or_default().version,
+            ..wire::UpdateClusterRequest::default()
+        };
+        update(context, client, request).await
+    })
+    .await
+}
+
+pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Result<()> {
+    let request = request(args);
+    if request.is_some() || args.http.is_given() {
+        let client = context.connect().await?;
+        if let Some(request) = request {
+            update(context, &client, request).await?;
+        }
+        if args.http.is_given() {
+            update_http(context, &client, &args.http).await?;
+        }
+        output::text("The cluster was updated.")?;
+    }
+    match args.autolock.apply(context).await? {
+        Some(told) => output::text(&told),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trusted_proxy_is_an_address_or_a_network() {
+        assert_eq!(network("10.0.0.5"), Ok("10.0.0.5/32".parse().unwrap()));
+        assert_eq!(network("fd00::/8"), Ok("fd00::/8".parse().unwrap()));
+        assert!(network("proxy").unwrap_err().starts_with("expected"));
+    }
+
+    #[test]
+    fn options_about_http_change_what_they_name_and_nothing_else() {
+        let before = HttpSettings {
+            nodes: vec!["node.role==worker".parse().unwrap()],
+            acme_email: Some("ops@example.com".to_owned()),
+            ..HttpSettings::default()
+        };
+        let mut settings = before.clone();
+        HttpArgs::default().apply(&mut settings, None);
+        assert_eq!(settings, before);
+        assert!(!HttpArgs::default().is_given());
+
+        let edge: Constraint = "node.labels.edge==yes".parse().unwrap();
+        let args = HttpArgs {
+            http_port: Some(8080),
+            http_node_add: vec![edge.clone(), edge.clone()],
+            http_node_rm: before.nodes.clone(),
+            http_access_log: Some(false),
+            acme_email: Some(String::new()),
+            ..HttpArgs::default()
+        };
+        args.apply(&mut settings, Some(&"PEM".to_owned()));
+        let expected = HttpSettings {
+            port: 8080,
+            nodes: vec![edge],
+            acme_root: Some("PEM".to_owned()),
+            access_log: false,
+            ..HttpSettings::default()
+        };
+        assert_eq!(settings, expected);
+        assert!(args.is_given());
+    }
+}

@@ -1,0 +1,144 @@
+//! `weft console`.
+
+use crate::cli_context::CliContext;
+use anyhow::Context as _;
+use clap::Args;
+use futures::FutureExt;
+use std::io::{IsTerminal, Write};
+use std::net::Ipv4Addr;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::{fs, io};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::net::TcpListener;
+use tokio::process::Command;
+use tokio_util::sync::CancellationToken;
+use weft_console::{Cluster, Console, Site};
+
+const EXAMPLES: &str = "\
+Examples:
+  weft --context prod console
+
+  # from another machine: run the first command there, the second one here, and open the link
+  weft console --port 8090
+  ssh -L 8090:127.0.0.1:8090 MACHINE";
+
+/// Options of `weft console`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct ConsoleArgs {
+    /// Port on the loopback address of this machine [default: any that is free]
+    #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
+    port: u16,
+    /// Also open the page in the browser of this machine
+    #[arg(long)]
+    open: bool,
+}
+
+/// Serves the page until Ctrl-C.
+pub(super) async fn run(context: &CliContext, args: &ConsoleArgs) -> anyhow::Result<()> {
+    // Whoever cannot reach the cluster hears of it here, and not from a page.
+    context.connect().await?;
+    let listener = listen(args.port).await?;
+    let port = listener.local_addr().context("cannot read the port of the page")?.port();
+    let console = Console::new(Site::loopback(port), context.clock(), rand::random);
+    let person = person(context)?;
+    let invite = || format!("http://127.0.0.1:{port}{}", console.invite(person.clone()));
+    let link = invite();
+    tell(&link)?;
+    let _removed_at_the_end = match args.open {
+        true => Some(open(&link).await?),
+        false => None,
+    };
+    let serving = weft_console::serve(listener, console.clone(), CancellationToken::new());
+    tokio::select! {
+        served = serving => served.context("the server of the page failed"),
+        told = tell_more(invite) => told,
+        pressed = tokio::signal::ctrl_c() => pressed.context("cannot handle SIGINT"),
+    }
+}
+
+async fn listen(port: u16) -> anyhow::Result<TcpListener> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
+    listener.map_err(|error| {
+        if error.kind() == io::ErrorKind::AddrInUse {
+            return anyhow::anyhow!(
+                "port {port} of this machine is in use: choose another one with --port"
+            );
+        }
+        anyhow::Error::new(error).context(format!("cannot listen on 127.0.0.1:{port}"))
+    })
+}
+
+/// Calls the cluster as whoever runs this command, and finds another manager when one is gone.
+fn person(context: &CliContext) -> anyhow::Result<Cluster> {
+    let name = match context.context_in_use()? {
+        Some((name, bundle)) => format!("{}, {name}", bundle.credentials.identity().name),
+        None => "local socket".to_owned(),
+    };
+    let context = context.clone();
+    let connect = move || {
+        let context = context.clone();
+        let connecting = async move {
+            let client = context.connect().await;
+            client.map(|client| client.channel()).map_err(|error| format!("{error:#}"))
+        };
+        connecting.boxed()
+    };
+    Ok(Cluster::new(&name, Arc::new(connect)))
+}
+
+/// Prints a link: alone on standard output, for programs.
+fn tell(link: &str) -> anyhow::Result<()> {
+    let minutes = Console::LINK_TTL.as_secs() / 60;
+    eprintln!("Open this link within {minutes} minutes. It works once, and with your rights:");
+    println!("{link}");
+    io::stdout().flush()?;
+    Ok(())
+}
+
+/// Prints another link each time somebody presses Enter.
+async fn tell_more(invite: impl Fn() -> String) -> anyhow::Result<()> {
+    if !io::stdin().is_terminal() {
+        return std::future::pending().await;
+    }
+    eprintln!("Press Enter for another link, and Ctrl-C to end.");
+    let mut lines = BufReader::new(tokio::io::stdin()).lines();
+    while lines.next_line().await?.is_some() {
+        tell(&invite())?;
+    }
+    // No more keys; the page goes on.
+    std::future::pending().await
+}
+
+/// Opens a link in the browser, through a file that only this user can read: others see the words of a
+/// command, and could be faster.
+async fn open(link: &str) -> anyhow::Result<TemporaryFile> {
+    let name = format!("weft-console-{:016x}.html", rand::random::<u64>());
+    let file = TemporaryFile(std::env::temp_dir().join(name));
+    let path = file.0.display();
+    let page = format!("<!doctype html><meta http-equiv=\"refresh\" content=\"0; url={link}\">\n");
+    fs::OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&file.0)
+        .and_then(|mut new| new.write_all(page.as_bytes()))
+        .with_context(|| format!("cannot write {path}"))?;
+    let opened = Command::new("xdg-open").arg(&file.0).status().await;
+    if !opened.is_ok_and(|status| status.success()) {
+        eprintln!("weft: no browser could be started with xdg-open: open the link yourself");
+    }
+    Ok(file)
+}
+
+/// File that is removed at the end.
+struct TemporaryFile(PathBuf);
+
+impl Drop for TemporaryFile {
+    fn drop(&mut self) {
+        // Its link was used, or is too old soon.
+        drop(fs::remove_file(&self.0));
+    }
+}

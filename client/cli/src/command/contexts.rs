@@ -1,0 +1,155 @@
+//! `weft context`.
+
+use crate::cli_context::CliContext;
+use crate::output::FormatArgs;
+use crate::output::row_format::ShownFields;
+use crate::render::user as render;
+use crate::render::user::ContextRow;
+use crate::{each, output};
+use clap::{Args, Subcommand};
+use std::net::IpAddr;
+use std::path::PathBuf;
+use weft_client::contexts;
+use weft_client::contexts::{Bundle, Contexts, LOCAL};
+use weft_proto::Name;
+use weft_proto::time::Timestamp;
+
+/// Subcommands of `weft context`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ContextCommand {
+    /// List contexts
+    #[command(visible_alias = "list")]
+    Ls(LsArgs),
+    /// Import a context from a bundle created by `weft user create`
+    Import(ImportArgs),
+    /// Write the certificate of a context for Docker's tools: ca.pem, cert.pem and key.pem
+    Export(ExportArgs),
+    /// Set the current context; `local` is the socket of this machine
+    Use(UseArgs),
+    /// Remove one or more contexts, including their keys
+    Rm(RmArgs),
+}
+
+/// Options of `weft context ls`.
+#[derive(Debug, Args)]
+pub(crate) struct LsArgs {
+    #[command(flatten)]
+    output: FormatArgs,
+}
+
+/// Options of `weft context import`.
+#[derive(Debug, Args)]
+pub(crate) struct ImportArgs {
+    /// Bundle file
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// Name of the context [default: the user's name]
+    #[arg(long, value_name = "NAME")]
+    name: Option<Name>,
+}
+
+/// Options of `weft context export`.
+#[derive(Debug, Args)]
+pub(crate) struct ExportArgs {
+    /// Context to export
+    #[arg(value_name = "CONTEXT")]
+    name: Name,
+    /// Directory for the files, for DOCKER_CERT_PATH
+    #[arg(value_name = "DIR")]
+    dir: PathBuf,
+}
+
+/// Options of `weft context use`.
+#[derive(Debug, Args)]
+pub(crate) struct UseArgs {
+    /// Context to use
+    #[arg(value_name = "CONTEXT")]
+    name: Name,
+}
+
+/// Options of `weft context rm`.
+#[derive(Debug, Args)]
+pub(crate) struct RmArgs {
+    /// Contexts to remove
+    #[arg(required = true, value_name = "CONTEXT")]
+    names: Vec<Name>,
+}
+
+pub(super) fn run(context: &CliContext, command: ContextCommand) -> anyhow::Result<()> {
+    let contexts = context.contexts()?;
+    match command {
+        ContextCommand::Ls(args) => ls(&contexts, &args.output),
+        ContextCommand::Import(args) => {
+            let bundle = contexts::read(&args.file)?;
+            let own = bundle.credentials.identity().name.clone();
+            let name = args.name.unwrap_or(own);
+            contexts.add(&name, &bundle)?;
+            output::text(&format!(
+                "Context {name} is ready: weft --context {name} service ls\nTo make it the \
+                 current context: weft context use {name}"
+            ))
+        }
+        ContextCommand::Export(args) => {
+            let bundle = contexts.load(&args.name)?;
+            contexts::write_for_docker(&args.dir, &bundle)?;
+            let dir = std::path::absolute(&args.dir)?;
+            let manager = bundle.managers.first().map(|addr| addr.ip());
+            let host = manager.map_or_else(|| "MANAGER".to_owned(), host);
+            output::text(&format!(
+                "export DOCKER_HOST=tcp://{host}:{DOCKER_PORT} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={}",
+                dir.display()
+            ))
+        }
+        ContextCommand::Use(args) => {
+            let chosen = Some(&args.name).filter(|name| name.as_str() != LOCAL);
+            contexts.choose(chosen)?;
+            output::text(args.name.as_str())
+        }
+        ContextCommand::Rm(args) => {
+            let mut failures = Vec::new();
+            for name in &args.names {
+                match contexts.remove(name) {
+                    Ok(()) => output::text(name.as_str())?,
+                    Err(error) => failures.push(format!("{:#}", anyhow::Error::from(error))),
+                }
+            }
+            each::all(failures)
+        }
+    }
+}
+
+/// Usual port of Docker's API with TLS.
+const DOCKER_PORT: u16 = 2376;
+
+/// Writes an address as in URLs.
+fn host(addr: IpAddr) -> String {
+    match addr {
+        IpAddr::V4(addr) => addr.to_string(),
+        IpAddr::V6(addr) => format!("[{addr}]"),
+    }
+}
+
+fn ls(contexts: &Contexts, output: &FormatArgs) -> anyhow::Result<()> {
+    let current = contexts.current()?;
+    let mut rows = Vec::new();
+    for name in contexts.names()? {
+        // A damaged bundle must not hide the others.
+        let bundle = contexts.load(&name);
+        rows.push(row(&name, bundle.ok().as_ref(), current.as_ref()));
+    }
+    output.print(&rows, |_| ShownFields::new(), render::contexts)
+}
+
+fn row(name: &Name, bundle: Option<&Bundle>, current: Option<&Name>) -> ContextRow {
+    let identity = bundle.map(|bundle| bundle.credentials.identity().clone());
+    ContextRow {
+        name: name.clone(),
+        current: current == Some(name),
+        user: identity.as_ref().map(|identity| identity.name.clone()),
+        cluster: identity.map(|identity| identity.cluster.to_string()),
+        managers: bundle
+            .map(|bundle| bundle.managers.iter().map(ToString::to_string).collect())
+            .unwrap_or_default(),
+        expires: bundle.map(|bundle| Timestamp::from(bundle.credentials.not_after())),
+    }
+}

@@ -1,0 +1,238 @@
+//! `weft cp`.
+
+use crate::cli_context::CliContext;
+use crate::command::exec::plain;
+use anyhow::{Context as _, bail};
+use clap::Args;
+use std::convert::Infallible;
+use std::io;
+use std::io::IsTerminal;
+use std::path::Path;
+use std::str::FromStr;
+use tokio::net::unix::pipe;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use weft_client::task_stream::{StreamError, TaskStream};
+use weft_proto::access::{AccessOrder, CopySource, SourceKind};
+use weft_proto::wire::AccessEnded;
+
+use weft_archive::Unpack;
+
+const EXAMPLES: &str = "\
+Examples:
+  weft cp web.1:/etc/nginx .                   # the directory, with everything in it
+  weft cp nginx.conf web.1:/etc/nginx/         # a file into a directory
+  weft cp web.1:/var/log/. logs                # what is in a directory, without itself
+  weft cp web.1:/etc - > etc.tar               # as an archive; likewise: weft cp - web.1:/etc < etc.tar
+
+Files of a task without an image are gone when it ends: use configs, secrets or volumes for what has to stay.";
+
+/// Options of `weft cp`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct CpArgs {
+    /// Keep owners, which only root can set
+    #[arg(short, long)]
+    archive: bool,
+    /// What to copy; `-` is a tar archive on standard input
+    #[arg(value_name = "SOURCE")]
+    from: Place,
+    /// Where to; `-` is a tar archive on standard output
+    #[arg(value_name = "DESTINATION")]
+    to: Place,
+}
+
+/// One end of a copy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Place {
+    /// A path in a task.
+    Task { target: String, path: String },
+    /// A path on this machine.
+    Local(String),
+    /// Standard input or output.
+    Stream,
+}
+
+impl FromStr for Place {
+    type Err = Infallible;
+
+    /// Distinguishes paths as Docker does: with a colon in its first part, a path needs `./`.
+    fn from_str(text: &str) -> Result<Self, Infallible> {
+        if text == "-" {
+            return Ok(Place::Stream);
+        }
+        let local = text.starts_with(['/', '.']);
+        Ok(match text.split_once(':').filter(|_| !local) {
+            Some((target, path)) if !target.is_empty() && !target.contains('/') => {
+                Place::Task { target: target.to_owned(), path: path.to_owned() }
+            }
+            Some(_) | None => Place::Local(text.to_owned()),
+        })
+    }
+}
+
+pub(super) async fn run(context: &CliContext, args: CpArgs) -> anyhow::Result<()> {
+    match (args.from, args.to) {
+        (Place::Task { target, path }, Place::Stream) => {
+            if io::stdout().is_terminal() {
+                bail!(
+                    "standard output is a terminal: write the archive to a file, as in \"> FILE.tar\""
+                );
+            }
+            let prefix = last_part(&path).to_owned();
+            let stream = open(context, &target, &AccessOrder::ReadFiles { path, prefix }).await?;
+            let (_events, queue) = mpsc::channel(1);
+            let passed =
+                stream.pass_on(tokio::io::empty(), tokio::io::stdout(), tokio::io::sink(), queue);
+            success(passed.await.map_err(plain)?)
+        }
+        (Place::Task { target, path }, Place::Local(to)) => {
+            read_files(context, &target, path, &to, args.archive).await
+        }
+        (Place::Stream, Place::Task { target, path }) => {
+            let source = CopySource { kind: SourceKind::Contents, name: String::new() };
+            let order = write_order(path, source, args.archive);
+            let stream = open(context, &target, &order).await?;
+            let (_events, queue) = mpsc::channel(1);
+            let passed =
+                stream.pass_on(tokio::io::stdin(), tokio::io::sink(), tokio::io::sink(), queue);
+            success(passed.await.map_err(plain)?)
+        }
+        (Place::Local(from), Place::Task { target, path }) => {
+            write_files(context, &from, &target, path, args.archive).await
+        }
+        (Place::Task { .. }, Place::Task { .. }) => {
+            bail!("both ends are in tasks: copy to this machine first, and from there on")
+        }
+        (Place::Local(_) | Place::Stream, Place::Local(_) | Place::Stream) => {
+            bail!("none of the two is in a task: name one as in web.1:/etc/hosts")
+        }
+    }
+}
+
+/// Last part of a path, for names in an archive; empty for the root.
+fn last_part(path: &str) -> &str {
+    let path = path.trim_end_matches("/.").trim_end_matches('/');
+    let last = path.rsplit('/').next().unwrap_or_default();
+    if [".", ".."].contains(&last) { "" } else { last }
+}
+
+async fn open(
+    context: &CliContext,
+    target: &str,
+    order: &AccessOrder,
+) -> anyhow::Result<TaskStream> {
+    let client = context.connect().await?;
+    TaskStream::open(&client, target, order).await.map_err(plain)
+}
+
+fn success(ended: AccessEnded) -> anyhow::Result<()> {
+    match ended.code {
+        0 => Ok(()),
+        _ => bail!(ended.message),
+    }
+}
+
+fn write_order(path: String, source: CopySource, owners: bool) -> AccessOrder {
+    AccessOrder::WriteFiles { path, source, owners }
+}
+
+/// Copies from a task to this machine.
+async fn read_files(
+    context: &CliContext,
+    target: &str,
+    path: String,
+    to: &str,
+    owners: bool,
+) -> anyhow::Result<()> {
+    let order = AccessOrder::ReadFiles { path, prefix: String::new() };
+    let mut stream = open(context, target, &order).await?;
+    let source = stream.begun.source.take();
+    let source = source.context("the task's node does not say what it sends")?;
+    let placement =
+        weft_archive::place(to, weft_archive::existing(Path::new(to)), &source.try_into()?)?;
+    let (reader, writer) = io::pipe().context("cannot make a pipe")?;
+    let output = pipe::Sender::from_owned_fd(writer.into()).context("cannot make a pipe")?;
+    let options = Unpack { owners, special_modes: false };
+    let unpacking =
+        tokio::task::spawn_blocking(move || weft_archive::unpack(reader, &placement, options));
+    let (_events, queue) = mpsc::channel(1);
+    let passed = stream.pass_on(tokio::io::empty(), output, tokio::io::sink(), queue);
+    outcome(passed.await, unpacking).await
+}
+
+/// Copies from this machine to a task.
+async fn write_files(
+    context: &CliContext,
+    from: &str,
+    target: &str,
+    path: String,
+    owners: bool,
+) -> anyhow::Result<()> {
+    let source = weft_archive::describe(Path::new(from)).with_context(|| from.to_owned())?;
+    let order = write_order(path, source.clone(), owners);
+    let stream = open(context, target, &order).await?;
+    let (reader, writer) = io::pipe().context("cannot make a pipe")?;
+    let input = pipe::Receiver::from_owned_fd(reader.into()).context("cannot make a pipe")?;
+    let from = from.to_owned();
+    let packing = tokio::task::spawn_blocking(move || {
+        weft_archive::pack(Path::new(&from), &source, "", writer)
+    });
+    let (_events, queue) = mpsc::channel(1);
+    let passed = stream.pass_on(input, tokio::io::sink(), tokio::io::sink(), queue);
+    outcome(passed.await, packing).await
+}
+
+/// Returns the error that explains the others: each side also fails when the other one does.
+async fn outcome(
+    passed: Result<AccessEnded, StreamError>,
+    here: JoinHandle<io::Result<()>>,
+) -> anyhow::Result<()> {
+    let here = here.await.map_err(io::Error::other).and_then(|done| done);
+    let followed = |error: &io::Error| {
+        matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::UnexpectedEof)
+    };
+    if let Err(error) = &here
+        && !followed(error)
+    {
+        bail!(weft_archive::explain(error));
+    }
+    success(passed.map_err(plain)?)?;
+    here.map_err(|error| anyhow::anyhow!(weft_archive::explain(&error)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_in_tasks_are_told_from_those_here() {
+        let place = |text: &str| text.parse::<Place>().unwrap();
+        let task = |target: &str, path: &str| Place::Task {
+            target: target.to_owned(),
+            path: path.to_owned(),
+        };
+        let local = |path: &str| Place::Local(path.to_owned());
+        assert_eq!(place("web.1:/etc"), task("web.1", "/etc"));
+        assert_eq!(place("web:a:b"), task("web", "a:b"));
+        assert_eq!(place("./web:1"), local("./web:1"));
+        assert_eq!(place("/a:b"), local("/a:b"));
+        assert_eq!(place("dir/a:b"), local("dir/a:b"));
+        assert_eq!(place("file"), local("file"));
+        assert_eq!(place("-"), Place::Stream);
+    }
+
+    #[test]
+    fn an_archive_begins_with_the_last_part_of_the_path() {
+        for (path, expected) in [
+            ("/etc/nginx", "nginx"),
+            ("/etc/nginx/", "nginx"),
+            ("/etc/nginx/.", "nginx"),
+            ("/", ""),
+            ("..", ""),
+            ("file", "file"),
+        ] {
+            assert_eq!(last_part(path), expected, "{path}");
+        }
+    }
+}

@@ -1,0 +1,287 @@
+//! `weft events`.
+
+mod watch_state;
+
+use self::watch_state::{WatchState, WatchUpdate};
+use crate::cli_context::CliContext;
+use crate::output;
+use crate::output::Format;
+use crate::render::event::EventRow;
+use crate::render::{event, json};
+use clap::Args;
+use std::str::FromStr;
+use std::time::Duration;
+use tokio::time::sleep;
+use weft_client::{Client, RequestError};
+use weft_proto::wire;
+
+/// Delay between reconnects.
+const RECONNECT_DELAY: Duration = Duration::from_millis(300);
+
+/// Options of `weft events`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: weft events --filter kind=service --filter kind=task")]
+pub(crate) struct EventsArgs {
+    /// Show events after this revision [default: new events only]
+    #[arg(long, value_name = "REVISION")]
+    since: Option<u64>,
+    /// Exit after this revision instead of following
+    #[arg(long, value_name = "REVISION")]
+    until: Option<u64>,
+    /// Filter events by kind (cluster, node, network, volume, service, task, secret, config, user,
+    /// join-token, keys), name or action (create, update, remove); several values of the same key
+    /// match any of them. As in Docker, type means kind, event means action, and service=NAME,
+    /// node=NAME, network=NAME, secret=NAME and config=NAME select one object
+    #[arg(short, long, value_name = "KEY=VALUE")]
+    filter: Vec<Filter>,
+    /// Output format; json prints one object per line
+    #[arg(long, value_enum, default_value_t = Format::Table)]
+    format: Format,
+}
+
+/// Parsed `--filter`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Filter {
+    Kind(wire::ObjectKind),
+    Name(String),
+    Action(String),
+    /// One object by its name or ID.
+    Object(wire::ObjectKind, String),
+}
+
+impl FromStr for Filter {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (key, value) = text.split_once('=').unwrap_or((text, ""));
+        match (key, value) {
+            ("kind" | "type", kind) => match kind {
+                "cluster" => Ok(Filter::Kind(wire::ObjectKind::Cluster)),
+                "node" => Ok(Filter::Kind(wire::ObjectKind::Node)),
+                "network" => Ok(Filter::Kind(wire::ObjectKind::Network)),
+                "service" => Ok(Filter::Kind(wire::ObjectKind::Service)),
+                "task" => Ok(Filter::Kind(wire::ObjectKind::Task)),
+                "user" => Ok(Filter::Kind(wire::ObjectKind::User)),
+                "secret" => Ok(Filter::Kind(wire::ObjectKind::Secret)),
+                "config" => Ok(Filter::Kind(wire::ObjectKind::Config)),
+                "keys" => Ok(Filter::Kind(wire::ObjectKind::KeyRing)),
+                "volume" => Ok(Filter::Kind(wire::ObjectKind::Volume)),
+                "join-token" => Ok(Filter::Kind(wire::ObjectKind::JoinToken)),
+                _ => Err(
+                    "unknown kind: expected cluster, node, network, volume, service, task, secret, \
+                     config, user, join-token or keys"
+                        .to_owned(),
+                ),
+            },
+            ("name", name) if !name.is_empty() => Ok(Filter::Name(name.to_owned())),
+            ("action" | "event", action @ ("create" | "update" | "remove")) => {
+                Ok(Filter::Action(action.to_owned()))
+            }
+            ("action" | "event", _) => {
+                Err("unknown action: expected create, update or remove".to_owned())
+            }
+            ("service" | "node" | "network" | "volume" | "secret" | "config", name) if !name.is_empty() => {
+                let kind: Filter = format!("kind={key}").parse()?;
+                Ok(match kind {
+                    Filter::Kind(kind) => Filter::Object(kind, name.to_owned()),
+                    Filter::Name(_) | Filter::Action(_) | Filter::Object(..) => kind,
+                })
+            }
+            _ => Err(
+                "unknown filter: expected kind=, name=, action=, service=, node=, network=, \
+                 secret= or config="
+                    .to_owned(),
+            ),
+        }
+    }
+}
+
+/// Reports whether an event matches one filter of each key. Kinds are filtered by the manager.
+fn matches_filters(filters: &[Filter], row: &EventRow) -> bool {
+    let any = |of: &dyn Fn(&Filter) -> Option<bool>| {
+        let mut fitting = filters.iter().filter_map(of).peekable();
+        fitting.peek().is_none() || fitting.any(|matches_filters| matches_filters)
+    };
+    // Tasks match the name of their service: web.1 matches web.
+    let named = |name: &str| {
+        row.name == name
+            || row.id == name
+            || row.name.strip_prefix(name).is_some_and(|rest| rest.starts_with('.'))
+    };
+    any(&|filter| match filter {
+        Filter::Name(name) => Some(named(name)),
+        Filter::Kind(_) | Filter::Action(_) | Filter::Object(..) => None,
+    }) && any(&|filter| match filter {
+        Filter::Action(action) => Some(row.action.word() == action),
+        Filter::Kind(_) | Filter::Name(_) | Filter::Object(..) => None,
+    }) && any(&|filter| match filter {
+        Filter::Object(_, name) => Some(row.name == *name || row.id == *name),
+        Filter::Kind(_) | Filter::Name(_) | Filter::Action(_) => None,
+    })
+}
+
+/// Reports whether an event is to be shown. With filters, the first one that the manager sends may lie
+/// behind `--until`.
+fn is_wanted(args: &EventsArgs, row: &EventRow) -> bool {
+    args.until.is_none_or(|until| row.revision <= until) && matches_filters(&args.filter, row)
+}
+
+/// Streams events, and reconnects when the stream breaks.
+pub(super) async fn run(context: &CliContext, args: &EventsArgs) -> anyhow::Result<()> {
+    let mut state = WatchState::new(args.since.unwrap_or(0));
+    // A failure of the first connection is reported, not retried.
+    let mut client = Some(context.connect().await?);
+    let mut troubled = false;
+    loop {
+        let seen_revision = state.seen_revision();
+        let broken = match client.take() {
+            Some(client) => match stream(&client, args, &mut state).await {
+                Ok(()) => return Ok(()),
+                Err(broken) => broken,
+            },
+            None => match context.connect().await {
+                Ok(again) => {
+                    client = Some(again);
+                    continue;
+                }
+                Err(unreachable) => unreachable,
+            },
+        };
+        let refused = broken.downcast_ref::<RequestError>();
+        if refused.is_some_and(|refused| !refused.is_transient() && !refused.is_disconnected()) {
+            return Err(broken);
+        }
+        if broken.downcast_ref::<std::io::Error>().is_some() {
+            return Err(broken);
+        }
+        state.interrupted();
+        troubled &= state.seen_revision() == seen_revision;
+        if !troubled {
+            let seen_revision = state.seen_revision();
+            eprintln!("weft: {broken:#}; reconnecting, to resume after revision {seen_revision}");
+            troubled = true;
+        }
+        sleep(RECONNECT_DELAY).await;
+    }
+}
+
+/// Reads one stream until it breaks or reaches `--until`.
+async fn stream(client: &Client, args: &EventsArgs, state: &mut WatchState) -> anyhow::Result<()> {
+    let kinds = args.filter.iter().filter_map(|filter| match filter {
+        Filter::Kind(kind) | Filter::Object(kind, _) => Some((*kind).into()),
+        Filter::Name(_) | Filter::Action(_) => None,
+    });
+    let request = wire::WatchRequest {
+        since_revision: state.seen_revision(),
+        kinds: kinds.collect(),
+        until_revision: args.until.unwrap_or_default(),
+        since_ms: 0,
+    };
+    let events = client.control().watch(request).await;
+    let mut events = events.map_err(RequestError::from)?.into_inner();
+    loop {
+        if args.until.is_some_and(|until| state.seen_revision() >= until) {
+            return Ok(());
+        }
+        let Some(event) = events.message().await.map_err(RequestError::from)? else {
+            anyhow::bail!("the manager closed the stream");
+        };
+        match state.take(event)? {
+            WatchUpdate::Rows(rows) => print(args, &rows)?,
+            WatchUpdate::Missed { since, reason } => eprintln!(
+                "weft: events after revision {since} were missed: {reason}; continuing with new \
+                 events"
+            ),
+        }
+    }
+}
+
+fn print(args: &EventsArgs, rows: &[EventRow]) -> anyhow::Result<()> {
+    for row in rows.iter().filter(|row| is_wanted(args, row)) {
+        match args.format {
+            Format::Table => output::text(&event::line(row))?,
+            Format::Json => output::text(&json::line(row)?)?,
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::render::event::Action;
+    use crate::test_cli::Cli;
+    use clap::CommandFactory;
+    use weft_proto::time::Timestamp;
+
+    fn row(name: &str, action: Action) -> EventRow {
+        EventRow {
+            revision: 1,
+            at: Timestamp::from_millis(0),
+            kind: "task",
+            id: "id".to_owned(),
+            name: name.to_owned(),
+            action,
+            changes: Vec::new(),
+        }
+    }
+
+    fn filters(texts: &[&str]) -> Vec<Filter> {
+        texts.iter().map(|text| text.parse().unwrap()).collect()
+    }
+
+    #[test]
+    fn one_filter_of_each_key_must_fit() {
+        let web = row("web.1", Action::Update);
+        for (texts, fitting) in [
+            (&[][..], true),
+            (&["name=web"], true),
+            (&["name=we"], false),
+            (&["name=db", "name=web.1"], true),
+            (&["name=web", "action=remove"], false),
+            (&["name=web", "action=remove", "action=update"], true),
+            (&["kind=task"], true),
+            (&["event=update"], true),
+            (&["event=create"], false),
+            (&["node=web.1"], true),
+            (&["node=web"], false),
+        ] {
+            assert_eq!(matches_filters(&filters(texts), &web), fitting, "{texts:?}");
+        }
+    }
+
+    #[test]
+    fn nothing_is_shown_from_behind_the_last_revision_that_was_asked_for() {
+        let args = |until| EventsArgs {
+            since: None,
+            until,
+            filter: filters(&["action=update"]),
+            format: Format::Table,
+        };
+        let web = row("web.1", Action::Update);
+        let shown = [None, Some(0), Some(1)].map(|until| is_wanted(&args(until), &web));
+        assert_eq!(shown, [true, false, true]);
+    }
+
+    #[test]
+    fn the_help_names_every_kind_that_a_filter_takes() {
+        let weft = Cli::command();
+        let events = weft.find_subcommand("events").unwrap();
+        let mut flags = events.get_arguments();
+        let filter = flags.find(|flag| flag.get_id() == "filter").unwrap();
+        let help = filter.get_help().unwrap().to_string();
+        let kinds = "kind=thing".parse::<Filter>().unwrap_err();
+        let kinds = kinds.strip_prefix("unknown kind: expected ").unwrap();
+        for kind in kinds.replace(" or ", ", ").split(", ") {
+            assert!(format!("kind={kind}").parse::<Filter>().is_ok(), "{kind}");
+            assert!(help.contains(kind), "{kind} is not in {help:?}");
+        }
+    }
+
+    #[test]
+    fn a_filter_that_makes_no_sense_is_refused() {
+        for text in ["kind=thing", "action=explode", "name=", "web", "colour=red"] {
+            text.parse::<Filter>().unwrap_err();
+        }
+    }
+}

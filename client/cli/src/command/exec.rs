@@ -1,0 +1,205 @@
+//! `weft exec`.
+
+use crate::cli_context::CliContext;
+use crate::error::{Interrupted, report};
+use crate::terminal::RawTerminal;
+use crate::value::env;
+use crate::{environment, terminal};
+use clap::Args;
+use std::io;
+use std::io::IsTerminal;
+use std::process::ExitCode;
+use tokio::io::AsyncRead;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc;
+use weft_client::task_stream::{StreamError, TaskStream};
+use weft_proto::access::{AccessOrder, ExecOrder};
+use weft_proto::wire::AccessEnded;
+use weft_proto::wire::access_frame::Kind;
+
+const EXAMPLES: &str = "\
+Examples:
+  # a shell in any task of a service, on whichever node it runs
+  weft exec -it web -- sh
+
+  # a dump of a database to this machine, and back
+  weft exec db -- pg_dump -U postgres shop > shop.sql
+  weft exec -i db -- psql -U postgres shop < shop.sql
+
+Exit codes: those of the command; 125: weft itself failed; 126: the command cannot be run; 127: it was not
+found.";
+
+/// Exit code if the command was not reached, the same as of `docker run` and `podman exec`.
+const NOT_REACHED: u8 = 125;
+
+/// Interrupts after which the command is left, whether it ends or not.
+const IMPATIENT: u32 = 3;
+
+/// Options of `weft exec`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct ExecArgs {
+    /// Pass standard input on
+    #[arg(short, long)]
+    interactive: bool,
+    /// Give the command a terminal
+    #[arg(short, long)]
+    tty: bool,
+    /// User or UID, and optionally group or GID [default: the task's]
+    #[arg(short, long, value_name = "USER[:GROUP]")]
+    user: Option<String>,
+    /// Working directory [default: the task's]
+    #[arg(short, long, value_name = "DIR")]
+    workdir: Option<String>,
+    /// Set an environment variable; NAME alone takes it from this shell (repeatable)
+    #[arg(short, long, value_name = "NAME=VALUE")]
+    env: Vec<String>,
+    /// Task such as web.1, or a service: any of its running tasks
+    #[arg(value_name = "TASK|SERVICE")]
+    target: String,
+    /// Command and its arguments
+    #[arg(
+        value_name = "COMMAND",
+        required = true,
+        trailing_var_arg = true,
+        allow_hyphen_values = true
+    )]
+    command: Vec<String>,
+}
+
+/// Runs the command, and returns its exit code.
+pub(super) async fn run(context: &CliContext, args: ExecArgs) -> ExitCode {
+    match exec(context, args).await {
+        Ok(AccessEnded { code, message }) => {
+            if !message.is_empty() {
+                eprintln!("weft: {message}");
+            }
+            ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX))
+        }
+        Err(error) => failed(&error),
+    }
+}
+
+/// Reports why there is no exit code of a command, and returns one that tells so.
+pub(super) fn failed(error: &anyhow::Error) -> ExitCode {
+    let code = report(error);
+    let pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
+    let left = error.downcast_ref::<io::Error>().is_some_and(pipe) || error.is::<Interrupted>();
+    match left {
+        true => code,
+        false => ExitCode::from(NOT_REACHED),
+    }
+}
+
+async fn exec(context: &CliContext, args: ExecArgs) -> anyhow::Result<AccessEnded> {
+    let shown = args.tty && args.interactive;
+    if shown && !io::stdin().is_terminal() {
+        anyhow::bail!("standard input is no terminal: leave out --tty (-t)");
+    }
+    let lookup = |name: &str| environment::variable(name);
+    let environment = env::merge(&args.env, &lookup).map_err(anyhow::Error::msg)?;
+    let order = AccessOrder::Exec(ExecOrder {
+        command: args.command,
+        environment,
+        user: args.user,
+        working_dir: args.workdir,
+        input: args.interactive,
+        terminal: args.tty.then(terminal::size),
+    });
+    let client = context.connect().await?;
+    let stream = match TaskStream::open(&client, &args.target, &order).await {
+        Ok(stream) => stream,
+        // It has an exit code.
+        Err(StreamError::Refused(ended)) => return Ok(ended),
+        Err(error) => return Err(plain(error)),
+    };
+    let raw = shown.then(RawTerminal::enter).transpose()?;
+    let (events, queue) = mpsc::channel(1);
+    let input: Box<dyn AsyncRead + Unpin> = match args.interactive {
+        true => Box::new(tokio::io::stdin()),
+        false => Box::new(tokio::io::empty()),
+    };
+    let passed = stream.pass_on(input, tokio::io::stdout(), tokio::io::stderr(), queue);
+    let ended = tokio::select! {
+        ended = passed => ended.map_err(plain),
+        left = follow_signals(args.tty, events) => Err(left?.into()),
+    };
+    drop(raw);
+    ended
+}
+
+/// Returns an error of this side as itself, so that a closed pipe is recognised.
+pub(super) fn plain(error: StreamError) -> anyhow::Error {
+    match error {
+        StreamError::Io(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+            anyhow::anyhow!("the manager ended the stream")
+        }
+        StreamError::Io(error) => error.into(),
+        error @ (StreamError::Request(_) | StreamError::Refused(_)) => error.into(),
+    }
+}
+
+/// Passes signals on to the command, and the size of the terminal when that changes. Returns if the user
+/// insists on leaving.
+async fn follow_signals(tty: bool, events: mpsc::Sender<Kind>) -> io::Result<Interrupted> {
+    let listen = |kind: SignalKind| signal(kind).map(|signal| (kind, signal));
+    let (_, mut window) = listen(SignalKind::window_change())?;
+    let (_, mut interrupt) = listen(SignalKind::interrupt())?;
+    let mut others = [
+        listen(SignalKind::quit())?,
+        listen(SignalKind::user_defined1())?,
+        listen(SignalKind::user_defined2())?,
+    ];
+    let mut interrupts = 0;
+    loop {
+        let event = tokio::select! {
+            _ = window.recv() => match tty {
+                true => Kind::Size(terminal::size().into()),
+                false => continue,
+            },
+            _ = interrupt.recv() => {
+                interrupts += 1;
+                if interrupts >= IMPATIENT {
+                    let text = "weft: left; the command was told to end".to_owned();
+                    return Ok(Interrupted(text));
+                }
+                Kind::Signal(SignalKind::interrupt().as_raw_value())
+            }
+            kind = next(&mut others) => Kind::Signal(kind.as_raw_value()),
+        };
+        // An error means that the stream has ended.
+        let _ = events.send(event).await;
+    }
+}
+
+async fn next(signals: &mut [(SignalKind, Signal); 3]) -> SignalKind {
+    let waiting = signals.iter_mut().map(|(kind, signal)| {
+        let kind = *kind;
+        Box::pin(async move {
+            signal.recv().await;
+            kind
+        })
+    });
+    futures::future::select_all(waiting).await.0
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::test_cli::Cli;
+    use clap::Parser;
+
+    fn parsed(words: &str) -> String {
+        let cli = Cli::try_parse_from(words.split(' ')).unwrap();
+        format!("{:?}", cli.command)
+    }
+
+    #[test]
+    fn commands_are_read_as_docker_reads_them() {
+        let with = parsed("weft exec -it -u www web.1 -- ls -l");
+        assert!(with.contains(r#"command: ["ls", "-l"]"#), "{with}");
+        assert!(with.contains("interactive: true, tty: true"), "{with}");
+        let without = parsed("weft exec -it -u www web.1 ls -l");
+        assert_eq!(with, without);
+        assert!(Cli::try_parse_from(["weft", "exec", "web.1"]).is_err());
+    }
+}

@@ -1,0 +1,151 @@
+//! Defines the client commands, with one module per subcommand, and dispatches them.
+
+mod audit;
+mod cluster;
+mod console;
+mod contexts;
+mod cp;
+mod docker;
+mod events;
+mod exec;
+mod explain;
+mod forward;
+mod network;
+mod node;
+mod registry;
+mod route;
+mod secret_or_config;
+mod service;
+mod stack;
+mod top;
+mod user;
+mod version;
+mod volume;
+
+use crate::cli_context::CliContext;
+use anyhow::Context;
+use clap::Subcommand;
+use std::process::ExitCode;
+use weft_proto::spec::SecretOrConfigKind;
+
+/// Subcommands of `weft` that call the API.
+#[derive(Debug, Subcommand)]
+#[expect(private_interfaces, reason = "other crates only parse a command and pass it to `run`")]
+pub enum Command {
+    /// Manage the cluster
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
+    /// Manage nodes
+    #[command(subcommand)]
+    Node(node::NodeCommand),
+    /// Manage networks
+    #[command(subcommand)]
+    Network(network::NetworkCommand),
+    /// Manage volumes
+    #[command(subcommand)]
+    Volume(volume::VolumeCommand),
+    /// Manage secrets
+    #[command(subcommand)]
+    Secret(secret_or_config::SecretOrConfigCommand),
+    /// Manage configs
+    #[command(subcommand)]
+    Config(secret_or_config::SecretOrConfigCommand),
+    /// Manage the logins of the cluster at image registries
+    #[command(subcommand)]
+    Registry(registry::RegistryCommand),
+    /// Manage services
+    #[command(subcommand)]
+    Service(Box<service::ServiceCommand>),
+    /// Manage stacks: services that are deployed together from Compose files
+    #[command(subcommand)]
+    Stack(Box<stack::StackCommand>),
+    /// Manage HTTP routes: host names and paths that lead to services
+    #[command(subcommand)]
+    Route(Box<route::RouteCommand>),
+    /// Run a command once, with the image, environment, networks, secrets and mounts of a service
+    Run(service::one_off::RunArgs),
+    /// Run a command in a running task, on whichever node it is
+    Exec(exec::ExecArgs),
+    /// Forward ports of this machine to a running task
+    Forward(forward::ForwardArgs),
+    /// Copy files between this machine and a running task
+    Cp(cp::CpArgs),
+    /// Diagnose connectivity to a service or a published port
+    Explain(explain::ExplainArgs),
+    /// Stream cluster events
+    Events(events::EventsArgs),
+    /// Show problems, nodes, services and tasks as they change; q ends it
+    Top,
+    /// Show the cluster in a browser, on a page of this machine
+    Console(console::ConsoleArgs),
+    /// Show the audit log
+    Audit(audit::AuditArgs),
+    /// Manage users with remote access to the cluster
+    #[command(subcommand)]
+    User(user::UserCommand),
+    /// Run Docker's command line on this cluster, or serve its API to other tools
+    Docker(docker::DockerArgs),
+    /// Manage contexts (connections to remote clusters)
+    #[command(subcommand)]
+    Context(contexts::ContextCommand),
+    /// Alias for `weft cluster init`
+    Init(cluster::init::InitArgs),
+    /// Alias for `weft cluster join`
+    Join(cluster::join::JoinArgs),
+    /// Alias for `weft cluster leave`
+    Leave(cluster::leave::LeaveArgs),
+    /// Show the versions of the client and the daemon
+    #[command(display_order = 999)]
+    Version(version::VersionArgs),
+}
+
+/// Runs a command.
+///
+/// # Errors
+/// The error to print with [`report`](crate::report).
+pub fn run(context: &CliContext, command: Command) -> anyhow::Result<ExitCode> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .context("cannot start the async runtime")?;
+    let result = runtime.block_on(dispatch(context, command));
+    // A command may be done while a thread still waits for standard input.
+    runtime.shutdown_background();
+    result
+}
+
+async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<ExitCode> {
+    match command {
+        Command::Version(args) => version::run(context, &args).await?,
+        Command::Cluster(command) => cluster::run(context, command).await?,
+        Command::Init(args) => cluster::init::run(context, args).await?,
+        Command::Join(args) => cluster::join::run(context, args).await?,
+        Command::Leave(args) => cluster::leave::run(context, &args).await?,
+        Command::Node(command) => node::run(context, command).await?,
+        Command::Network(command) => network::run(context, command).await?,
+        Command::Volume(command) => volume::run(context, command).await?,
+        Command::Registry(command) => registry::run(context, command).await?,
+        Command::Audit(args) => audit::run(context, &args).await?,
+        Command::User(command) => user::run(context, command).await?,
+        Command::Context(command) => contexts::run(context, command)?,
+        Command::Secret(command) => {
+            secret_or_config::run(context, SecretOrConfigKind::Secret, command).await?
+        }
+        Command::Config(command) => {
+            secret_or_config::run(context, SecretOrConfigKind::Config, command).await?
+        }
+        Command::Run(args) => return Ok(service::one_off::run(context, args).await),
+        Command::Exec(args) => return Ok(exec::run(context, args).await),
+        Command::Forward(args) => forward::run(context, args).await?,
+        Command::Cp(args) => cp::run(context, args).await?,
+        Command::Explain(args) => return explain::run(context, &args).await,
+        Command::Route(command) => return route::run(context, *command).await,
+        Command::Docker(args) => return docker::run(context, args).await,
+        Command::Top => top::run(context).await?,
+        Command::Console(args) => console::run(context, &args).await?,
+        Command::Events(args) => events::run(context, &args).await?,
+        Command::Service(command) => service::run(context, *command).await?,
+        Command::Stack(command) => stack::run(context, *command).await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}

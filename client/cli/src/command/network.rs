@@ -1,0 +1,305 @@
+//! `weft network`.
+
+use crate::cli_context::CliContext;
+use crate::each::each;
+use crate::output::filter::{Fact, FilterKey};
+use crate::output::row_format::ShownFields;
+use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
+use crate::render::network as render;
+use crate::render::network::NetworkRow;
+use crate::value::label::Label;
+use crate::value::reserved::ReservedAddress;
+use crate::{fetch, output};
+use anyhow::bail;
+use clap::{ArgAction, Args, Subcommand};
+use ipnet::{IpNet, Ipv4Net};
+use weft_client::Control;
+use weft_proto::{Name, defaults, wire};
+
+/// Subcommands of `weft network`. Targets are names, IDs or unique ID prefixes.
+#[derive(Debug, Subcommand)]
+pub(crate) enum NetworkCommand {
+    /// Create a network
+    Create(CreateArgs),
+    /// List networks
+    #[command(visible_alias = "list")]
+    Ls(ListArgs),
+    /// Display detailed information on one or more networks
+    Inspect(InspectArgs),
+    /// Remove one or more networks
+    Rm(RmArgs),
+}
+
+/// Options of `weft network create`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Example: weft network create --subnet 10.1.2.0/24 --subnet fd12:3456:789a:1::/64 backend"
+)]
+pub(crate) struct CreateArgs {
+    /// Name (1 to 63 letters, digits, '-' and '_'; case makes no difference)
+    #[arg(value_name = "NAME")]
+    name: Name,
+    /// Subnet in CIDR format; one for IPv4 and one for IPv6 (repeatable) [default: a free /24 and
+    /// /64 from the cluster's address pools]
+    #[arg(long, value_name = "CIDR")]
+    subnet: Vec<IpNet>,
+    /// Allocate IPv4 addresses from this part of the subnet; services can still request others
+    /// [default: the whole subnet]
+    #[arg(long, value_name = "CIDR", requires = "subnet")]
+    ip_range: Option<Ipv4Net>,
+    /// Reserve an IPv4 address for use outside the cluster, e.g. printer=10.1.2.9 (repeatable)
+    #[arg(long, value_name = "NAME=ADDRESS", requires = "subnet")]
+    aux_address: Vec<ReservedAddress>,
+    /// Enable IPv6 (dual stack)
+    #[arg(long, value_name = "BOOL", default_value_t = true, action = ArgAction::Set,
+          num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    ipv6: bool,
+    /// Restrict external access: tasks on internal networks only cannot reach the outside
+    #[arg(long)]
+    internal: bool,
+    /// Enable manual container attachment (no effect yet)
+    #[arg(long)]
+    attachable: bool,
+    /// Add a label (repeatable)
+    #[arg(long, value_name = "KEY=VALUE")]
+    label: Vec<Label>,
+    /// Driver to manage the network (only overlay is supported)
+    #[arg(short, long, value_name = "DRIVER", default_value = OVERLAY)]
+    driver: String,
+    /// Set a driver option; encrypted=false disables encryption of traffic between nodes [default:
+    /// encrypted=true]
+    #[arg(short, long, value_name = "KEY=VALUE")]
+    opt: Vec<String>,
+}
+
+const OVERLAY: &str = "overlay";
+
+/// Options of `weft network inspect`.
+#[derive(Debug, Args)]
+pub(crate) struct InspectArgs {
+    /// Networks: names, IDs or unique ID prefixes
+    #[arg(required = true, value_name = "NETWORK")]
+    targets: Vec<String>,
+    #[command(flatten)]
+    details: DetailArgs,
+    #[command(flatten)]
+    read: ReadArgs,
+}
+
+/// Options of `weft network rm`.
+#[derive(Debug, Args)]
+pub(crate) struct RmArgs {
+    /// Networks: names, IDs or unique ID prefixes
+    #[arg(required = true, value_name = "NETWORK")]
+    targets: Vec<String>,
+}
+
+impl Row for NetworkRow {
+    const FILTERS: &'static [FilterKey] = &[
+        ("driver", &[]),
+        ("id", &[]),
+        ("label", &[]),
+        ("name", &[]),
+        ("scope", &["swarm", "global", "local"]),
+        ("type", &["custom", "builtin"]),
+    ];
+
+    fn id(&self) -> &str {
+        self.id.as_str()
+    }
+
+    fn fact(&self, key: &str) -> Fact<'_> {
+        match key {
+            "driver" => Fact::Equal(vec![self.driver]),
+            "id" => Fact::Begins(vec![self.id.as_str()]),
+            "name" => Fact::Contains(self.name.as_str()),
+            "scope" => Fact::Equal(vec!["swarm"]),
+            "type" => Fact::Equal(vec!["custom"]),
+            _ => Fact::Labels(&self.labels),
+        }
+    }
+
+    fn expand(&mut self) {
+        self.whole = true;
+    }
+
+    fn shown(&self) -> ShownFields {
+        vec![("Scope", "swarm".to_owned())]
+    }
+}
+
+pub(super) async fn run(context: &CliContext, command: NetworkCommand) -> anyhow::Result<()> {
+    match command {
+        // Invalid options are rejected before a manager is contacted.
+        NetworkCommand::Create(args) => create(context, spec(args)?).await,
+        NetworkCommand::Ls(list) => {
+            let client = context.connect().await?.with_read_options(list.read);
+            let rows = render::rows(&fetch::networks(&client, "").await?);
+            list.print(rows, render::table)
+        }
+        NetworkCommand::Inspect(args) => inspect(context, &args).await,
+        NetworkCommand::Rm(args) => rm(context, args).await,
+    }
+}
+
+/// Builds the network spec from the options.
+fn spec(args: CreateArgs) -> anyhow::Result<wire::NetworkSpec> {
+    if args.driver != OVERLAY {
+        bail!("unsupported network driver {:?}: expected overlay", args.driver);
+    }
+    let mut encrypted = defaults::NETWORK_ENCRYPTED;
+    for option in &args.opt {
+        match option.split_once('=').unwrap_or((option, "true")) {
+            ("encrypted", "false" | "0") => encrypted = false,
+            // The manager checks that there are nodes that support it.
+            ("encrypted", "true" | "1" | "") => encrypted = true,
+            ("encrypted", value) => {
+                bail!("invalid value {value:?} for encrypted: use true or false")
+            }
+            (key, _) => bail!("unknown option {key:?} for overlay networks: expected encrypted"),
+        }
+    }
+    let (v4, v6): (Vec<IpNet>, Vec<IpNet>) =
+        { args.subnet.iter() }.partition(|net| net.addr().is_ipv4());
+    for (family, subnets) in [("IPv4", &v4), ("IPv6", &v6)] {
+        if let [first, second, ..] = subnets.as_slice() {
+            bail!(
+                "two {family} subnets given, {first} and {second}: a network has at most one of \
+                 each address family"
+            );
+        }
+    }
+    let text = |subnets: &[IpNet]| subnets.first().map(IpNet::to_string).unwrap_or_default();
+    Ok(wire::NetworkSpec {
+        name: args.name.to_string(),
+        labels: args.label.into_iter().map(Into::into).collect(),
+        subnet: text(&v4),
+        subnet6: text(&v6),
+        ipv4_only: !args.ipv6,
+        ip_range: { args.ip_range }.map_or_else(String::new, |range| range.to_string()),
+        reserved: args.aux_address.into_iter().map(Into::into).collect(),
+        internal: args.internal,
+        attachable: args.attachable,
+        encrypted,
+    })
+}
+
+async fn create(context: &CliContext, spec: wire::NetworkSpec) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let request = wire::CreateNetworkRequest { spec: Some(spec), request_id: context.request_id() };
+    let create = |mut control: Control| {
+        let request = request.clone();
+        async move { control.create_network(request).await }
+    };
+    let network = client.retry(create).await?.network;
+    output::text(&network.unwrap_or_default().id)
+}
+
+async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.read);
+    let mut networks = Vec::new();
+    let missing = each(&args.targets, async |target| {
+        networks.extend(fetch::networks(&client, target).await?);
+        Ok(())
+    });
+    let missing = missing.await;
+    args.details.print(&networks, render::inspect)?;
+    missing
+}
+
+async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    each(args.targets, async |target| {
+        // By ID, so that a retry gets the same answer.
+        let found = fetch::networks(&client, &target).await?;
+        let target = found.first().map_or(target, |found| found.id.to_string());
+        let request = wire::RemoveNetworkRequest { target, request_id: context.request_id() };
+        let remove = |mut control: Control| {
+            let request = request.clone();
+            async move { control.remove_network(request).await }
+        };
+        output::text(&client.retry(remove).await?.network_id)
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_cli::Cli;
+    use clap::Parser;
+
+    fn parsed(line: &str) -> Result<wire::NetworkSpec, String> {
+        let words = ["weft", "network", "create"].into_iter().chain(line.split(' '));
+        let cli = Cli::try_parse_from(words).map_err(|error| error.to_string())?;
+        let crate::command::Command::Network(NetworkCommand::Create(args)) = cli.command else {
+            panic!("not network create");
+        };
+        spec(args).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn every_flag_reaches_the_spec() {
+        let spec = parsed(
+            "--subnet 10.1.2.0/24 --subnet fd00:1::/64 --ip-range 10.1.2.128/25 \
+             --aux-address printer=10.1.2.9 --internal --attachable --label a=b --label c \
+             --driver overlay --opt encrypted=false net-1",
+        );
+        let label =
+            |key: &str, value: &str| wire::Label { key: key.to_owned(), value: value.to_owned() };
+        assert_eq!(
+            spec,
+            Ok(wire::NetworkSpec {
+                name: "net-1".to_owned(),
+                labels: vec![label("a", "b"), label("c", "")],
+                subnet: "10.1.2.0/24".to_owned(),
+                subnet6: "fd00:1::/64".to_owned(),
+                ipv4_only: false,
+                ip_range: "10.1.2.128/25".to_owned(),
+                reserved: vec![wire::ReservedAddress {
+                    name: "printer".to_owned(),
+                    addr: "10.1.2.9".to_owned(),
+                }],
+                internal: true,
+                attachable: true,
+                encrypted: false,
+            })
+        );
+    }
+
+    #[test]
+    fn a_network_is_as_encrypted_as_was_said_last() {
+        let encrypted = |line: &str| parsed(line).map(|spec| spec.encrypted);
+        assert_eq!(encrypted("net"), Ok(defaults::NETWORK_ENCRYPTED));
+        assert_eq!(encrypted("--opt encrypted net"), Ok(true));
+        assert_eq!(encrypted("--opt encrypted= net"), Ok(true));
+        assert_eq!(encrypted("-o encrypted=true -o encrypted=0 net"), Ok(false));
+    }
+
+    #[test]
+    fn a_network_has_ipv6_unless_somebody_says_otherwise() {
+        let ipv4_only = |line: &str| parsed(line).map(|spec| spec.ipv4_only);
+        assert_eq!(ipv4_only("net"), Ok(false));
+        assert_eq!(ipv4_only("--ipv6 net"), Ok(false));
+        assert_eq!(ipv4_only("--ipv6=false net"), Ok(true));
+    }
+
+    #[test]
+    fn what_cannot_be_had_is_refused_by_name() {
+        for (line, text) in [
+            ("--opt encrypted=maybe net", "use true or false"),
+            ("--opt mtu=9000 net", "unknown option \"mtu\""),
+            ("--driver macvlan net", "unsupported network driver \"macvlan\""),
+            ("--subnet 10.1.2.0/99 net", "--subnet"),
+            ("--subnet 10.1.2.0/24 --subnet 10.1.3.0/24 net", "two IPv4 subnets"),
+            ("--ip-range 10.1.2.0/25 net", "--subnet"),
+            ("--subnet 10.1.2.0/24 --aux-address 10.1.2.9 net", "NAME=ADDRESS"),
+            ("--subnet 10.1.2.0/24 --aux-address a=fd00::1 net", "invalid IPv4 address"),
+            ("--bogus net", "--bogus"),
+            ("my.net", "invalid name"),
+        ] {
+            let error = parsed(line).unwrap_err();
+            assert!(error.contains(text), "{line}: {error}");
+        }
+    }
+}

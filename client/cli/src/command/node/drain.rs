@@ -1,0 +1,308 @@
+//! `weft node drain`, and waiting until drained nodes can be rebooted.
+
+use crate::cli_context::CliContext;
+use crate::each::{both, each};
+use crate::error::is_transient;
+use crate::render::node::Managers;
+use crate::render::time::span;
+use crate::value::duration;
+use crate::{fetch, output};
+use anyhow::bail;
+use clap::Args;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use weft_client::{Client, Control, RequestError};
+use weft_proto::object::{Node, Task};
+use weft_proto::wire;
+
+/// Polling interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Most tasks that are named with what they wait for.
+const NAMED: usize = 3;
+
+/// Options for waiting.
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct DrainArgs {
+    /// With --availability drain: wait until it is safe to reboot the node, see "weft node drain"
+    #[arg(long, requires = "availability")]
+    pub(super) wait: bool,
+    /// Maximum time to wait, e.g. 30s or 10m
+    #[arg(
+        long,
+        alias = "timeout",
+        value_name = "DURATION",
+        value_parser = duration::parse,
+        default_value = "15m"
+    )]
+    pub(super) wait_timeout: Duration,
+}
+
+const EXAMPLES: &str = "\
+Example:
+  weft node drain n4 --wait && ssh n4 reboot
+  weft node update n4 --availability active     # when it is back
+
+Tasks move to other nodes, and each stops when its replacement runs. Tasks whose data is in a volume of the
+node cannot move: they stop, and start again when it is active.";
+
+/// Options of `weft node drain`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct DrainNodesArgs {
+    /// Nodes: host names, IDs, unique ID prefixes, or self for the one that answers
+    #[arg(required = true, value_name = "NODE")]
+    targets: Vec<String>,
+    /// Wait until it is safe to reboot the nodes: no task is left on them, and enough other managers answer
+    #[arg(long)]
+    wait: bool,
+    /// Maximum time to wait, e.g. 30s or 10m
+    #[arg(
+        long = "wait-timeout",
+        alias = "timeout",
+        value_name = "DURATION",
+        value_parser = duration::parse,
+        default_value = "15m"
+    )]
+    timeout: Duration,
+}
+
+pub(super) async fn run(
+    context: &CliContext,
+    client: &Client,
+    args: &DrainNodesArgs,
+) -> anyhow::Result<()> {
+    let mut drained = Vec::new();
+    let refused = each(&args.targets, async |target| {
+        let request = wire::UpdateNodeRequest {
+            target: target.clone(),
+            availability: Some(wire::Availability::Drain.into()),
+            request_id: context.request_id(),
+            ..wire::UpdateNodeRequest::default()
+        };
+        let update = |mut control: Control| {
+            let request = request.clone();
+            async move { control.update_node(request).await }
+        };
+        let answer = client.retry(update).await?;
+        let node = Node::try_from(answer.node.unwrap_or_default())?;
+        output::text(node.id.as_str())?;
+        // On standard error: scripts read the ID.
+        for note in &answer.notes {
+            eprintln!("{note}");
+        }
+        drained.push(node);
+        Ok(())
+    });
+    let refused = refused.await;
+    if !args.wait || drained.is_empty() {
+        return refused;
+    }
+    both(refused, wait(client, args.timeout, &drained).await)
+}
+
+/// Waits until drained nodes can be rebooted, and tells what they wait for.
+///
+/// # Errors
+/// They cannot when the time is up. Until then, errors that pass are only told.
+pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> anyhow::Result<()> {
+    let deadline = Instant::now() + limit;
+    let mut told = String::new();
+    loop {
+        let reason = match obstacle(client, nodes).await {
+            Ok(Obstacle::None { note }) => {
+                if let Some(note) = note {
+                    eprintln!("weft: {note}");
+                }
+                eprintln!("{}: no task is left; safe to reboot", names(nodes));
+                return Ok(());
+            }
+            Ok(Obstacle::Tasks(left) | Obstacle::Quorum(left)) => left,
+            Err(error) if is_transient(&error) => format!("{error}; trying again"),
+            Err(error) => return Err(error),
+        };
+        if told != reason {
+            eprintln!("{reason}");
+            told.clone_from(&reason);
+        }
+        if Instant::now() >= deadline {
+            let names = names(nodes);
+            bail!(
+                "{names} cannot be rebooted safely after {}: {reason}; see \"weft node ps {names}\"; the \
+                 cluster goes on moving tasks",
+                span(limit)
+            );
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn names(nodes: &[Node]) -> String {
+    let names: Vec<&str> =
+        { nodes.iter() }.map(|node| node.description.hostname.as_str()).collect();
+    names.join(" ")
+}
+
+/// What keeps nodes from being rebooted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Obstacle {
+    /// Nothing; `note`: what their absence means all the same.
+    None { note: Option<String> },
+    /// Tasks that have not ended.
+    Tasks(String),
+    /// Too few managers would be left.
+    Quorum(String),
+}
+
+async fn obstacle(client: &Client, nodes: &[Node]) -> anyhow::Result<Obstacle> {
+    for node in nodes {
+        let tasks = tasks(client, node).await?;
+        if !tasks.is_empty() {
+            return Ok(Obstacle::Tasks(left(&node.description.hostname, &tasks)));
+        }
+    }
+    let managers = fetch::nodes(client).await?.managers;
+    Ok(quorum(&managers, nodes))
+}
+
+/// Says which tasks are left, and what the first of them wait for.
+fn left(host: &str, tasks: &[Task]) -> String {
+    let reason = |task: &Task| match task.status.message.as_str() {
+        "" => task.name(),
+        message => format!("{} ({message})", task.name()),
+    };
+    let shown: Vec<String> = tasks.iter().take(NAMED).map(reason).collect();
+    let more = match tasks.len().saturating_sub(NAMED) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let noun = if tasks.len() == 1 { "task" } else { "tasks" };
+    format!("{host}: {} {noun} left: {}{more}", tasks.len(), shown.join(", "))
+}
+
+/// Checks whether the cluster can be changed while these nodes are away. One with fewer than three managers
+/// never can while one of them is, which is no reason to wait.
+fn quorum(managers: &Managers, nodes: &[Node]) -> Obstacle {
+    let going: BTreeSet<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
+    let voters = managers.members.iter().filter(|member| member.voter);
+    let (going, others): (Vec<_>, Vec<_>) =
+        voters.partition(|member| going.contains(member.node_id.as_str()));
+    let all = going.len() + others.len();
+    let needed = all / 2 + 1;
+    let answers =
+        |member: &&&wire::ManagerMember| member.reachable || member.node_id == managers.leader;
+    let others = others.iter().filter(answers).count();
+    let note = |text: String| Obstacle::None { note: Some(text) };
+    if going.is_empty() || others >= needed {
+        Obstacle::None { note: None }
+    } else if all < 3 {
+        note(format!(
+            "the cluster has {all} of the 3 managers that it takes to do without one: until {} is back, \
+             nothing can be changed; tasks keep running",
+            names(nodes)
+        ))
+    } else if others + going.len() > needed {
+        note(
+            "reboot one after the other: without all of them, too few managers are left".to_owned(),
+        )
+    } else {
+        Obstacle::Quorum(format!(
+            "{others} of {all} managers would answer without {}, and {needed} are needed: waiting for the \
+             others",
+            names(nodes)
+        ))
+    }
+}
+
+/// Fetches the tasks on a node that have not ended.
+async fn tasks(client: &Client, node: &Node) -> anyhow::Result<Vec<Task>> {
+    let request =
+        wire::ListTasksRequest { service: String::new(), node: node.id.to_string(), read: None };
+    let answer = client.control().list_tasks(request).await;
+    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let tasks: Result<Vec<Task>, _> = answer.tasks.into_iter().map(Task::try_from).collect();
+    let mut tasks = tasks?;
+    tasks.retain(|task| !task.status.state.is_terminal());
+    Ok(tasks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_objects;
+    use tonic::Status;
+    use weft_proto::task_state::TaskState;
+
+    #[test]
+    fn an_election_does_not_end_the_wait_and_a_refusal_does() {
+        let error = |status: Status| anyhow::Error::from(RequestError::from(status));
+        assert!(is_transient(&error(Status::unavailable("no leader"))));
+        assert!(!is_transient(&error(Status::permission_denied("no"))));
+        assert!(!is_transient(&anyhow::anyhow!("invalid answer")));
+    }
+
+    #[test]
+    fn tasks_that_are_left_say_what_they_wait_for() {
+        let service = test_objects::service(4);
+        let task = |slot| test_objects::task(&service, slot, slot, TaskState::Running);
+        let mut first = task(1);
+        first.status.message = "serves until another one runs".to_owned();
+        let one = left("n4", &[first.clone()]);
+        assert_eq!(one, "n4: 1 task left: web.1 (serves until another one runs)");
+        let all = left("n4", &[first, task(2), task(3), task(4)]);
+        assert!(all.ends_with("web.2, web.3 and 1 more"), "{all}");
+    }
+
+    /// What keeps the first `going` managers from being rebooted.
+    fn without(going: u32, reachable: &[bool]) -> Obstacle {
+        let id = |number: u32| weft_proto::NodeId::from_entropy(u128::from(number)).to_string();
+        let members = (0..).zip(reachable).map(|(number, reachable)| wire::ManagerMember {
+            node_id: id(number),
+            voter: true,
+            reachable: *reachable,
+            ..wire::ManagerMember::default()
+        });
+        let managers = Managers { leader: id(0), members: members.collect() };
+        let nodes: Vec<Node> = (0..going).map(|number| node(&id(number))).collect();
+        quorum(&managers, &nodes)
+    }
+
+    fn node(id: &str) -> Node {
+        let node = wire::Node {
+            id: id.to_owned(),
+            spec: Some(wire::NodeSpec {
+                role: wire::NodeRole::Manager.into(),
+                availability: wire::Availability::Drain.into(),
+                labels: Vec::new(),
+            }),
+            description: Some(wire::NodeDescription {
+                hostname: "n1".to_owned(),
+                ..wire::NodeDescription::default()
+            }),
+            status: Some(wire::NodeStatus {
+                state: wire::NodeState::Ready.into(),
+                ..wire::NodeStatus::default()
+            }),
+            number: 1,
+            data_addr: "192.0.2.1".to_owned(),
+            ..wire::Node::default()
+        };
+        node.try_into().unwrap()
+    }
+
+    #[test]
+    fn a_manager_is_not_rebooted_if_the_others_are_too_few() {
+        let safe = Obstacle::None { note: None };
+        assert_eq!(without(0, &[true]), safe, "a worker");
+        assert_eq!(without(1, &[true; 3]), safe);
+        assert_eq!(without(2, &[true; 5]), safe);
+        let waits = |obstacle: Obstacle| matches!(obstacle, Obstacle::Quorum(_));
+        assert!(waits(without(1, &[true, true, false])));
+        assert!(waits(without(2, &[true, true, true, false, false])));
+        let warned = |obstacle: Obstacle| matches!(obstacle, Obstacle::None { note: Some(_) });
+        assert!(warned(without(1, &[true])), "the only one");
+        assert!(warned(without(1, &[true, true])));
+        assert!(warned(without(2, &[true; 3])), "one after the other");
+    }
+}

@@ -1,0 +1,314 @@
+//! `weft node`.
+
+mod drain;
+mod role;
+
+use crate::cli_context::CliContext;
+use crate::command::node::drain::{DrainArgs, DrainNodesArgs};
+use crate::command::node::role::RoleArgs;
+use crate::each::each;
+use crate::output::filter::{Fact, FilterKey};
+use crate::output::row_format::ShownFields;
+use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
+use crate::render::node::NodeRow;
+use crate::render::table::capitalize;
+use crate::render::{node as render, task};
+use crate::value::availability::Availability;
+use crate::value::label::Label;
+use crate::{fetch, output};
+use anyhow::bail;
+use clap::{Args, Subcommand};
+use weft_client::{Client, Control, RequestError};
+use weft_proto::object::{Node, Task};
+use weft_proto::{Role, spec, wire};
+
+/// Subcommands of `weft node`. Targets are host names, IDs or unique ID prefixes.
+#[derive(Debug, Subcommand)]
+pub(crate) enum NodeCommand {
+    /// List nodes (* marks the one that answered)
+    #[command(visible_alias = "list")]
+    Ls(ListArgs),
+    /// Display detailed information on one or more nodes
+    Inspect(InspectArgs),
+    /// List the tasks on one or more nodes
+    Ps(PsArgs),
+    /// Update a node's availability and labels
+    Update(UpdateArgs),
+    /// Move all tasks off one or more nodes, before maintenance
+    Drain(DrainNodesArgs),
+    /// Promote one or more nodes to manager; their tasks keep running
+    Promote(RoleArgs),
+    /// Demote one or more managers to worker; their tasks keep running
+    Demote(RoleArgs),
+    /// Remove one or more nodes from the cluster
+    Rm(RmArgs),
+    /// Remove compromised nodes immediately and revoke their certificates
+    Revoke(RevokeArgs),
+    /// Approve one or more nodes that are pending, i.e. joined with a token made with --approve
+    Accept(ApprovalArgs),
+    /// Reject one or more pending nodes
+    Reject(ApprovalArgs),
+}
+
+/// Options of `weft node inspect`.
+#[derive(Debug, Args)]
+pub(crate) struct InspectArgs {
+    /// Nodes: host names, IDs, unique ID prefixes, or self for the one that answers
+    #[arg(required = true, value_name = "NODE")]
+    targets: Vec<String>,
+    #[command(flatten)]
+    details: DetailArgs,
+    #[command(flatten)]
+    read: ReadArgs,
+}
+
+/// Options of `weft node ps`.
+#[derive(Debug, Args)]
+pub(crate) struct PsArgs {
+    /// Nodes [default: self, the one that answers]
+    #[arg(value_name = "NODE", default_value = "self", hide_default_value = true)]
+    targets: Vec<String>,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+/// Options of `weft node update`.
+#[derive(Debug, Args)]
+#[command(arg_required_else_help = true)]
+pub(crate) struct UpdateArgs {
+    /// Node
+    #[arg(value_name = "NODE")]
+    target: String,
+    /// Availability of the node
+    #[arg(long, value_enum)]
+    availability: Option<Availability>,
+    /// Add or update a label, for constraints like node.labels.KEY==VALUE (repeatable)
+    #[arg(long, value_name = "KEY=VALUE")]
+    label_add: Vec<Label>,
+    /// Remove a label (repeatable)
+    #[arg(long, value_name = "KEY")]
+    label_rm: Vec<String>,
+    #[command(flatten)]
+    drain: DrainArgs,
+}
+
+/// Options of `weft node rm`.
+#[derive(Debug, Args)]
+pub(crate) struct RmArgs {
+    /// Nodes
+    #[arg(required = true, value_name = "NODE")]
+    targets: Vec<String>,
+    /// Force the removal of managers that are down, and of workers that are not
+    #[arg(short, long)]
+    force: bool,
+}
+
+/// Options of `weft node revoke`.
+#[derive(Debug, Args)]
+pub(crate) struct RevokeArgs {
+    /// Nodes; their tasks are rescheduled, and they can only rejoin as new nodes
+    #[arg(required = true, value_name = "NODE")]
+    targets: Vec<String>,
+}
+
+/// Options of `weft node accept` and `weft node reject`.
+#[derive(Debug, Args)]
+pub(crate) struct ApprovalArgs {
+    /// Nodes shown as Pending by "weft node ls"; compare the ID with the one shown on the node
+    #[arg(required = true, value_name = "NODE")]
+    targets: Vec<String>,
+}
+
+impl Row for NodeRow {
+    const FILTERS: &'static [FilterKey] = &[
+        ("id", &[]),
+        ("label", &[]),
+        ("membership", &["accepted", "pending"]),
+        ("name", &[]),
+        ("node.label", &[]),
+        ("role", &["manager", "worker"]),
+    ];
+
+    fn id(&self) -> &str {
+        self.id.as_str()
+    }
+
+    fn fact(&self, key: &str) -> Fact<'_> {
+        match key {
+            "id" => Fact::Begins(vec![self.id.as_str()]),
+            "membership" if self.status == "pending" => Fact::Equal(vec!["pending"]),
+            "membership" => Fact::Equal(vec!["accepted"]),
+            "name" => Fact::Begins(vec![&self.hostname]),
+            "role" => Fact::Equal(vec![&self.role]),
+            _ => Fact::Labels(&self.labels),
+        }
+    }
+
+    fn expand(&mut self) {
+        self.whole = true;
+    }
+
+    fn shown(&self) -> ShownFields {
+        vec![
+            ("Availability", capitalize(&self.availability.to_string())),
+            ("EngineVersion", self.version.clone()),
+            ("ManagerStatus", self.manager.map(capitalize).unwrap_or_default()),
+            ("Status", capitalize(&self.status)),
+        ]
+    }
+}
+
+pub(super) async fn run(context: &CliContext, command: NodeCommand) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    match command {
+        NodeCommand::Ls(list) => {
+            let nodes = fetch::nodes(&client.with_read_options(list.read)).await?;
+            let mut rows = render::rows(&nodes.all, &nodes.managers, &nodes.own);
+            rows.extend(render::pending(&nodes.waiting));
+            list.print(rows, |rows| render::table(rows, &nodes.managers))
+        }
+        NodeCommand::Inspect(args) => {
+            inspect(context, &client.with_read_options(args.read), &args).await
+        }
+        NodeCommand::Ps(args) => ps(context, &client.with_read_options(args.list.read), args).await,
+        NodeCommand::Update(args) => update(context, &client, args).await,
+        NodeCommand::Drain(args) => drain::run(context, &client, &args).await,
+        NodeCommand::Promote(args) => role::run(&client, &args, Role::Manager).await,
+        NodeCommand::Demote(args) => role::run(&client, &args, Role::Worker).await,
+        NodeCommand::Rm(args) => rm(context, &client, args.targets, args.force, false).await,
+        NodeCommand::Revoke(args) => rm(context, &client, args.targets, false, true).await,
+        NodeCommand::Accept(args) => decide(&client, args, true).await,
+        NodeCommand::Reject(args) => decide(&client, args, false).await,
+    }
+}
+
+async fn inspect(context: &CliContext, client: &Client, args: &InspectArgs) -> anyhow::Result<()> {
+    let nodes = fetch::nodes(client).await?;
+    let mut found = Vec::new();
+    let missing = each(&args.targets, async |target| {
+        found.push(fetch::find_node(&nodes.all, &nodes.own, target)?);
+        Ok(())
+    });
+    let missing = missing.await;
+    args.details.print(&found, |node| render::inspect(node, &nodes.managers, context.now()))?;
+    missing
+}
+
+async fn ps(context: &CliContext, client: &Client, args: PsArgs) -> anyhow::Result<()> {
+    let nodes = fetch::nodes(client).await?;
+    let mut tasks = Vec::new();
+    let missing = each(&args.targets, async |target| {
+        let request = wire::ListTasksRequest {
+            service: String::new(),
+            node: fetch::find_node(&nodes.all, &nodes.own, target)?.id.to_string(),
+            read: client.read_options(),
+        };
+        let answer = client.control().list_tasks(request).await;
+        let answer = answer.map_err(RequestError::from)?.into_inner();
+        client.report_revision(answer.shown.as_ref());
+        for task in answer.tasks {
+            tasks.push(Task::try_from(task)?);
+        }
+        Ok(())
+    });
+    let missing = missing.await;
+    if missing.is_ok() || !tasks.is_empty() {
+        let mut rows = task::rows(&tasks, &task::names(&nodes.all));
+        task::mark_lost(&mut rows, &nodes.all);
+        args.list.print(rows, |rows| task::table(rows, context.now()))?;
+    }
+    missing
+}
+
+fn update_request(args: UpdateArgs) -> anyhow::Result<wire::UpdateNodeRequest> {
+    if args.availability.is_none() && args.label_add.is_empty() && args.label_rm.is_empty() {
+        bail!("nothing to update: specify --availability, --label-add or --label-rm");
+    }
+    let availability = args.availability.map(|value| wire::Availability::from(value).into());
+    Ok(wire::UpdateNodeRequest {
+        target: args.target,
+        availability,
+        add_labels: args.label_add.into_iter().map(Into::into).collect(),
+        remove_labels: args.label_rm,
+        ..wire::UpdateNodeRequest::default()
+    })
+}
+
+async fn update(context: &CliContext, client: &Client, args: UpdateArgs) -> anyhow::Result<()> {
+    let drain = args.drain;
+    let request =
+        wire::UpdateNodeRequest { request_id: context.request_id(), ..update_request(args)? };
+    let update = |mut control: Control| {
+        let request = request.clone();
+        async move { control.update_node(request).await }
+    };
+    let answer = client.retry(update).await?;
+    let node = Node::try_from(answer.node.unwrap_or_default())?;
+    output::text(node.id.as_str())?;
+    // On standard error: scripts read the ID.
+    for note in &answer.notes {
+        eprintln!("{note}");
+    }
+    if drain.wait && node.spec.availability == spec::Availability::Drain {
+        return drain::wait(client, drain.wait_timeout, &[node]).await;
+    }
+    Ok(())
+}
+
+async fn decide(client: &Client, args: ApprovalArgs, accept: bool) -> anyhow::Result<()> {
+    each(args.targets, async |target| {
+        let request = wire::DecideNodeRequest { target, accept };
+        let answer = client.control().decide_node(request).await;
+        output::text(&answer.map_err(RequestError::from)?.into_inner().node_id)
+    })
+    .await
+}
+
+async fn rm(
+    context: &CliContext,
+    client: &Client,
+    targets: Vec<String>,
+    force: bool,
+    revoke: bool,
+) -> anyhow::Result<()> {
+    let before = fetch::nodes(client).await?;
+    let managed = |id: &str| before.managers.members.iter().any(|m| m.node_id == id);
+    let mut fewer = false;
+    let refused = each(targets, async |target: String| {
+        let request = wire::RemoveNodeRequest {
+            // By ID, so that a retry gets the same answer.
+            target: fetch::find_node(&before.all, &before.own, &target)?.id.to_string(),
+            force,
+            revoke,
+            request_id: context.request_id(),
+        };
+        let remove = |mut control: Control| {
+            let request = request.clone();
+            async move { control.remove_node(request).await }
+        };
+        let answer = client.retry(remove).await?;
+        for volume in &answer.lost_volumes {
+            eprintln!("volume {volume} is lost with {target}; its name is free");
+        }
+        let id = answer.node_id;
+        fewer |= managed(&id);
+        output::text(&id)
+    });
+    let refused = refused.await;
+    if fewer && let Some(margin) = before.managers.quorum() {
+        // On standard error: scripts read the IDs.
+        eprintln!("Before: {margin}");
+        if let Ok(now) = fetch::nodes(client).await {
+            // The Raft membership follows within a second.
+            let left = |member: &wire::ManagerMember| {
+                now.all.iter().any(|node| node.id.as_str() == member.node_id)
+            };
+            let mut managers = now.managers.clone();
+            managers.members.retain(left);
+            if let Some(margin) = managers.quorum() {
+                eprintln!("Now:    {margin}");
+            }
+        }
+    }
+    refused
+}

@@ -1,0 +1,236 @@
+//! `weft registry`: the cluster's logins at image registries.
+//!
+//! A login is a secret of the cluster whose name follows from the registry's. So it is encrypted at
+//! rest, in no answer of the API, and only sent to nodes that run images of the registry.
+
+mod docker_login;
+
+use crate::cli_context::CliContext;
+use crate::{environment, fetch, output};
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+use std::collections::BTreeSet;
+use std::io::Read;
+use weft_client::{Client, Control, is_denied};
+use weft_proto::object::Data;
+use weft_proto::spec::{
+    ImageRef, LOGIN_LABEL, LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName, login_secret,
+};
+use weft_proto::wire;
+
+/// Maximum length of a password or token in bytes.
+const PASSWORD_MAX: u64 = 64 << 10;
+
+/// Subcommands of `weft registry`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum RegistryCommand {
+    /// Log the cluster in to an image registry, for the images of all services
+    Login(LoginArgs),
+    /// Remove a login
+    Logout(RegistryArgs),
+    /// List the registries with a login
+    #[command(visible_alias = "list")]
+    Ls,
+}
+
+/// A registry.
+#[derive(Debug, Args)]
+pub(crate) struct RegistryArgs {
+    /// Registry as in the names of its images, e.g. registry.example:5000
+    #[arg(value_name = "REGISTRY", default_value = "docker.io")]
+    registry: String,
+}
+
+/// Options of `login`.
+#[derive(Debug, Args)]
+pub(crate) struct LoginArgs {
+    #[command(flatten)]
+    target: RegistryArgs,
+    /// User name
+    #[arg(short, long, value_name = "NAME")]
+    username: String,
+    /// Take the password from standard input
+    #[arg(long, required = true)]
+    password_stdin: bool,
+}
+
+impl RegistryArgs {
+    fn secret(&self) -> anyhow::Result<SecretOrConfigName> {
+        let name = login_secret(&self.registry);
+        name.with_context(|| {
+            format!(
+                "invalid registry {:?}: expected a name like registry.example:5000",
+                self.registry
+            )
+        })
+    }
+}
+
+pub(super) async fn run(context: &CliContext, command: RegistryCommand) -> anyhow::Result<()> {
+    match command {
+        RegistryCommand::Login(args) => login(context, &args).await,
+        RegistryCommand::Logout(target) => {
+            let name = target.secret()?.to_string();
+            let client = context.connect().await?;
+            if !is_known(&client, &name).await? {
+                bail!("the cluster has no login at {}: see \"weft registry ls\"", target.registry);
+            }
+            let request =
+                wire::RemoveMaterialRequest { target: name, request_id: context.request_id() };
+            let remove = |mut control: Control| {
+                let request = request.clone();
+                async move { control.remove_secret(request).await }
+            };
+            client.retry(remove).await?;
+            output::text(&target.registry)
+        }
+        RegistryCommand::Ls => {
+            let client = context.connect().await?;
+            let secrets =
+                fetch::secrets_or_configs(&client, SecretOrConfigKind::Secret, "").await?;
+            let logins = secrets.iter().filter_map(|(secret, _)| {
+                let name = secret.spec.name.as_str().strip_prefix(LOGIN_PREFIX)?;
+                let label = secret.spec.labels.get(LOGIN_LABEL);
+                Some(label.map_or(name, String::as_str))
+            });
+            for registry in logins {
+                output::text(registry)?;
+            }
+            Ok(())
+        }
+    }
+}
+
+async fn login(context: &CliContext, args: &LoginArgs) -> anyhow::Result<()> {
+    let data = credentials(&args.username, std::io::stdin().lock())?;
+    let client = context.connect().await?;
+    put(context, &client, &args.target, &data).await?;
+    output::text(&args.target.registry)
+}
+
+/// Gives the cluster the login that this user has at the registry of an image, for
+/// `--with-registry-auth`.
+///
+/// # Errors
+/// The user has no login there, or may not give it to the cluster.
+pub(crate) async fn share_login(
+    context: &CliContext,
+    client: &Client,
+    image: &ImageRef,
+) -> anyhow::Result<()> {
+    let registry = image.registry();
+    if !share_if_known(context, client, registry).await? {
+        bail!(
+            "you have no login at {registry}: run \"docker login {registry}\", or \"weft registry \
+             login {registry}\" without --with-registry-auth"
+        );
+    }
+    Ok(())
+}
+
+/// Gives the cluster the logins that this user has at some registries. Many images need none, so
+/// what is missing is only told.
+///
+/// # Errors
+/// A login cannot be read, or the cluster does not answer.
+pub(crate) async fn share_logins(
+    context: &CliContext,
+    client: &Client,
+    registries: &BTreeSet<String>,
+) -> anyhow::Result<()> {
+    for registry in registries {
+        match share_if_known(context, client, registry).await {
+            Ok(true) => {}
+            Ok(false) => eprintln!(
+                "weft: you have no login at {registry}: its images are pulled with that of the \
+                 cluster, if there is one"
+            ),
+            // Of people who are limited to a stack. An admin may have given the cluster one.
+            Err(error) if is_denied(&error) => {
+                eprintln!("weft: the cluster does not take your login at {registry}: {error}");
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+/// Gives the cluster the login that this user has at a registry; false if there is none.
+async fn share_if_known(
+    context: &CliContext,
+    client: &Client,
+    registry: &str,
+) -> anyhow::Result<bool> {
+    let Some(login) = docker_login::find(&environment::login_files(), registry)? else {
+        return Ok(false);
+    };
+    let registry = registry.to_owned();
+    let data = Data::new(login.to_vec());
+    put(context, client, &RegistryArgs { registry }, &data).await?;
+    Ok(true)
+}
+
+/// Creates or replaces the cluster's login at a registry.
+async fn put(
+    context: &CliContext,
+    client: &Client,
+    target: &RegistryArgs,
+    data: &Data,
+) -> anyhow::Result<()> {
+    let name = target.secret()?.to_string();
+    let known = is_known(client, &name).await?;
+    let request_id = context.request_id();
+    let put = |mut control: Control| {
+        let (data, request_id) = (data.bytes().to_vec(), request_id.clone());
+        let (name, registry) = (name.clone(), target.registry.clone());
+        async move {
+            if known {
+                let request =
+                    wire::UpdateMaterialRequest { target: name, data, labels: None, request_id };
+                return control.update_secret(request).await.map(drop_answer);
+            }
+            let label = wire::Label { key: LOGIN_LABEL.to_owned(), value: registry };
+            let spec = wire::MaterialSpec { name, labels: vec![label], template: false };
+            let request = wire::CreateMaterialRequest { spec: Some(spec), data, request_id };
+            control.create_secret(request).await.map(drop_answer)
+        }
+    };
+    client.retry(put).await?;
+    Ok(())
+}
+
+async fn is_known(client: &Client, name: &str) -> anyhow::Result<bool> {
+    let secrets = fetch::secrets_or_configs(client, SecretOrConfigKind::Secret, "").await?;
+    let mut secrets = secrets.iter();
+    Ok(secrets.any(|(secret, _)| secret.spec.name.as_str() == name))
+}
+
+fn drop_answer<T>(answer: tonic::Response<T>) -> tonic::Response<()> {
+    answer.map(drop)
+}
+
+/// Reads the password, without its line end, and builds the content of the secret.
+fn credentials(username: &str, input: impl Read) -> anyhow::Result<Data> {
+    let mut password = zeroize::Zeroizing::new(String::new());
+    let read = input.take(PASSWORD_MAX).read_to_string(&mut password);
+    read.context("cannot read the password from standard input")?;
+    let password = password.trim_end_matches(['\r', '\n']);
+    if password.is_empty() {
+        bail!("the password is empty: write it to standard input");
+    }
+    let login = serde_json::json!({ "username": username, "password": password });
+    Ok(Data::new(serde_json::to_vec(&login)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_ends_before_its_line_end() {
+        let data = credentials("me", &b"pass word\r\n"[..]).unwrap();
+        let login: serde_json::Value = serde_json::from_slice(data.bytes()).unwrap();
+        assert_eq!(login["password"], "pass word");
+        assert!(credentials("me", &b"\n"[..]).is_err());
+    }
+}

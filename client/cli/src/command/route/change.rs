@@ -1,0 +1,280 @@
+//! `weft route create` and `weft route rm`: routes are labels of their service, so no task restarts.
+
+use crate::cli_context::CliContext;
+use crate::command::service::create::print_warnings;
+use crate::conflict_retry::until_current;
+use crate::convergence::wait;
+use crate::convergence::wait::WaitArgs;
+use crate::value::label::Label;
+use crate::{fetch, output};
+use anyhow::anyhow;
+use clap::Args;
+use weft_client::Control;
+use weft_proto::object::Service;
+use weft_proto::spec::Labels;
+use weft_proto::wire;
+use weft_routes::Dialect;
+
+/// Options of `weft route create`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Example: weft route create web --host shop.example.com --path /api --port 8080 --opt \
+                  sticky=true"
+)]
+pub(crate) struct CreateArgs {
+    /// Service: name, ID or unique ID prefix
+    #[arg(value_name = "SERVICE")]
+    service: String,
+    /// Name of the route, for services with several
+    #[arg(long, value_name = "NAME", value_parser = route_name)]
+    name: Option<String>,
+    /// Host name, e.g. shop.example.com or *.example.com (repeatable)
+    #[arg(long, value_name = "HOST", required_unless_present = "opt")]
+    host: Vec<String>,
+    /// Path with everything below it [default: all paths] (repeatable)
+    #[arg(long, value_name = "PATH")]
+    path: Vec<String>,
+    /// Port of the tasks [default: the only one that they publish]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    port: Option<u16>,
+    /// Secret with the certificate chain and its key; auto: the cluster orders a certificate
+    #[arg(long, value_name = "SECRET|auto")]
+    tls: Option<String>,
+    /// Any other setting: a label weft.http.KEY without its prefix, e.g. sticky=true (repeatable)
+    #[arg(short, long, value_name = "KEY=VALUE")]
+    opt: Vec<Label>,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+/// Options of `weft route rm`.
+#[derive(Debug, Args)]
+pub(crate) struct RmArgs {
+    /// Service: name, ID or unique ID prefix
+    #[arg(value_name = "SERVICE")]
+    service: String,
+    /// Name of the route, for services with several
+    #[arg(value_name = "NAME", value_parser = route_name)]
+    name: Option<String>,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+fn route_name(text: &str) -> Result<String, String> {
+    let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    match !text.is_empty() && text.chars().all(fits) {
+        true => Ok(text.to_owned()),
+        false => Err("expected letters, digits, '-' and '_'".to_owned()),
+    }
+}
+
+/// Prefix of the labels of a route.
+fn prefix(name: Option<&str>) -> String {
+    let prefix = Dialect::Weft.prefix();
+    match name {
+        Some(name) => format!("{prefix}{name}."),
+        None => prefix.to_owned(),
+    }
+}
+
+/// Labels of the route that the options describe.
+fn described(args: &CreateArgs) -> Labels {
+    let listed = |texts: &[String]| (!texts.is_empty()).then(|| texts.join(","));
+    let settings = [
+        ("host", listed(&args.host)),
+        ("path", listed(&args.path)),
+        ("port", args.port.map(|port| port.to_string())),
+        ("tls", args.tls.clone()),
+    ];
+    let settings = settings.into_iter();
+    let settings = settings.filter_map(|(key, value)| Some((key.to_owned(), value?)));
+    let others = args.opt.iter();
+    let others = others.map(|label| (label.key.clone(), label.value.clone()));
+    let prefix = prefix(args.name.as_deref());
+    { settings.chain(others) }.map(|(key, value)| (format!("{prefix}{key}"), value)).collect()
+}
+
+/// Checks whether a label belongs to a route of the service. `names`: those of its named routes.
+fn belongs(key: &str, name: Option<&str>, names: &[String]) -> bool {
+    let named = |name: &String| key.starts_with(&prefix(Some(name)));
+    key.starts_with(&prefix(name)) && (name.is_some() || !names.iter().any(named))
+}
+
+/// Adds a route to the labels of a service.
+fn added(labels: &Labels, args: &CreateArgs, names: &[String]) -> Result<Labels, String> {
+    let name = args.name.as_deref();
+    if labels.keys().any(|key| belongs(key, name, names)) {
+        return Err(match &args.name {
+            Some(name) => format!(
+                "it has a route {name} already: choose another --name, or remove that one first"
+            ),
+            None => "it has a route already: give this one a --name, or remove that one first"
+                .to_owned(),
+        });
+    }
+    let mut labels = labels.clone();
+    labels.extend(described(args));
+    Ok(labels)
+}
+
+/// Removes a route from the labels of a service.
+fn removed(labels: &Labels, name: Option<&str>, names: &[String]) -> Result<Labels, String> {
+    let mut left = labels.clone();
+    left.retain(|key, _| !belongs(key, name, names));
+    if left.len() < labels.len() {
+        return Ok(left);
+    }
+    let foreign = labels.keys().any(|key| weft_routes::is_route_label(key));
+    Err(match (name, foreign) {
+        (None, _) if !names.is_empty() => {
+            format!("its routes have names, say which one: {}", names.join(", "))
+        }
+        (Some(name), _) if !names.is_empty() => {
+            format!("it has no route {name}, only {}", names.join(", "))
+        }
+        (_, true) => {
+            "its routes are labels of other proxies: remove them with \"weft service update \
+                      --label-rm KEY\""
+                .to_owned()
+        }
+        (_, false) => "it has no such route".to_owned(),
+    })
+}
+
+/// Names of the service's own routes.
+fn names(service: &Service) -> Vec<String> {
+    let routes = crate::render::route::read(service).routes.into_iter();
+    let own = routes.filter(|route| route.dialect == Dialect::Weft && !route.name.is_empty());
+    let mut names: Vec<String> = own.map(|route| route.name).collect();
+    names.dedup();
+    names
+}
+
+pub(super) async fn create(context: &CliContext, args: &CreateArgs) -> anyhow::Result<()> {
+    let change = |service: &Service| added(&service.spec.labels, args, &names(service));
+    let service = relabel(context, &args.service, &args.wait, change).await?;
+    let prefix = prefix(args.name.as_deref());
+    let routes = crate::render::route::read(&service).routes.into_iter();
+    let name = args.name.as_deref().unwrap_or_default();
+    let new = routes.filter(|route| route.dialect == Dialect::Weft && route.name == name);
+    let lines: Vec<String> = new.map(|route| route.line(service.spec.name.as_str())).collect();
+    match lines.is_empty() {
+        true => output::text(&format!("{}: {prefix}* was set", service.spec.name)),
+        false => output::text(&lines.join("\n")),
+    }
+}
+
+pub(super) async fn remove(context: &CliContext, args: &RmArgs) -> anyhow::Result<()> {
+    let change = |service: &Service| {
+        let (labels, names) = (&service.spec.labels, names(service));
+        removed(labels, args.name.as_deref(), &names)
+    };
+    let service = relabel(context, &args.service, &args.wait, change).await?;
+    output::text(service.spec.name.as_str())
+}
+
+/// Changes the labels of a service, and waits until the nodes that route know them.
+async fn relabel(
+    context: &CliContext,
+    target: &str,
+    wait: &WaitArgs,
+    change: impl Fn(&Service) -> Result<Labels, String>,
+) -> anyhow::Result<Service> {
+    let client = context.connect().await?;
+    let answer = until_current(async || {
+        let (old, _) = fetch::service(&client, target).await?;
+        let labels = change(&old);
+        let labels = labels.map_err(|why| anyhow!("service {}: {why}", old.spec.name))?;
+        let label = |(key, value): (String, String)| wire::Label { key, value };
+        let spec = wire::ServiceSpec {
+            labels: labels.into_iter().map(label).collect(),
+            ..wire::ServiceSpec::from(&old.spec)
+        };
+        let request = wire::UpdateServiceRequest {
+            target: old.id.to_string(),
+            version: old.meta.version,
+            spec: Some(spec),
+            request_id: context.request_id(),
+            ..wire::UpdateServiceRequest::default()
+        };
+        let update = |mut control: Control| {
+            let request = request.clone();
+            async move { control.update_service(request).await }
+        };
+        Ok(client.retry(update).await?)
+    });
+    let answer = answer.await?;
+    print_warnings(&answer.warnings);
+    let service = Service::try_from(answer.service.unwrap_or_default())?;
+    wait::converge(context, &client, wait, &service).await?;
+    Ok(service)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::Command;
+    use crate::command::route::RouteCommand;
+    use crate::test_cli::Cli;
+    use clap::Parser;
+
+    fn parsed(options: &[&str]) -> CreateArgs {
+        let words = ["weft", "route", "create", "web"].iter().chain(options);
+        let Command::Route(command) = Cli::try_parse_from(words).unwrap().command else {
+            panic!("another command");
+        };
+        let RouteCommand::Create(args) = *command else {
+            panic!("another command");
+        };
+        args
+    }
+
+    fn labels(pairs: &[(&str, &str)]) -> Labels {
+        let pairs = pairs.iter();
+        pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    }
+
+    #[test]
+    fn a_route_is_written_as_labels_beside_those_that_are_there() {
+        let tier = labels(&[("tier", "front")]);
+        let only = parsed(&["--host", "a.example", "--host", "b.example", "--port", "80"]);
+        let one = added(&tier, &only, &[]).unwrap();
+        let expected = [
+            ("tier", "front"),
+            ("weft.http.host", "a.example,b.example"),
+            ("weft.http.port", "80"),
+        ];
+        assert_eq!(one, labels(&expected));
+        let again = added(&one, &only, &[]).unwrap_err();
+        assert!(again.contains("--name"), "{again}");
+        let options = ["--name", "api", "--host", "a.example", "--opt", "sticky=true"];
+        let named = parsed(&options);
+        let two = added(&tier, &named, &[]).unwrap();
+        let names = ["api".to_owned()];
+        assert_eq!(two["weft.http.api.sticky"], "true");
+        let again = added(&two, &named, &names).unwrap_err();
+        assert!(again.contains("route api"), "{again}");
+        let both = added(&two, &only, &names).unwrap();
+        assert_eq!(removed(&both, None, &names), Ok(two.clone()));
+
+        assert_eq!(removed(&one, None, &[]), Ok(tier.clone()));
+        assert_eq!(removed(&two, Some("api"), &names), Ok(tier.clone()));
+        assert!(removed(&two, None, &names).unwrap_err().contains("api"));
+        assert!(removed(&two, Some("x"), &names).unwrap_err().contains("api"));
+        assert!(removed(&tier, None, &[]).is_err());
+        let foreign = labels(&[("com.docker.lb.hosts", "a.example")]);
+        let refused = removed(&foreign, None, &[]).unwrap_err();
+        assert!(refused.contains("--label-rm"), "{refused}");
+    }
+
+    #[test]
+    fn a_route_needs_a_host_or_an_option_that_says_otherwise() {
+        let words = ["weft", "route", "create", "web"];
+        assert!(Cli::try_parse_from(words).is_err());
+        assert!(
+            Cli::try_parse_from([&words[..], &["--host", "a", "--name", "a.b"]].concat()).is_err()
+        );
+        let default = described(&parsed(&["--opt", "default=true"]));
+        assert_eq!(default, labels(&[("weft.http.default", "true")]));
+    }
+}

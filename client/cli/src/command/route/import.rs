@@ -1,0 +1,197 @@
+//! `weft route import`: checks the routes in stack files.
+
+use crate::command::stack::files::FileArgs;
+use crate::command::stack::{ANY_STACK, files};
+use crate::output;
+use crate::output::Format;
+use crate::render::table;
+use anyhow::{Context as _, bail};
+use clap::Args;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use weft_proto::wire;
+use weft_routes::Route;
+
+/// Options of `weft route import`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Exit status 1: some labels cannot be honoured, or two services have the same route."
+)]
+pub(crate) struct ImportArgs {
+    /// Stack files, each as a stack of its own
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Table)]
+    format: Format,
+}
+
+/// What the labels of a service say: a route, or what is wrong. The keys of its JSON are stable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct CheckedRoute {
+    file: String,
+    service: String,
+    route: Option<String>,
+    problem: Option<String>,
+}
+
+/// Name of a service with its routes.
+type Known = (String, Vec<Route>);
+
+/// Prints a row for each route and each problem.
+///
+/// # Errors
+/// There are problems.
+pub(super) fn run(args: &ImportArgs) -> anyhow::Result<()> {
+    let (mut rows, mut known) = (Vec::new(), Vec::new());
+    for path in &args.files {
+        check(path, &mut rows, &mut known)?;
+    }
+    match args.format {
+        Format::Json => output::json(&rows)?,
+        Format::Table => output::text(&text(&rows))?,
+    }
+    match rows.iter().filter(|row| row.problem.is_some()).count() {
+        0 => Ok(()),
+        1 => bail!("1 problem: what needs that label is not served"),
+        many => bail!("{many} problems: what needs those labels is not served"),
+    }
+}
+
+/// Checks one file. `known`: the services of all files so far.
+fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> anyhow::Result<()> {
+    let file = path.display().to_string();
+    let project = FileArgs::of(path).read(false)?;
+    let every = ["*".to_owned()];
+    let stack = project.stack(ANY_STACK, &every, files::SOURCES);
+    let stack = stack.with_context(|| format!("{file} cannot be deployed"))?;
+    for service in &stack.services {
+        let labels = { service.spec.labels.iter() }
+            .map(|label| (label.key.clone(), label.value.clone()))
+            .collect::<BTreeMap<_, _>>();
+        let reading = weft_routes::read(&labels, &published_targets(&service.spec));
+        let row = |route: Option<&Route>, problem| CheckedRoute {
+            file: file.clone(),
+            service: service.name.clone(),
+            route: route.map(|route| route.line(&service.name)),
+            problem,
+        };
+        for route in &reading.routes {
+            let others = known.iter();
+            let others = others.map(|(name, routes)| (name.as_str(), routes.as_slice()));
+            let conflict = weft_routes::conflict(std::slice::from_ref(route), others);
+            rows.push(row(Some(route), conflict.map(|conflict| conflict.to_string())));
+        }
+        let problems = reading.problems.iter();
+        rows.extend(problems.map(|problem| row(None, Some(problem.to_string()))));
+        if reading.routes.is_empty()
+            && reading.problems.is_empty()
+            && let Some(label) = mislaid(&service.spec)
+        {
+            let said = format!("label {label} is on the containers only: move it to deploy.labels");
+            rows.push(row(None, Some(said)));
+        }
+        known.push((service.name.clone(), reading.routes));
+    }
+    Ok(())
+}
+
+/// Returns a label that describes a route, but on the containers, where Traefik reads it without Swarm mode.
+fn mislaid(spec: &wire::ServiceSpec) -> Option<&str> {
+    let options = { spec.task.iter() }.filter_map(|task| task.options.as_ref());
+    let labels = options.flat_map(|options| &options.labels);
+    let mut keys = labels.map(|label| label.key.as_str());
+    keys.find(|key| weft_routes::is_route_label(key))
+}
+
+/// The same as [`weft_proto::spec::ServiceSpec::published_targets`], for a spec whose networks have no
+/// identifiers yet.
+fn published_targets(spec: &wire::ServiceSpec) -> Vec<u16> {
+    let mesh = spec.ports.iter().map(|port| (port.protocol(), port.target));
+    let hosts = spec.task.iter().flat_map(|task| &task.host_ports);
+    let hosts = hosts.map(|port| (port.protocol(), port.target));
+    let mut targets = Vec::new();
+    for (protocol, target) in mesh.chain(hosts) {
+        if let Ok(target) = u16::try_from(target)
+            && protocol == wire::Protocol::Tcp
+            && !targets.contains(&target)
+        {
+            targets.push(target);
+        }
+    }
+    targets
+}
+
+fn text(rows: &[CheckedRoute]) -> String {
+    if rows.is_empty() {
+        return "No service in these files has HTTP routes.".to_owned();
+    }
+    let or_none = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
+    let line = |row: &CheckedRoute| {
+        [row.file.clone(), row.service.clone(), or_none(&row.route), or_none(&row.problem)]
+    };
+    let header = ["FILE", "SERVICE", "ROUTE", "PROBLEM"];
+    table::table(header, rows.iter().map(line))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn checked(text: &str) -> Vec<CheckedRoute> {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("stack.yml");
+        std::fs::write(&path, text).unwrap();
+        let mut rows = Vec::new();
+        check(&path, &mut rows, &mut Vec::new()).unwrap();
+        rows
+    }
+
+    #[test]
+    fn routes_of_a_file_are_shown_as_they_would_be_served() {
+        let rows = checked(
+            "services:
+  web:
+    image: nginx
+    ports: ['8080:80']
+    deploy:
+      labels:
+        weft.http.host: shop.example.com
+  api:
+    image: api
+    deploy:
+      labels:
+        com.docker.lb.hosts: api.example.com
+        com.docker.lb.port: 9000
+  old:
+    image: old
+    deploy:
+      labels:
+        weft.http.host: shop.example.com
+        weft.http.port: 81
+  mislaid:
+    image: old
+    labels: [traefik.http.routers.a.rule=Path(`/a`)]
+  wrong:
+    image: old
+    deploy:
+      labels:
+        weft.http.hots: a.example.com
+",
+        );
+        let of = |service: &str| rows.iter().find(|row| row.service == service).unwrap();
+        let route = of("web").route.as_deref();
+        assert_eq!(route, Some("http://shop.example.com -> web:80"));
+        let route = of("api").route.as_deref();
+        assert_eq!(route, Some("http://api.example.com -> api:9000"));
+        let clash = [of("web"), of("old")].map(|row| row.problem.clone());
+        let clash = clash.into_iter().flatten().collect::<String>();
+        assert!(clash.contains("shop.example.com belongs to service"), "{clash}");
+        let problem = of("mislaid").problem.as_deref().unwrap();
+        assert!(problem.contains("move it to deploy.labels"), "{problem}");
+        let problem = of("wrong").problem.as_deref().unwrap();
+        assert!(problem.contains("weft.http.hots"), "{problem}");
+        assert!(text(&rows).starts_with("FILE"));
+    }
+}

@@ -1,0 +1,51 @@
+//! `weft route ls`.
+
+use crate::cli_context::CliContext;
+use crate::fetch;
+use crate::output::filter::{Fact, FilterKey};
+use crate::output::row_format::ShownFields;
+use crate::output::{ListArgs, Row};
+use crate::render::route::RouteRow;
+use crate::render::{route, route_certificate};
+use weft_proto::object::Service;
+
+impl Row for RouteRow {
+    const FILTERS: &'static [FilterKey] = &[("host", &[]), ("label", &[]), ("service", &[])];
+
+    fn id(&self) -> &str {
+        self.service_id.as_str()
+    }
+
+    fn fact(&self, key: &str) -> Fact<'_> {
+        match key {
+            "host" => Fact::Contains(&self.hosts),
+            "service" => Fact::Equal(vec![self.service.as_str(), self.service_id.as_str()]),
+            _ => Fact::Labels(&self.labels),
+        }
+    }
+
+    fn expand(&mut self) {}
+
+    fn shown(&self) -> ShownFields {
+        Vec::new()
+    }
+}
+
+pub(super) async fn run(context: &CliContext, list: ListArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(list.read);
+    let (services, certificates) = fetch::services_and_certificates(&client, "").await?;
+    let services = services.into_iter().map(|(service, _)| service);
+    let services: Vec<Service> = services.collect();
+    let (tasks, nodes, _) = fetch::tasks_and_nodes(&client, "").await?;
+    let mut rows = route::rows(&services, &tasks, &nodes);
+    route_certificate::describe(&mut rows, &certificates);
+    if let Some(settings) = super::settings(&client).await?
+        && !rows.is_empty()
+    {
+        // On standard error: scripts read the list.
+        for note in route::port_notes(&services, &settings) {
+            eprintln!("weft: {note}");
+        }
+    }
+    list.print(rows, route::table)
+}

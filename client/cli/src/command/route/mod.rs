@@ -1,0 +1,59 @@
+//! `weft route`.
+
+mod change;
+mod explain;
+mod import;
+mod ls;
+
+pub(in crate::command) use explain::explain_url;
+
+use crate::cli_context::CliContext;
+use crate::output::ListArgs;
+use clap::Subcommand;
+use std::process::ExitCode;
+use weft_client::{Client, RequestError};
+use weft_proto::object::HttpSettings;
+use weft_proto::wire;
+
+/// Subcommands of `weft route`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum RouteCommand {
+    /// List HTTP routes, and labels of services that cannot be honoured
+    #[command(visible_alias = "list")]
+    Ls(ListArgs),
+    /// Explain which route takes a request, and why the others do not
+    Explain(explain::ExplainArgs),
+    /// Check the routes in stack files without deploying them
+    Import(import::ImportArgs),
+    /// Add a route to a service; its tasks go on running
+    Create(change::CreateArgs),
+    /// Remove a route from a service; its tasks go on running
+    #[command(visible_alias = "remove")]
+    Rm(change::RmArgs),
+}
+
+pub(super) async fn run(context: &CliContext, command: RouteCommand) -> anyhow::Result<ExitCode> {
+    match command {
+        RouteCommand::Ls(list) => ls::run(context, list).await?,
+        RouteCommand::Explain(args) => return explain::run(context, &args).await,
+        RouteCommand::Import(args) => import::run(&args)?,
+        RouteCommand::Create(args) => change::create(context, &args).await?,
+        RouteCommand::Rm(args) => change::remove(context, &args).await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Fetches the settings of HTTP routing; `None` for people who are limited to a stack.
+async fn settings(client: &Client) -> anyhow::Result<Option<HttpSettings>> {
+    let request = wire::GetClusterRequest { read: client.read_options() };
+    match client.control().get_cluster(request).await {
+        Ok(answer) => {
+            let settings = answer.into_inner().settings.unwrap_or_default();
+            Ok(Some(settings.http.unwrap_or_default().try_into()?))
+        }
+        Err(status) => match RequestError::from(status) {
+            refused if refused.is_denied() => Ok(None),
+            refused => Err(refused.into()),
+        },
+    }
+}

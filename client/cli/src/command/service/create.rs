@@ -1,0 +1,237 @@
+//! `weft service create`.
+
+use crate::cli_context::CliContext;
+use crate::command::service::container::{ContainerChanges, ContainerLists};
+use crate::command::service::flags::ServiceFlags;
+use crate::command::service::list_changes::Warnings;
+use crate::command::service::{image, vip_scheduler};
+use crate::convergence::wait;
+use crate::convergence::wait::WaitArgs;
+use crate::render::service as render;
+use crate::value::env::Lookup;
+use crate::value::file::FileArg;
+use crate::value::generic::GenericResource;
+use crate::value::label::Label;
+use crate::value::port::PublishedPort;
+use crate::value::{env, file, network, port};
+use crate::{environment, output};
+use anyhow::Context as _;
+use clap::{Args, ValueEnum};
+use std::path::PathBuf;
+use weft_client::{Control, text_file};
+use weft_proto::object::Service;
+use weft_proto::spec::{Constraint, SpreadPreference};
+use weft_proto::{Name, wire};
+
+const EXAMPLES: &str = "\
+Examples:
+  # three replicas of nginx, published on port 8080 of every node
+  weft service create --name web --replicas 3 --publish 8080:80 -- nginx -g 'daemon off;'
+
+  # a container image, with its data in a volume and its password in a secret
+  weft service create --name db --image postgres:17 --secret pw \
+      --env POSTGRES_PASSWORD_FILE=/run/secrets/pw --volume db:/var/lib/postgresql/data
+
+  # a database that other services on the network reach as redis and as cache
+  weft network create backend
+  weft service create --name redis --network name=backend,alias=cache \\
+      --limit-memory 256M -- redis-server --save '' --protected-mode no
+
+  # on nodes with SSDs only; updates start the new task before they stop the old one
+  weft service create --name api --replicas 4 --constraint node.labels.disk==ssd \\
+      --update-order start-first --update-delay 10s --env-file api.env -- /usr/bin/api
+
+  # published on the task's own node only (no routing mesh), with a health check
+  weft service create --name dns --mode global --publish mode=host,published=53,target=53,protocol=udp \\
+      --health-cmd 'dig +short @127.0.0.1 health.test' --health-interval 10s -- dnsmasq -k
+
+  # one task on every node; and a job that runs every night at 04:30 UTC until it succeeds
+  weft service create --name agent --mode global -- /usr/bin/node-agent
+  weft service create --name backup --mode replicated-job --schedule '30 4 * * *' \\
+      --restart-max-attempts 3 -- /usr/bin/backup
+
+What a task writes outside of mounts is lost when it ends, also in an update. A database needs one.";
+
+/// Options of `weft service create`.
+#[derive(Debug, Args)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct CreateArgs {
+    /// Service name, also its DNS name (1 to 63 letters, digits, '-' and '_'; case makes no
+    /// difference) [default: generated]
+    #[arg(long, value_name = "NAME")]
+    name: Option<Name>,
+    #[command(flatten)]
+    flags: ServiceFlags,
+    /// Publish a port on every node: PUBLISHED:TARGET[/udp|/sctp], or TARGET alone for a free
+    /// published port. Long form: published=PORT,target=PORT, optionally with protocol=udp|sctp;
+    /// address=192.0.2.0/24 to publish on node addresses in that range only; mode=host to publish
+    /// on the nodes that run the tasks only; proxy-protocol=v2 to send tasks the client's address
+    /// in a PROXY protocol header. Repeatable
+    #[arg(short, long, value_name = "PORT", value_parser = port::parse)]
+    publish: Vec<PublishedPort>,
+    /// Attach to a network: NETWORK, or name=NETWORK,alias=ALIAS,ip=ADDRESS with a DNS alias and
+    /// the service's virtual IP (repeatable)
+    #[arg(long, value_name = "NETWORK", value_parser = network::parse)]
+    network: Vec<wire::NetworkAttachment>,
+    /// Expose a secret to the tasks in /run/secrets: NAME, or
+    /// source=NAME,target=FILE,uid=0,gid=0,mode=0444 (repeatable)
+    #[arg(long, value_name = "SECRET", value_parser = file::secret)]
+    secret: Vec<FileArg>,
+    /// Expose a config to the tasks as a file: NAME, or
+    /// source=NAME,target=/etc/FILE,uid=0,gid=0,mode=0444 (repeatable)
+    #[arg(long, value_name = "CONFIG", value_parser = file::config)]
+    config: Vec<FileArg>,
+    /// Set an environment variable; NAME alone takes its value from the current environment
+    /// (repeatable)
+    #[arg(short, long, value_name = "NAME=VALUE")]
+    env: Vec<String>,
+    /// Read in a file of environment variables, one per line (repeatable)
+    #[arg(long, value_name = "FILE")]
+    env_file: Vec<PathBuf>,
+    /// Add a service label (repeatable)
+    #[arg(short, long, value_name = "KEY=VALUE")]
+    label: Vec<Label>,
+    /// Add a placement constraint, e.g. node.role==worker or node.labels.disk!=hdd (repeatable)
+    #[arg(long, value_name = "CONSTRAINT")]
+    constraint: Vec<Constraint>,
+    /// Add a placement preference: spread=node.labels.KEY spreads tasks evenly over the values of a
+    /// node label (repeatable, most important first)
+    #[arg(long, value_name = "PREFERENCE")]
+    placement_pref: Vec<SpreadPreference>,
+    /// Reserve a generic resource, e.g. gpu=1 (repeatable)
+    #[arg(long, value_name = "NAME=COUNT")]
+    generic_resource: Vec<GenericResource>,
+    /// Service mode
+    #[arg(long, value_enum, value_name = "MODE", default_value = "replicated")]
+    mode: Mode,
+    /// Give the cluster your login at the image's registry, as "docker login" keeps it; also: weft
+    /// registry login
+    #[arg(long)]
+    with_registry_auth: bool,
+    #[command(flatten)]
+    container: ContainerLists,
+    #[command(flatten)]
+    wait: WaitArgs,
+    /// Command to run in each task, with its arguments; with an image, its arguments only [default:
+    /// the image's]
+    #[arg(required_unless_present = "image", trailing_var_arg = true, value_name = "COMMAND")]
+    command: Vec<String>,
+}
+
+/// Service mode
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Mode {
+    /// Run as many tasks as --replicas says
+    Replicated,
+    /// Run one task on every eligible node
+    Global,
+    /// Run tasks until --replicas of them have succeeded (exit code 0)
+    ReplicatedJob,
+    /// Run one task on every eligible node until it succeeds (exit code 0)
+    GlobalJob,
+}
+
+impl Mode {
+    fn apply(self, spec: &mut wire::ServiceSpec) {
+        match self {
+            Mode::Replicated => spec.replicated = Some(wire::ReplicatedMode { replicas: 1 }),
+            Mode::Global => spec.global = Some(wire::GlobalMode {}),
+            Mode::ReplicatedJob => {
+                spec.replicated_job =
+                    Some(wire::ReplicatedJobMode { completions: 1, max_concurrent: 0 });
+            }
+            Mode::GlobalJob => spec.global_job = Some(wire::GlobalJobMode {}),
+        }
+    }
+}
+
+/// Builds the service spec from the options; `name` generates a name.
+fn spec(
+    args: CreateArgs,
+    lookup: Lookup<'_>,
+    name: impl FnOnce() -> String,
+) -> anyhow::Result<wire::ServiceSpec> {
+    let mut entries = Vec::new();
+    for file in &args.env_file {
+        let text = text_file::read(file)
+            .with_context(|| format!("cannot read --env-file {}", file.display()))?;
+        let lines = env::lines(&text).map_err(anyhow::Error::msg);
+        entries.extend(lines.with_context(|| format!("invalid --env-file {}", file.display()))?);
+    }
+    entries.extend(args.env);
+    let mut spec = wire::ServiceSpec {
+        name: args.name.map_or_else(name, |name| name.to_string()),
+        labels: args.label.into_iter().map(Into::into).collect(),
+        task: Some(wire::TaskSpec {
+            runtime: wire::Runtime::Process.into(),
+            env: env::merge(&entries, lookup).map_err(anyhow::Error::msg)?,
+            networks: args.network,
+            files: { args.secret.into_iter().chain(args.config) }.map(Into::into).collect(),
+            constraints: args.constraint.iter().map(ToString::to_string).collect(),
+            preferences: args.placement_pref.iter().map(preference).collect(),
+            reserved_generic: args.generic_resource.into_iter().map(Into::into).collect(),
+            ..wire::TaskSpec::default()
+        }),
+        endpoint_mode: wire::EndpointMode::Vip.into(),
+        ..wire::ServiceSpec::default()
+    };
+    for port in args.publish {
+        port.put(&mut spec);
+    }
+    args.mode.apply(&mut spec);
+    args.flags.apply_counts(&mut spec)?;
+    args.flags.apply(&mut spec)?;
+    let task = spec.task.get_or_insert_default();
+    task.command = args.command;
+    // Nothing is removed here, so nothing can be missing.
+    ContainerChanges::from(args.container).apply(task, &mut Warnings::default());
+    Ok(spec)
+}
+
+/// Converts a placement preference to its API message.
+pub(super) fn preference(preference: &SpreadPreference) -> wire::SpreadPreference {
+    wire::SpreadPreference { key: preference.key.clone() }
+}
+
+/// Generates a service name with 32 random bits: short, and unlikely to collide.
+fn generated_name() -> String {
+    format!("svc-{:08x}", rand::random::<u32>())
+}
+
+pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::Result<()> {
+    let wait = std::mem::take(&mut args.wait);
+    let with_login = args.with_registry_auth;
+    let spec = spec(args, &environment::variable, generated_name)?;
+    let env = spec.task.as_ref().map(|task| task.env.as_slice());
+    if let Some(warning) = env::warning(env.unwrap_or_default()) {
+        eprintln!("weft: {warning}");
+    }
+    let client = context.connect().await?;
+    image::share_login(context, &client, &spec, with_login).await?;
+    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
+    let create = |mut control: Control| {
+        let request = request.clone();
+        async move { control.create_service(request).await }
+    };
+    let answer = client.retry(create).await?;
+    let service = Service::try_from(answer.service.unwrap_or_default())?;
+    output::text(service.id.as_str())?;
+    print_warnings(&answer.warnings);
+    image::warn_of_tag(service.spec.task.image.as_ref(), None);
+    if let Some(note) = render::first_run(&service, context.now()) {
+        eprintln!("weft: {note}");
+    }
+    vip_scheduler::warn_unsupported(&client, &service).await;
+    wait::converge(context, &client, &wait, &service).await
+}
+
+/// Prints the managers' warnings to standard error.
+pub(crate) fn print_warnings(warnings: &[String]) {
+    for warning in warnings {
+        eprintln!("Warning: {warning}");
+    }
+}
+
+#[cfg(test)]
+#[path = "create_tests.rs"]
+mod tests;

@@ -1,0 +1,65 @@
+//! Prepares and judges the image of a service: the login at its registry, and whether all nodes run
+//! the same one.
+
+use crate::cli_context::CliContext;
+use crate::command::registry;
+use anyhow::Context as _;
+use weft_client::Client;
+use weft_proto::spec::{Image, PullPolicy};
+use weft_proto::wire;
+
+/// Gives the cluster the user's login at the registry of a service's image, if `asked`.
+///
+/// # Errors
+/// There is no image or no login.
+pub(super) async fn share_login(
+    context: &CliContext,
+    client: &Client,
+    spec: &wire::ServiceSpec,
+    asked: bool,
+) -> anyhow::Result<()> {
+    if !asked {
+        return Ok(());
+    }
+    let image = { spec.task.as_ref() }.and_then(|task| task.image.as_ref());
+    let image = image.context("--with-registry-auth is for images: specify one with --image")?;
+    registry::share_login(context, client, &image.reference.parse()?).await
+}
+
+/// Warns of an image whose digest no manager could find. `before`: the image that it replaces.
+pub(super) fn warn_of_tag(image: Option<&Image>, before: Option<&Image>) {
+    if let Some(warning) = image.filter(|_| image != before).and_then(only_tagged) {
+        eprintln!("Warning: {warning}");
+    }
+}
+
+fn only_tagged(image: &Image) -> Option<String> {
+    let reference = &image.reference;
+    let known = image.digest.is_some() || reference.digest().is_some();
+    (!known && image.pull != PullPolicy::Never).then(|| {
+        format!(
+            "the registry {} did not tell which image {reference} is now: each node runs what it has \
+             or gets under this name; \"weft service update --force\" asks again",
+            reference.registry()
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_without_a_digest_may_differ_between_nodes() {
+        let digest = format!("sha256:{}", "0".repeat(64));
+        let mut image = Image::of("r.example/a:1".parse().unwrap());
+        assert!(only_tagged(&image).unwrap().contains("r.example/a:1"));
+        image.pull = PullPolicy::Never;
+        assert_eq!(only_tagged(&image), None);
+        image.pull = PullPolicy::Missing;
+        image.digest = digest.parse().ok();
+        assert_eq!(only_tagged(&image), None);
+        let exact = Image::of(format!("a@{digest}").parse().unwrap());
+        assert_eq!(only_tagged(&exact), None);
+    }
+}

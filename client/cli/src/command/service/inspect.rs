@@ -1,0 +1,66 @@
+//! `weft service inspect`.
+
+use crate::cli_context::CliContext;
+use crate::each::each;
+use crate::fetch;
+use crate::output::{DetailArgs, ReadArgs};
+use crate::render::service as render;
+use crate::render::service::Counts;
+use clap::Args;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
+use weft_proto::NetworkId;
+use weft_proto::object::Service;
+use weft_proto::time::Timestamp;
+
+/// Options of `weft service inspect`.
+#[derive(Debug, Args)]
+pub(crate) struct InspectArgs {
+    /// Services: names, IDs or unique ID prefixes
+    #[arg(required = true, value_name = "SERVICE")]
+    targets: Vec<String>,
+    #[command(flatten)]
+    details: DetailArgs,
+    #[command(flatten)]
+    read: ReadArgs,
+}
+
+/// Service with all details. The keys of its JSON are stable.
+#[derive(Debug, Serialize)]
+struct Shown<'a> {
+    #[serde(flatten)]
+    service: &'a Service,
+    #[serde(flatten)]
+    counts: Counts,
+    /// IPv6 virtual IPs, by network.
+    vips6: BTreeMap<NetworkId, Ipv6Addr>,
+    /// Start of the next scheduled run, in milliseconds of Unix time.
+    next_run: Option<Timestamp>,
+}
+
+pub(super) async fn run(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.read);
+    let mut services = Vec::new();
+    let missing = each(&args.targets, async |target| {
+        services.push(fetch::service(&client, target).await?);
+        Ok(())
+    });
+    let missing = missing.await;
+    if services.is_empty() {
+        return missing;
+    }
+    let networks = fetch::networks(&client, "").await?;
+    let networks = { networks.into_iter() }.map(|network| (network.id, network)).collect();
+    let now = context.now();
+    let shown = services.iter().map(|(service, counts)| Shown {
+        service,
+        counts: *counts,
+        vips6: render::vips6(service, &networks),
+        next_run: render::next_run(service, now),
+    });
+    args.details.print(&shown.collect::<Vec<_>>(), |shown| {
+        render::inspect(shown.service, shown.counts, now, &networks)
+    })?;
+    missing
+}

@@ -1,0 +1,316 @@
+//! `weft service logs`.
+
+use crate::cli_context::CliContext;
+use crate::fetch;
+use crate::output::ReadArgs;
+use crate::render::task::NodeNames;
+use crate::render::time;
+use crate::value::time_point;
+use crate::value::time_point::TimePoint;
+use clap::Args;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::io::Write;
+use weft_client::{Client, RequestError};
+use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, TaskId, wire};
+
+/// Options of `weft service logs`.
+#[derive(Debug, Args)]
+pub(crate) struct LogsArgs {
+    /// Service, or a single task such as web.1
+    #[arg(value_name = "SERVICE|TASK")]
+    target: String,
+    /// Follow log output
+    #[arg(short, long)]
+    follow: bool,
+    /// Number of lines to show from the end of each task's log [default: all]
+    #[arg(short = 'n', long, value_name = "LINES", value_parser = tail)]
+    tail: Option<Tail>,
+    /// Show logs since a relative time (e.g. 10m), a time as --timestamps prints it, or a Unix
+    /// timestamp in seconds
+    #[arg(long, value_name = "TIME", value_parser = time_point::parse)]
+    since: Option<TimePoint>,
+    /// Show logs before a time, in the same formats
+    #[arg(long, value_name = "TIME", value_parser = time_point::parse, conflicts_with = "follow")]
+    until: Option<TimePoint>,
+    /// Show timestamps, in UTC
+    #[arg(short, long)]
+    timestamps: bool,
+    /// Do not prefix lines with the name of the task
+    #[arg(long)]
+    raw: bool,
+    #[command(flatten)]
+    read: ReadArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Tail {
+    All,
+    Lines(u32),
+}
+
+fn tail(text: &str) -> Result<Tail, String> {
+    match text {
+        "all" => Ok(Tail::All),
+        number => match number.parse() {
+            Ok(lines) => Ok(Tail::Lines(lines)),
+            Err(_) => Err("expected a number of lines, or all".to_owned()),
+        },
+    }
+}
+
+fn request(args: &LogsArgs, now: Timestamp) -> wire::ServiceLogsRequest {
+    let (all, tail) = match args.tail {
+        None | Some(Tail::All) => (true, 0),
+        Some(Tail::Lines(lines)) => (false, lines),
+    };
+    let millis = |time: Option<TimePoint>| time.map_or(0, |time| time.millis(now));
+    wire::ServiceLogsRequest {
+        target: args.target.clone(),
+        follow: args.follow,
+        tail,
+        all,
+        since_ms: millis(args.since),
+        until_ms: millis(args.until),
+        read: None,
+    }
+}
+
+/// What is known of the tasks and nodes that lines come from.
+#[derive(Debug, Default)]
+struct Sources {
+    nodes: NodeNames,
+    /// Identifiers of tasks by name: one that was replaced shares it with its successor.
+    tasks: BTreeMap<String, BTreeSet<String>>,
+}
+
+pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.read);
+    let mut sources = Sources::default();
+    // Without a leader, names cost no more time than with one.
+    let names = client.continued();
+    let request =
+        wire::ServiceLogsRequest { read: client.read_options(), ..request(&args, context.now()) };
+    let answer = client.control().service_logs(request).await;
+    let mut lines = answer.map_err(RequestError::from)?.into_inner();
+    while let Some(line) = lines.message().await.map_err(RequestError::from)? {
+        if !args.raw {
+            sources.learn(&names, &line).await;
+        }
+        print(&args, &sources, &line)?;
+    }
+    Ok(())
+}
+
+/// Passes on what a task writes, until it has ended. `passed` counts the lines, which another call leaves out.
+pub(super) async fn pass_on(
+    client: &Client,
+    task: TaskId,
+    passed: &mut usize,
+) -> anyhow::Result<()> {
+    let request = wire::ServiceLogsRequest {
+        target: task.to_string(),
+        follow: true,
+        all: true,
+        ..wire::ServiceLogsRequest::default()
+    };
+    let answer = client.control().service_logs(request).await;
+    let mut lines = answer.map_err(RequestError::from)?.into_inner();
+    let mut known = *passed;
+    while let Some(line) = lines.message().await.map_err(RequestError::from)? {
+        if line.note.is_empty() && known > 0 {
+            known -= 1;
+            continue;
+        }
+        write(&line, &plain_text(&line))?;
+        *passed += usize::from(line.note.is_empty());
+    }
+    Ok(())
+}
+
+impl Sources {
+    /// Learns the names of a line's task and node from the service's tasks: a user who may read logs
+    /// may list those, but perhaps not nodes. Each is looked up once.
+    async fn learn(&mut self, client: &Client, line: &wire::LogLine) {
+        let Some((service, _)) = line.task_name.rsplit_once('.') else {
+            return;
+        };
+        let known = self.tasks.get(&line.task_name);
+        if known.is_some_and(|ids| ids.contains(&line.task_id)) {
+            return;
+        }
+        if let Ok((tasks, nodes)) = fetch::tasks(client, service).await {
+            // Tasks without a node have written nothing.
+            for task in tasks.iter().filter(|task| task.node.is_some()) {
+                self.add(task.name(), task.id.to_string());
+            }
+            self.nodes.extend(nodes);
+        }
+        self.add(line.task_name.clone(), line.task_id.clone());
+        if let Ok(node) = line.node_id.parse::<NodeId>() {
+            self.nodes.entry(node).or_insert_with(|| node.short().to_owned());
+        }
+    }
+
+    fn add(&mut self, name: String, id: String) {
+        self.tasks.entry(name).or_default().insert(id);
+    }
+
+    /// Returns who wrote a line, as in `web.1@n2`. Where several tasks had the name, the identifier
+    /// tells them apart: `web.1.dn45gvspin64@n2`.
+    fn prefix(&self, line: &wire::LogLine) -> String {
+        let mut prefix = line.task_name.clone();
+        let several = self.tasks.get(&prefix).is_some_and(|ids| ids.len() > 1);
+        if let Some(id) = line.task_id.parse::<TaskId>().ok().filter(|_| several) {
+            prefix = format!("{prefix}.{}", id.short());
+        }
+        let node = line.node_id.parse::<NodeId>().ok();
+        if let Some(node) = node {
+            let known = self.nodes.get(&node);
+            prefix = format!("{prefix}@{}", known.map_or(node.short(), String::as_str));
+        }
+        prefix
+    }
+}
+
+/// Prints a line to standard output or standard error, as the task did.
+fn print(args: &LogsArgs, sources: &Sources, line: &wire::LogLine) -> io::Result<()> {
+    write(line, &text(args, sources, line))
+}
+
+fn write(line: &wire::LogLine, bytes: &[u8]) -> io::Result<()> {
+    if line.stderr || !line.note.is_empty() {
+        io::stderr().lock().write_all(bytes)
+    } else {
+        let mut out = io::stdout().lock();
+        out.write_all(bytes)?;
+        // Flushed per line, for `--follow`.
+        out.flush()
+    }
+}
+
+/// A line as the task wrote it.
+fn plain_text(line: &wire::LogLine) -> Vec<u8> {
+    let text = match line.note.as_str() {
+        "" => line.line.strip_suffix(b"\n").unwrap_or(&line.line).to_vec(),
+        note => format!("weft: {note}").into_bytes(),
+    };
+    [text.as_slice(), b"\n"].concat()
+}
+
+fn text(args: &LogsArgs, sources: &Sources, line: &wire::LogLine) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(line.line.len() + 32);
+    if !line.note.is_empty() {
+        bytes.extend_from_slice(b"weft: ");
+        if !line.task_name.is_empty() {
+            bytes.extend_from_slice(sources.prefix(line).as_bytes());
+            bytes.extend_from_slice(b": ");
+        }
+        bytes.extend_from_slice(line.note.as_bytes());
+        bytes.push(b'\n');
+        return bytes;
+    }
+    if args.timestamps {
+        let at = time::rfc3339(Timestamp::from_millis(line.at_ms));
+        bytes.extend_from_slice(at.as_bytes());
+        bytes.push(b' ');
+    }
+    if !args.raw {
+        bytes.extend_from_slice(sources.prefix(line).as_bytes());
+        bytes.extend_from_slice(b" | ");
+    }
+    bytes.extend_from_slice(line.line.strip_suffix(b"\n").unwrap_or(&line.line));
+    bytes.push(b'\n');
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn args() -> LogsArgs {
+        LogsArgs {
+            target: "web".to_owned(),
+            follow: false,
+            tail: None,
+            since: None,
+            until: None,
+            timestamps: false,
+            raw: false,
+            read: ReadArgs::default(),
+        }
+    }
+
+    fn line(text: &[u8], note: &str) -> wire::LogLine {
+        wire::LogLine {
+            task_id: String::new(),
+            task_name: "web.1".to_owned(),
+            node_id: NodeId::from_entropy(7).to_string(),
+            at_ms: 1_795_187_045_678,
+            stderr: false,
+            line: text.to_vec(),
+            note: note.to_owned(),
+        }
+    }
+
+    fn sources() -> Sources {
+        Sources {
+            nodes: NodeNames::from([(NodeId::from_entropy(7), "n2".to_owned())]),
+            ..Sources::default()
+        }
+    }
+
+    #[test]
+    fn a_line_says_who_wrote_it_where_and_on_wish_when() {
+        let show = |args: &LogsArgs, line: &wire::LogLine| {
+            String::from_utf8(text(args, &sources(), line)).unwrap()
+        };
+        assert_eq!(show(&args(), &line(b"hello\n", "")), "web.1@n2 | hello\n");
+        let stamped = LogsArgs { timestamps: true, ..args() };
+        assert_eq!(
+            show(&stamped, &line(b"hello", "")),
+            "2026-11-20T15:04:05.678Z web.1@n2 | hello\n"
+        );
+        let raw = LogsArgs { raw: true, ..args() };
+        assert_eq!(show(&raw, &line(b"hello", "")), "hello\n");
+        assert_eq!(
+            show(&raw, &line(b"", "node n2 does not answer")),
+            "weft: web.1@n2: node n2 does not answer\n"
+        );
+        let nobody =
+            wire::LogLine { note: "no task has a node yet".to_owned(), ..wire::LogLine::default() };
+        assert_eq!(show(&args(), &nobody), "weft: no task has a node yet\n");
+    }
+
+    #[test]
+    fn the_lines_of_a_task_and_of_the_one_it_replaced_can_be_told_apart() {
+        let [old, new] = [1, 2].map(TaskId::from_entropy);
+        let by = |task: TaskId| wire::LogLine { task_id: task.to_string(), ..line(b"hello", "") };
+        let mut sources = sources();
+        sources.add("web.1".to_owned(), old.to_string());
+        assert_eq!(sources.prefix(&by(old)), "web.1@n2");
+        sources.add("web.1".to_owned(), new.to_string());
+        for task in [old, new] {
+            let expected = format!("web.1.{}@n2", task.short());
+            assert_eq!(sources.prefix(&by(task)), expected);
+        }
+    }
+
+    #[test]
+    fn the_request_says_how_far_back_to_go() {
+        let now = Timestamp::from_millis(1_000_000);
+        assert!(request(&args(), now).all);
+        let some = LogsArgs {
+            tail: Some(tail("5").unwrap()),
+            since: Some(time_point::parse("10m").unwrap()),
+            until: Some(time_point::parse("1970-01-01T00:15:00Z").unwrap()),
+            follow: true,
+            ..args()
+        };
+        let request = request(&some, now);
+        assert_eq!((request.all, request.tail, request.follow), (false, 5, true));
+        assert_eq!((request.since_ms, request.until_ms), (400_000, 900_000));
+        assert!(tail("-1").is_err());
+    }
+}

@@ -1,0 +1,74 @@
+//! `weft service`.
+
+mod container;
+pub(super) mod create;
+mod flags;
+mod health;
+mod image;
+mod inspect;
+mod list_changes;
+mod logs;
+mod ls;
+pub(super) mod one_off;
+mod ps;
+mod rm;
+mod rollback;
+mod scale;
+mod switch;
+mod update;
+mod update_flags;
+mod vip_scheduler;
+
+use crate::cli_context::CliContext;
+use crate::output::ListArgs;
+use clap::Subcommand;
+use switch::{Switch, SwitchArgs};
+
+/// Subcommands of `weft service`. Targets are names, IDs or unique ID prefixes.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ServiceCommand {
+    /// Create a service
+    Create(Box<create::CreateArgs>),
+    /// Update a service; options that are not given leave its settings unchanged
+    Update(Box<rollback::UpdateOrRollback>),
+    /// Revert a service to its previous spec, except for the number of replicas
+    Rollback(rollback::RollbackArgs),
+    /// Scale one or more services
+    Scale(scale::ScaleArgs),
+    /// Replace all tasks of one or more services, as their update settings say; starts stopped services
+    Restart(SwitchArgs),
+    /// Stop one or more services; they keep their spec and their number of replicas, and no update starts
+    /// them
+    Stop(SwitchArgs),
+    /// Start one or more stopped services
+    Start(SwitchArgs),
+    /// List services
+    #[command(visible_alias = "list")]
+    Ls(ListArgs),
+    /// List the tasks of one or more services
+    Ps(ps::PsArgs),
+    /// Display detailed information on one or more services
+    Inspect(inspect::InspectArgs),
+    /// Fetch the logs of a service or task
+    Logs(logs::LogsArgs),
+    /// Remove one or more services
+    #[command(visible_alias = "remove")]
+    Rm(rm::RmArgs),
+}
+
+pub(super) async fn run(context: &CliContext, command: ServiceCommand) -> anyhow::Result<()> {
+    match command {
+        ServiceCommand::Create(args) => create::run(context, *args).await,
+        ServiceCommand::Update(args) => rollback::update(context, *args).await,
+        ServiceCommand::Rollback(args) => rollback::run(context, &args).await,
+        ServiceCommand::Scale(args) => scale::run(context, &args).await,
+        ServiceCommand::Restart(args) => switch::run(context, Switch::Restart, &args).await,
+        ServiceCommand::Stop(args) => switch::run(context, Switch::Stop, &args).await,
+        ServiceCommand::Start(args) => switch::run(context, Switch::Start, &args).await,
+        ServiceCommand::Ls(list) => ls::run(context, list).await,
+        ServiceCommand::Ps(args) => ps::run(context, args).await,
+        ServiceCommand::Inspect(args) => inspect::run(context, &args).await,
+        ServiceCommand::Logs(args) => logs::run(context, args).await,
+        ServiceCommand::Rm(args) => rm::run(context, &args).await,
+    }
+}

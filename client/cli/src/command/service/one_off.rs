@@ -1,0 +1,301 @@
+//! `weft run`: runs a command once, with the settings of a service. It is a job that is removed afterwards.
+
+use crate::cli_context::CliContext;
+use crate::command::exec;
+use crate::command::service::create::print_warnings;
+use crate::command::service::logs;
+use crate::convergence::progress_reporter::ProgressReporter;
+use crate::error::{Interrupted, is_transient};
+use crate::value::env;
+use crate::value::env::Lookup;
+use crate::{environment, fetch, output};
+use anyhow::bail;
+use clap::Args;
+use std::pin::pin;
+use std::process::ExitCode;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::{Instant, sleep};
+use weft_client::{Client, Control};
+use weft_proto::object::{Service, Task};
+use weft_proto::spec::{DOCKER_STACK_LABEL, HealthCheck, RUN_LABEL, STACK_LABEL};
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::{Name, TaskId, wire};
+
+const EXAMPLES: &str = "\
+Examples:
+  # migrate the database with the image, the variables and the secrets of the service shop
+  weft run --like shop -- rails db:migrate
+
+  # a dump with a password from a secret that only the service has
+  weft run --like shop -e PGHOST=db -- sh -c 'PGPASSWORD=$(cat /run/secrets/pw) pg_dump shop' > shop.sql
+
+  # for a shell, run something that lasts, and enter it
+  weft run --like shop --name debug --detach -- sleep 1h; weft exec -it debug -- sh; weft service rm debug
+
+The command is a task of its own: it takes no traffic of the service, and has no health check. With an image
+it gets the command as arguments, if the image has an entrypoint. If its node fails, it begins anew on another.
+
+Exit codes: those of the command; 125: weft itself failed, or the command could not be started.";
+
+/// Polling interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A command that does not run by then has a reason that people want to know.
+const NOTABLE: Duration = Duration::from_secs(1);
+/// Extra time for the last output of a command that was told to end.
+const LAST_WORDS: Duration = Duration::from_secs(5);
+/// Longest name of a service.
+const NAME_MAX: usize = 63;
+
+/// Options of `weft run`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct RunArgs {
+    /// Service whose image, environment, networks, secrets, configs, mounts, limits and constraints the
+    /// command gets
+    #[arg(long, value_name = "SERVICE")]
+    like: String,
+    /// Set an environment variable; NAME alone takes it from this shell (repeatable)
+    #[arg(short, long, value_name = "NAME=VALUE")]
+    env: Vec<String>,
+    /// Name of the run, also its DNS name [default: generated]
+    #[arg(long, value_name = "NAME")]
+    name: Option<Name>,
+    /// Print the name and exit; "weft service logs" shows the output, and "weft service rm" ends and removes
+    /// it
+    #[arg(short, long)]
+    detach: bool,
+    /// Command and its arguments
+    #[arg(
+        value_name = "COMMAND",
+        required = true,
+        trailing_var_arg = true,
+        allow_hyphen_values = true
+    )]
+    command: Vec<String>,
+}
+
+/// Runs the command, and returns its exit code.
+pub(crate) async fn run(context: &CliContext, args: RunArgs) -> ExitCode {
+    match execute(context, &args).await {
+        Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX)),
+        Err(error) => exec::failed(&error),
+    }
+}
+
+async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<i32> {
+    // From the beginning, so that nothing is left behind.
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = signal(SignalKind::hangup())?;
+    let client = context.connect().await?;
+    let (like, _) = fetch::service(&client, &args.like).await?;
+    let spec = spec(&like, args, &environment::variable, rand::random::<u32>())?;
+    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
+    let create = |mut control: Control| {
+        let request = request.clone();
+        async move { control.create_service(request).await }
+    };
+    let answer = client.retry(create).await?;
+    print_warnings(&answer.warnings);
+    let made = Service::try_from(answer.service.unwrap_or_default())?;
+    let name = &made.spec.name;
+    if args.detach {
+        output::text(name.as_str())?;
+        return Ok(0);
+    }
+    let mut followed = pin!(follow(context, &client, &made));
+    let ended = tokio::select! {
+        ended = &mut followed => Some(ended),
+        _ = interrupt.recv() => None,
+        _ = terminate.recv() => None,
+        _ = hangup.recv() => None,
+    };
+    // Removing it also ends the command.
+    let removed = remove(context, &client, &made).await;
+    let Some(ended) = ended else {
+        removed?;
+        eprintln!("weft: the command was told to end; interrupt again to leave at once");
+        tokio::select! {
+            _ = &mut followed => {}
+            _ = interrupt.recv() => {}
+            () = sleep(made.spec.task.stop_grace.saturating_add(LAST_WORDS)) => {}
+        }
+        return Err(Interrupted("weft: interrupted".to_owned()).into());
+    };
+    if let Err(error) = removed {
+        eprintln!("weft: {name} was not removed: {error:#}; try \"weft service rm {name}\"");
+    }
+    ended
+}
+
+async fn remove(context: &CliContext, client: &Client, service: &Service) -> anyhow::Result<()> {
+    let request = wire::RemoveServiceRequest {
+        target: service.id.to_string(),
+        request_id: context.request_id(),
+    };
+    let remove = |mut control: Control| {
+        let request = request.clone();
+        async move { control.remove_service(request).await }
+    };
+    client.retry(remove).await?;
+    Ok(())
+}
+
+/// Passes the output on, and returns the exit code of the command.
+async fn follow(context: &CliContext, client: &Client, service: &Service) -> anyhow::Result<i32> {
+    let name = service.spec.name.as_str();
+    let mut progress = ProgressReporter::new(name, true, context.terminal.as_ref());
+    let begun = Instant::now();
+    let mut heard: Option<TaskId> = None;
+    let (mut listened, mut passed) = (None, 0);
+    loop {
+        let tasks = match fetch::tasks(client, service.id.as_str()).await {
+            Ok((tasks, _)) => tasks,
+            Err(error) if is_transient(&error) => Vec::new(),
+            Err(error) => return Err(error),
+        };
+        let newest = { tasks.iter() }.max_by_key(|task| (task.meta.created_at, task.id));
+        match newest.map(|task| (task, step(task, heard))) {
+            Some((task, Step::Listen)) => {
+                progress.clear();
+                if listened != Some(task.id) {
+                    (listened, passed) = (Some(task.id), 0);
+                }
+                match logs::pass_on(client, task.id, &mut passed).await {
+                    // Its end is reported a moment after its last line.
+                    Ok(()) => heard = Some(task.id),
+                    // An election, or a manager that restarts: the command goes on.
+                    Err(error) if is_transient(&error) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            Some((_, Step::Ended(code))) => return Ok(code),
+            Some((task, Step::Failed)) => {
+                progress.clear();
+                let status = &task.status;
+                let why = [status.error.as_str(), status.message.as_str()];
+                let why = why.into_iter().find(|why| !why.is_empty());
+                bail!("the command did not run: {}", why.unwrap_or("no reason is known"));
+            }
+            Some((task, Step::Wait)) if heard.is_none() && begun.elapsed() >= NOTABLE => {
+                progress.show_error(&task.status.message);
+            }
+            Some((_, Step::Wait)) | None => {}
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// What to do about the newest task of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    /// It has not begun, or is replaced.
+    Wait,
+    /// Its output has not been read.
+    Listen,
+    /// The command ended with this exit code.
+    Ended(i32),
+    /// The command was never there, or nobody knows how it ended.
+    Failed,
+}
+
+fn step(task: &Task, heard: Option<TaskId>) -> Step {
+    let state = task.status.state;
+    let begun = task.node.is_some() && state >= TaskState::Starting && state != TaskState::Rejected;
+    match (state.is_terminal(), task.status.exit_code) {
+        _ if begun && heard != Some(task.id) => Step::Listen,
+        (false, _) => Step::Wait,
+        // Its node is gone, or has to do without it: another task takes its place.
+        (true, _) if task.desired != DesiredState::Running => Step::Wait,
+        (true, Some(code)) => Step::Ended(code),
+        (true, None) => Step::Failed,
+    }
+}
+
+/// Builds the job; `number` makes its name unique.
+fn spec(
+    like: &Service,
+    args: &RunArgs,
+    lookup: Lookup<'_>,
+    number: u32,
+) -> anyhow::Result<wire::ServiceSpec> {
+    let settings = wire::ServiceSpec::from(&like.spec);
+    let mut task = settings.task.unwrap_or_default();
+    for entry in &args.env {
+        if let Some(entry) = env::resolve(entry, lookup).map_err(anyhow::Error::msg)? {
+            env::put(&mut task.env, entry);
+        }
+    }
+    task.command.clone_from(&args.command);
+    // What others find the service by, and what is about many tasks.
+    task.hostname.clear();
+    task.host_ports.clear();
+    task.proxy_protocol.clear();
+    task.preferences.clear();
+    task.max_per_node = 0;
+    task.force_update = 0;
+    for network in &mut task.networks {
+        network.aliases.clear();
+        network.address.clear();
+    }
+    task.restart = Some(wire::RestartPolicy {
+        condition: wire::RestartCondition::None.into(),
+        ..wire::RestartPolicy::default()
+    });
+    // That of an image would end a command that does not serve.
+    let image = task.image.is_some();
+    task.health = image.then(|| (&HealthCheck::off()).into());
+    let of_slot =
+        |mount: &wire::Mount| mount.kind() == wire::mount::Kind::Volume && mount.source.is_empty();
+    match image {
+        // The image's own directory is there, or a volume that goes with the container.
+        true => task.mounts.retain(|mount| !of_slot(mount)),
+        // Otherwise the node's own would be.
+        false => {
+            for mount in task.mounts.iter_mut().filter(|mount| of_slot(mount)) {
+                *mount = wire::Mount {
+                    kind: wire::mount::Kind::Tmpfs.into(),
+                    target: std::mem::take(&mut mount.target),
+                    ..wire::Mount::default()
+                };
+            }
+        }
+    }
+    let run = wire::Label { key: RUN_LABEL.to_owned(), value: like.spec.name.to_string() };
+    if image {
+        let options = task.options.get_or_insert_default();
+        options.labels.retain(|label| label.key != run.key);
+        options.labels.push(run.clone());
+    }
+    // Its stack, and what its templates ask for. Other labels may be orders to programs, such as routes.
+    let asked = std::mem::take(&mut task.template_labels);
+    let needed = |label: &wire::Label| {
+        let key = label.key.as_str();
+        [STACK_LABEL, DOCKER_STACK_LABEL].contains(&key) || asked.iter().any(|one| one.key == key)
+    };
+    let labels = { settings.labels.iter() }.filter(|label| needed(label) && label.key != run.key);
+    Ok(wire::ServiceSpec {
+        name: match &args.name {
+            Some(name) => name.to_string(),
+            None => generated_name(like.spec.name.as_str(), number),
+        },
+        labels: labels.cloned().chain([run.clone()]).collect(),
+        task: Some(task),
+        replicated_job: Some(wire::ReplicatedJobMode { completions: 1, max_concurrent: 0 }),
+        // Nobody calls it.
+        endpoint_mode: wire::EndpointMode::Dnsrr.into(),
+        ..wire::ServiceSpec::default()
+    })
+}
+
+/// Returns a name like `shop-run-1a2b3c4d`.
+fn generated_name(like: &str, number: u32) -> String {
+    let end = format!("-run-{number:08x}");
+    let begin: String = like.chars().take(NAME_MAX - end.len()).collect();
+    format!("{}{end}", begin.trim_end_matches(['-', '_']))
+}
+
+#[cfg(test)]
+#[path = "one_off_tests.rs"]
+mod tests;

@@ -1,0 +1,98 @@
+use super::*;
+use crate::command::Command;
+use crate::test_cli::Cli;
+use crate::test_objects;
+use clap::Parser;
+use weft_proto::spec::Image;
+
+fn args(line: &str) -> RunArgs {
+    let cli = Cli::try_parse_from(line.split(' ')).unwrap();
+    let Command::Run(args) = cli.command else {
+        panic!("{:?}", cli.command);
+    };
+    args
+}
+
+fn with_image(mut service: Service) -> Service {
+    service.spec.task.image = Some(Image::of("shop:1.7".parse().unwrap()));
+    service.spec.task.runtime = weft_proto::spec::Runtime::Container;
+    service
+}
+
+#[test]
+fn a_run_has_the_settings_of_the_service_and_none_of_its_traffic() {
+    let mut like = with_image(test_objects::service(3));
+    let labels = [(STACK_LABEL, "shop"), ("traefik.enable", "true")];
+    like.spec.labels = labels.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
+    let args = args("weft run --like web -e A=2 -e B=3 -- rails db:migrate --trace");
+    let spec = spec(&like, &args, &|_| None, 0x1a2b).unwrap();
+    assert_eq!(spec.name, "web-run-00001a2b");
+    let labels: Vec<&str> = spec.labels.iter().map(|label| label.key.as_str()).collect();
+    assert_eq!(labels, [STACK_LABEL, RUN_LABEL]);
+    assert!(spec.ports.is_empty() && spec.replicated.is_none());
+    let task = spec.task.clone().unwrap();
+    assert_eq!(task.command, ["rails", "db:migrate", "--trace"]);
+    assert_eq!(task.env, ["A=2", "B=3"]);
+    assert_eq!(task.image.unwrap().reference, "shop:1.7");
+    assert_eq!(task.health.unwrap().command, ["NONE"]);
+    assert_eq!(task.networks.len(), 1);
+    // The managers take it as it is.
+    let read = weft_proto::spec::ServiceSpec::try_from(spec).unwrap();
+    assert!(read.mode.is_job());
+}
+
+#[test]
+fn a_volume_of_each_task_is_not_that_of_the_run() {
+    let volume = |source: &str| wire::Mount {
+        kind: wire::mount::Kind::Volume.into(),
+        source: source.to_owned(),
+        target: format!("/{source}data"),
+        ..wire::Mount::default()
+    };
+    let mounts = |image: bool| {
+        let mut like = test_objects::service(1);
+        if image {
+            like = with_image(like);
+        }
+        let mut settings = wire::ServiceSpec::from(&like.spec);
+        settings.task.as_mut().unwrap().mounts = vec![volume(""), volume("shared")];
+        like.spec = settings.try_into().unwrap();
+        let spec = spec(&like, &args("weft run --like web true"), &|_| None, 1).unwrap();
+        let mounts = spec.task.unwrap().mounts;
+        let shown = mounts.iter().map(|mount| (mount.kind(), mount.target.clone()));
+        shown.collect::<Vec<_>>()
+    };
+    let shared = (wire::mount::Kind::Volume, "/shareddata".to_owned());
+    assert_eq!(mounts(true), std::slice::from_ref(&shared));
+    let own = (wire::mount::Kind::Tmpfs, "/data".to_owned());
+    assert_eq!(mounts(false), [own, shared]);
+}
+
+#[test]
+fn a_long_name_leaves_room_for_the_number() {
+    let name = generated_name(&"s".repeat(63), 1);
+    assert_eq!(name.len(), 63);
+    assert!(name.ends_with("-run-00000001"));
+}
+
+#[test]
+fn the_output_comes_first_and_then_the_exit_code() {
+    let service = test_objects::service(1);
+    let task = |state, code| {
+        let mut task = test_objects::task(&service, 1, 1, state);
+        task.node = Some(weft_proto::NodeId::from_entropy(1));
+        task.status.exit_code = code;
+        task
+    };
+    let id = task(TaskState::Running, None).id;
+    assert_eq!(step(&task(TaskState::Pending, None), None), Step::Wait);
+    assert_eq!(step(&task(TaskState::Running, None), None), Step::Listen);
+    assert_eq!(step(&task(TaskState::Running, None), Some(id)), Step::Wait);
+    let failed = task(TaskState::Failed, Some(3));
+    assert_eq!(step(&failed, None), Step::Listen);
+    assert_eq!(step(&failed, Some(id)), Step::Ended(3));
+    assert_eq!(step(&task(TaskState::Rejected, None), None), Step::Failed);
+    let mut lost = task(TaskState::Shutdown, None);
+    lost.desired = DesiredState::Shutdown;
+    assert_eq!(step(&lost, Some(id)), Step::Wait, "another one comes");
+}

@@ -1,0 +1,87 @@
+//! `weft service ps`.
+
+use crate::cli_context::CliContext;
+use crate::each::each;
+use crate::fetch;
+use crate::output::filter::{Fact, FilterKey};
+use crate::output::row_format::ShownFields;
+use crate::output::{ListArgs, Row};
+use crate::render::table::capitalize;
+use crate::render::task::TaskRow;
+use crate::render::{service, task};
+use clap::Args;
+use weft_proto::NodeId;
+use weft_proto::task_state::DesiredState;
+
+/// Options of `weft service ps`.
+#[derive(Debug, Args)]
+pub(crate) struct PsArgs {
+    /// Services: names, IDs or unique ID prefixes
+    #[arg(required = true, value_name = "SERVICE")]
+    targets: Vec<String>,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+impl Row for TaskRow {
+    const FILTERS: &'static [FilterKey] = &[
+        ("desired-state", &["running", "shutdown", "accepted"]),
+        ("id", &[]),
+        ("name", &[]),
+        ("node", &[]),
+    ];
+
+    fn id(&self) -> &str {
+        self.id.as_str()
+    }
+
+    fn fact(&self, key: &str) -> Fact<'_> {
+        match key {
+            "desired-state" => Fact::Equal(vec![match self.desired_state {
+                DesiredState::Running => "running",
+                DesiredState::Shutdown | DesiredState::Remove => "shutdown",
+            }]),
+            "id" => Fact::Begins(vec![self.id.as_str()]),
+            "name" => Fact::Begins(vec![&self.name]),
+            _ => {
+                let id = self.node_id.as_ref().map(NodeId::as_str);
+                Fact::Equal(id.into_iter().chain(self.node.as_deref()).collect())
+            }
+        }
+    }
+
+    fn expand(&mut self) {
+        self.whole = true;
+    }
+
+    fn shown(&self) -> ShownFields {
+        vec![
+            ("CurrentState", capitalize(&self.state.to_string())),
+            ("DesiredState", capitalize(&self.desired_state.to_string())),
+            ("Image", service::image(self.image.as_ref())),
+            ("Ports", self.host_ports.join(", ")),
+        ]
+    }
+}
+
+pub(super) async fn run(context: &CliContext, args: PsArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.list.read);
+    let (mut rows, mut notes) = (Vec::new(), Vec::new());
+    let missing = each(&args.targets, async |target| {
+        rows.extend(fetch::rows(&client, target).await?);
+        let (service, _) = fetch::service(&client, target).await?;
+        notes.extend(service::notes(&service, context.now()));
+        Ok(())
+    });
+    let missing = missing.await;
+    if missing.is_ok() || !rows.is_empty() {
+        args.list.print(rows, |rows| {
+            let table = task::table(rows, context.now());
+            match notes.as_slice() {
+                [] => table,
+                notes => format!("{table}\n\n{}", notes.join("\n")),
+            }
+        })?;
+    }
+    missing
+}

@@ -1,0 +1,57 @@
+//! `weft service rollback`, and `weft service update --rollback`.
+
+use crate::cli_context::CliContext;
+use crate::command::service::update;
+use crate::command::service::update::UpdateArgs;
+use crate::convergence::wait;
+use crate::convergence::wait::WaitArgs;
+use crate::output;
+use clap::Args;
+use weft_client::Control;
+use weft_proto::object::Service;
+use weft_proto::wire;
+
+/// Options of `weft service rollback`.
+#[derive(Debug, Args)]
+pub(crate) struct RollbackArgs {
+    /// Service: name, ID or unique ID prefix
+    #[arg(value_name = "SERVICE")]
+    target: String,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+/// Options of `weft service update`, with `--rollback`.
+#[derive(Debug, Args)]
+pub(crate) struct UpdateOrRollback {
+    #[command(flatten)]
+    pub(super) update: UpdateArgs,
+    /// Revert to the previous spec, as "weft service rollback" does; other changes are ignored
+    #[arg(long)]
+    rollback: bool,
+}
+
+pub(super) async fn update(context: &CliContext, args: UpdateOrRollback) -> anyhow::Result<()> {
+    if !args.rollback {
+        return update::run(context, args.update).await;
+    }
+    let (target, wait) = args.update.without_changes();
+    run(context, &RollbackArgs { target, wait }).await
+}
+
+pub(super) async fn run(context: &CliContext, args: &RollbackArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let request = wire::RollbackServiceRequest {
+        target: args.target.clone(),
+        version: 0,
+        request_id: context.request_id(),
+    };
+    let rollback = |mut control: Control| {
+        let request = request.clone();
+        async move { control.rollback_service(request).await }
+    };
+    let service = client.retry(rollback).await?.service;
+    let service = Service::try_from(service.unwrap_or_default())?;
+    output::text(service.id.as_str())?;
+    wait::converge(context, &client, &args.wait, &service).await
+}

@@ -1,0 +1,103 @@
+//! `weft service restart`, `weft service stop` and `weft service start`.
+
+use crate::cli_context::CliContext;
+use crate::conflict_retry::until_current;
+use crate::convergence::wait;
+use crate::convergence::wait::WaitArgs;
+use crate::each::{both, each};
+use crate::{fetch, output};
+use clap::Args;
+use weft_client::{Client, Control};
+use weft_proto::object::Service;
+use weft_proto::wire;
+
+/// Options of `weft service restart`, `stop` and `start`.
+#[derive(Debug, Args)]
+pub(crate) struct SwitchArgs {
+    /// Services: names, IDs or unique ID prefixes
+    #[arg(required = true, value_name = "SERVICE")]
+    targets: Vec<String>,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+/// What to do with services.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Switch {
+    /// Replace their tasks, or start them if they are stopped.
+    Restart,
+    Stop,
+    Start,
+}
+
+/// Switches all services, and then waits for them, so that none waits for another.
+pub(super) async fn run(
+    context: &CliContext,
+    switch: Switch,
+    args: &SwitchArgs,
+) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let mut changed = Vec::with_capacity(args.targets.len());
+    let refused = each(&args.targets, async |target| {
+        let service = match switch {
+            Switch::Restart => {
+                until_current(async || restart(context, &client, target).await).await?
+            }
+            Switch::Stop => stop(context, &client, target).await?,
+            Switch::Start => start(context, &client, target).await?,
+        };
+        let name = service.spec.name.to_string();
+        changed.push(service);
+        output::text(&name)
+    });
+    let refused = refused.await;
+    let waited =
+        each(&changed, async |service| wait::converge(context, &client, &args.wait, service).await);
+    both(refused, waited.await)
+}
+
+async fn restart(context: &CliContext, client: &Client, target: &str) -> anyhow::Result<Service> {
+    let (old, _) = fetch::service(client, target).await?;
+    if old.stopped {
+        return start(context, client, old.id.as_str()).await;
+    }
+    let mut spec = wire::ServiceSpec::from(&old.spec);
+    let task = spec.task.get_or_insert_default();
+    task.force_update = task.force_update.wrapping_add(1);
+    let request = wire::UpdateServiceRequest {
+        target: old.id.to_string(),
+        version: old.meta.version,
+        spec: Some(spec),
+        request_id: context.request_id(),
+        ..wire::UpdateServiceRequest::default()
+    };
+    let update = |mut control: Control| {
+        let request = request.clone();
+        async move { control.update_service(request).await }
+    };
+    read(client.retry(update).await?.service)
+}
+
+async fn stop(context: &CliContext, client: &Client, target: &str) -> anyhow::Result<Service> {
+    let request =
+        wire::StopServiceRequest { target: target.to_owned(), request_id: context.request_id() };
+    let stop = |mut control: Control| {
+        let request = request.clone();
+        async move { control.stop_service(request).await }
+    };
+    read(client.retry(stop).await?.service)
+}
+
+async fn start(context: &CliContext, client: &Client, target: &str) -> anyhow::Result<Service> {
+    let request =
+        wire::StartServiceRequest { target: target.to_owned(), request_id: context.request_id() };
+    let start = |mut control: Control| {
+        let request = request.clone();
+        async move { control.start_service(request).await }
+    };
+    read(client.retry(start).await?.service)
+}
+
+fn read(service: Option<wire::Service>) -> anyhow::Result<Service> {
+    Ok(Service::try_from(service.unwrap_or_default())?)
+}

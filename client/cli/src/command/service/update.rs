@@ -1,0 +1,161 @@
+//! `weft service update`.
+
+use crate::cli_context::CliContext;
+use crate::command::service::container::ContainerChanges;
+use crate::command::service::create::print_warnings;
+use crate::command::service::flags::ServiceFlags;
+use crate::command::service::list_changes::{ListChanges, Networks, Warnings};
+use crate::command::service::{image, vip_scheduler};
+use crate::convergence::wait;
+use crate::convergence::wait::WaitArgs;
+use crate::value::env::Lookup;
+use crate::value::words::Words;
+use crate::{environment, fetch, output};
+use clap::Args;
+use weft_client::{Client, Control};
+use weft_proto::object::Service;
+use weft_proto::wire;
+
+const EXAMPLES: &str = "\
+Examples:
+  # change the command; other settings stay as they are
+  weft service update web -- nginx -c /etc/nginx/other.conf -g 'daemon off;'
+
+  # another version of the image
+  weft service update shop --image shop:1.8
+
+  # raise the memory limit, set an environment variable, and no longer publish target port 80
+  weft service update api --limit-memory 512M --env-add LEVEL=debug --publish-rm 80
+
+  # restart all tasks, one after the other
+  weft service update web --force
+
+  # after adding nodes: rebalance the running tasks, within the service's update limits
+  weft service update web --rebalance
+
+An update replaces tasks. What they wrote outside of mounts is lost with them.";
+
+/// Options of `weft service update`.
+#[derive(Debug, Args)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct UpdateArgs {
+    /// Service: name, ID or unique ID prefix
+    #[arg(value_name = "SERVICE")]
+    target: String,
+    #[command(flatten)]
+    flags: ServiceFlags,
+    #[command(flatten)]
+    lists: ListChanges,
+    /// Force an update even if no changes require it
+    #[arg(long)]
+    force: bool,
+    /// Rebalance running tasks across the current nodes, starting replacements first
+    #[arg(long)]
+    rebalance: bool,
+    /// Replace the arguments of the command, and keep its program; quotes and backslashes keep words
+    /// together, as in a shell, but nothing is expanded
+    #[arg(long, value_name = "ARGS", allow_hyphen_values = true, conflicts_with = "command")]
+    args: Option<Words>,
+    /// Give the cluster your login at the image's registry, as "docker login" keeps it; also: weft
+    /// registry login
+    #[arg(long)]
+    with_registry_auth: bool,
+    #[command(flatten)]
+    container: ContainerChanges,
+    #[command(flatten)]
+    wait: WaitArgs,
+    /// Replace the command and its arguments
+    #[arg(last = true, value_name = "COMMAND")]
+    command: Vec<String>,
+}
+
+/// Applies the options to the service's spec.
+fn spec(
+    old: &Service,
+    args: UpdateArgs,
+    networks: &Networks,
+    lookup: Lookup<'_>,
+) -> anyhow::Result<(wire::ServiceSpec, Warnings)> {
+    let mut spec = wire::ServiceSpec::from(&old.spec);
+    args.flags.apply_counts(&mut spec)?;
+    args.flags.apply(&mut spec)?;
+    let mut warnings = args.lists.apply(&mut spec, networks, lookup)?;
+    let task = spec.task.get_or_insert_default();
+    args.container.apply(task, &mut warnings);
+    if !args.command.is_empty() {
+        task.command = args.command;
+    }
+    if let Some(Words(words)) = args.args {
+        // All words of an image's command are arguments.
+        task.command.truncate(usize::from(task.image.is_none()));
+        task.command.extend(words);
+    }
+    if args.force {
+        task.force_update = task.force_update.wrapping_add(1);
+    }
+    Ok((spec, warnings))
+}
+
+async fn network_names(client: &Client) -> anyhow::Result<Networks> {
+    let all = fetch::networks(client, "").await?;
+    let named =
+        all.into_iter().map(|network| (network.id.to_string(), network.spec.name.to_string()));
+    Ok(named.collect())
+}
+
+pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let wait = std::mem::take(&mut args.wait);
+    let rebalance = args.rebalance;
+    let with_login = args.with_registry_auth;
+    // Also the same name again: its registry may have newer content.
+    let resolve_image = args.flags.has_image();
+    let (old, _) = fetch::service(&client, &args.target).await?;
+    let names = network_names(&client).await?;
+    let (spec, warnings) = spec(&old, args, &names, &environment::variable)?;
+    for warning in &warnings.0 {
+        eprintln!("weft: {warning}");
+    }
+    image::share_login(context, &client, &spec, with_login).await?;
+    let request = wire::UpdateServiceRequest {
+        target: old.id.to_string(),
+        // Optimistic locking: a concurrent change makes this one fail.
+        version: old.meta.version,
+        spec: Some(spec),
+        rebalance,
+        request_id: context.request_id(),
+        resolve_image,
+    };
+    let update = |mut control: Control| {
+        let request = request.clone();
+        async move { control.update_service(request).await }
+    };
+    let answer = client.retry(update).await?;
+    let service = Service::try_from(answer.service.unwrap_or_default())?;
+    output::text(service.id.as_str())?;
+    print_warnings(&answer.warnings);
+    let before = old.spec.task.image.as_ref();
+    image::warn_of_tag(service.spec.task.image.as_ref(), before);
+    if rebalance {
+        let name = &service.spec.name;
+        let note = match answer.moving {
+            0 => format!("{name} is balanced already: no task has to move."),
+            1 => format!("Moving 1 task of {name}."),
+            moving => format!("Moving {moving} tasks of {name}."),
+        };
+        eprintln!("{note}");
+    }
+    vip_scheduler::warn_unsupported(&client, &service).await;
+    wait::converge(context, &client, &wait, &service).await
+}
+
+impl UpdateArgs {
+    /// Returns the target and wait options only.
+    pub(super) fn without_changes(self) -> (String, WaitArgs) {
+        (self.target, self.wait)
+    }
+}
+
+#[cfg(test)]
+#[path = "update_tests.rs"]
+mod tests;

@@ -1,0 +1,149 @@
+//! Calls that change one object of a stack. Repeated while there is no leader.
+
+use crate::cli_context::CliContext;
+use crate::command::service::create::print_warnings;
+use weft_client::{Client, Control, RequestError};
+use weft_proto::object::Service;
+use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::wire;
+use weft_stack::File;
+
+/// A connection on which objects are changed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Calls<'a> {
+    pub(super) context: &'a CliContext,
+    pub(super) client: &'a Client,
+}
+
+impl Calls<'_> {
+    pub(super) async fn create_network(&self, spec: &wire::NetworkSpec) -> anyhow::Result<()> {
+        let request = wire::CreateNetworkRequest {
+            spec: Some(spec.clone()),
+            request_id: self.context.request_id(),
+        };
+        let create = |mut control: Control| {
+            let request = request.clone();
+            async move { control.create_network(request).await }
+        };
+        self.client.retry(create).await?;
+        Ok(())
+    }
+
+    pub(super) async fn create_file(&self, file: &File, data: &[u8]) -> anyhow::Result<()> {
+        let request_id = self.context.request_id();
+        let create = |mut control: Control| {
+            let request = wire::CreateMaterialRequest {
+                spec: Some(file.spec.clone()),
+                data: data.to_vec(),
+                request_id: request_id.clone(),
+            };
+            async move {
+                match file.kind {
+                    SecretOrConfigKind::Secret => control.create_secret(request).await,
+                    SecretOrConfigKind::Config => control.create_config(request).await,
+                }
+            }
+        };
+        self.client.retry(create).await?;
+        Ok(())
+    }
+
+    /// Stores a new version if the data differs; returns the number of the newest.
+    pub(super) async fn update_file(&self, file: &File, data: &[u8]) -> anyhow::Result<u64> {
+        let request_id = self.context.request_id();
+        let update = |mut control: Control| {
+            let request = wire::UpdateMaterialRequest {
+                target: file.spec.name.clone(),
+                data: data.to_vec(),
+                labels: None,
+                request_id: request_id.clone(),
+            };
+            async move {
+                match file.kind {
+                    SecretOrConfigKind::Secret => control.update_secret(request).await,
+                    SecretOrConfigKind::Config => control.update_config(request).await,
+                }
+            }
+        };
+        let versions = self.client.retry(update).await?.material.unwrap_or_default().versions;
+        Ok(versions.iter().map(|version| version.number).max().unwrap_or_default())
+    }
+
+    pub(super) async fn create_service(&self, spec: &wire::ServiceSpec) -> anyhow::Result<Service> {
+        let request = wire::CreateServiceRequest {
+            spec: Some(spec.clone()),
+            request_id: self.context.request_id(),
+        };
+        let create = |mut control: Control| {
+            let request = request.clone();
+            async move { control.create_service(request).await }
+        };
+        let made = self.client.retry(create).await?;
+        print_warnings(&made.warnings);
+        Ok(Service::try_from(made.service.unwrap_or_default())?)
+    }
+
+    /// Replaces the spec, unless somebody else has changed the service since `old` was read.
+    /// `resolve_image`: the image's registry is asked for its present content.
+    pub(super) async fn update_service(
+        &self,
+        old: &Service,
+        spec: wire::ServiceSpec,
+        resolve_image: bool,
+    ) -> anyhow::Result<Service> {
+        let request = wire::UpdateServiceRequest {
+            target: old.id.to_string(),
+            version: old.meta.version,
+            spec: Some(spec),
+            request_id: self.context.request_id(),
+            resolve_image,
+            ..wire::UpdateServiceRequest::default()
+        };
+        let update = |mut control: Control| {
+            let request = request.clone();
+            async move { control.update_service(request).await }
+        };
+        let made = self.client.retry(update).await?;
+        print_warnings(&made.warnings);
+        Ok(Service::try_from(made.service.unwrap_or_default())?)
+    }
+
+    pub(super) async fn remove_service(&self, service: &Service) -> anyhow::Result<()> {
+        let request = wire::RemoveServiceRequest {
+            target: service.id.to_string(),
+            request_id: self.context.request_id(),
+        };
+        let remove = |mut control: Control| {
+            let request = request.clone();
+            async move { control.remove_service(request).await }
+        };
+        self.client.retry(remove).await?;
+        Ok(())
+    }
+
+    /// Removes a volume with its data, and returns what becomes of the data in words.
+    pub(super) async fn remove_volume(&self, id: &str) -> Result<Vec<String>, RequestError> {
+        let request = wire::RemoveVolumeRequest {
+            target: id.to_owned(),
+            force: false,
+            request_id: self.context.request_id(),
+        };
+        let remove = |mut control: Control| {
+            let request = request.clone();
+            async move { control.remove_volume(request).await }
+        };
+        Ok(self.client.retry(remove).await?.notes)
+    }
+
+    pub(super) async fn remove_network(&self, id: &str) -> Result<(), RequestError> {
+        let request = wire::RemoveNetworkRequest {
+            target: id.to_owned(),
+            request_id: self.context.request_id(),
+        };
+        let remove = |mut control: Control| {
+            let request = request.clone();
+            async move { control.remove_network(request).await }
+        };
+        self.client.retry(remove).await.map(|_| ())
+    }
+}

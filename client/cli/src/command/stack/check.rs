@@ -1,0 +1,109 @@
+//! `weft stack config --check`: says of many stack files which ones can be deployed.
+
+use crate::command::stack::files;
+use crate::command::stack::files::FileArgs;
+use crate::output;
+use crate::output::Format;
+use crate::render::stack;
+use crate::render::stack::CheckRow;
+use anyhow::{Context as _, bail};
+use std::path::{Path, PathBuf};
+use weft_stack::Problems;
+
+/// Endings of stack files.
+const ENDINGS: [&str; 2] = ["yml", "yaml"];
+
+/// Prints a row for each file, and for each YAML file of a folder.
+///
+/// # Errors
+/// Some cannot be deployed.
+pub(super) fn run(paths: &[PathBuf], format: Format) -> anyhow::Result<()> {
+    let mut rows = Vec::new();
+    for path in paths {
+        let files = match path.is_dir() {
+            true => files_of(path)?,
+            false => vec![path.clone()],
+        };
+        rows.extend(files.iter().map(|file| row(file)));
+    }
+    match format {
+        Format::Table => output::text(&stack::check_table(&rows))?,
+        Format::Json => output::json(&rows)?,
+    }
+    match rows.iter().filter(|row| !row.problems.is_empty()).count() {
+        0 => Ok(()),
+        refused => bail!(
+            "{refused} of {} files cannot be deployed; \"weft stack config -c FILE\" tells everything \
+             about one",
+            rows.len()
+        ),
+    }
+}
+
+fn files_of(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let unreadable = || format!("cannot read folder {}", folder.display());
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(folder).with_context(unreadable)? {
+        let path = entry.with_context(unreadable)?.path();
+        let ending = path.extension().and_then(|ending| ending.to_str());
+        if path.is_file() && ending.is_some_and(|ending| ENDINGS.contains(&ending)) {
+            files.push(path);
+        }
+    }
+    if files.is_empty() {
+        bail!("there is no .yml or .yaml file in {}", folder.display());
+    }
+    files.sort();
+    Ok(files)
+}
+
+/// Reads one file as a stack of its own.
+fn row(path: &Path) -> CheckRow {
+    let mut row = CheckRow { file: path.display().to_string(), ..CheckRow::default() };
+    let read = FileArgs::of(path).read(false).and_then(|project| {
+        row.hints.extend(project.hints.iter().cloned());
+        let every = ["*".to_owned()];
+        Ok(project.stack(super::config::ANY_STACK, &every, files::SOURCES)?)
+    });
+    match read {
+        Ok(stack) => {
+            row.services = stack.services.len();
+            row.networks = stack.networks.len();
+            row.files = stack.files.len();
+            row.hints.extend(stack.hints);
+            let paths = stack.local_paths.iter().map(ToString::to_string);
+            row.hints.extend(paths);
+        }
+        Err(error) => match error.downcast::<Problems>() {
+            Ok(problems) => row.problems = problems.0.iter().map(ToString::to_string).collect(),
+            Err(error) => row.problems = vec![format!("{error:#}")],
+        },
+    }
+    row
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_has_a_row_for_each_of_its_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
+        write("b.yml", "services: {web: {image: a, volumes: [./x:/x]}}");
+        write("a.yaml", "services: {web: {imgae: a}}");
+        write("notes.txt", "none");
+        let files = files_of(dir.path()).unwrap();
+        let rows: Vec<CheckRow> = files.iter().map(|file| row(file)).collect();
+        assert_eq!(rows.len(), 2);
+        assert_eq!(rows[0].problems.len(), 2, "{rows:?}");
+        assert_eq!((rows[1].services, rows[1].hints.len()), (1, 1), "{rows:?}");
+        assert!(run(&[dir.path().join("b.yml")], Format::Table).is_ok());
+        let refused = run(&[dir.path().to_owned()], Format::Json).unwrap_err();
+        assert!(refused.to_string().starts_with("1 of 2 files"), "{refused}");
+        let gone = row(&dir.path().join("gone.yml"));
+        assert!(gone.problems[0].contains("cannot read stack file"), "{gone:?}");
+        std::fs::create_dir(dir.path().join("empty")).unwrap();
+        assert!(files_of(&dir.path().join("empty")).is_err());
+    }
+}

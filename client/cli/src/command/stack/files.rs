@@ -1,0 +1,121 @@
+//! Reads stack files from disk or standard input.
+
+use crate::environment;
+use anyhow::{Context as _, bail};
+use clap::Args;
+use std::io;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use weft_stack::{Project, SourceFile, Sources};
+
+/// Files that are looked for where none is named, as Docker Compose does.
+const USUAL: [&str; 4] =
+    ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
+
+/// Largest stack file, and largest file that one names; those of people have a few KiB.
+const MAX_BYTES: u64 = 4 << 20;
+
+/// Options that name stack files.
+#[derive(Debug, Default, Args)]
+pub(crate) struct FileArgs {
+    /// Compose file, or - for standard input; later files add to earlier ones and win (repeatable)
+    /// [default: compose.yaml or docker-compose.yml here]
+    #[arg(short = 'c', long, value_name = "FILE")]
+    compose_file: Vec<PathBuf>,
+}
+
+/// What files may take from this machine.
+pub(crate) const SOURCES: Sources<'static> =
+    Sources { environment: &environment::variable, read: &read_file };
+
+/// Reads a file that a stack file names. One of that size is a mistake, and some have no end.
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path)?;
+    file.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
+    match bytes.len() as u64 > MAX_BYTES {
+        true => Err(io::Error::other(format!("it is too large (limit {} MiB)", MAX_BYTES >> 20))),
+        false => Ok(bytes),
+    }
+}
+
+impl FileArgs {
+    /// Names a single file.
+    pub(crate) fn of(path: &Path) -> Self {
+        FileArgs { compose_file: vec![path.to_owned()] }
+    }
+
+    /// Reads and merges the files. `verbatim` leaves variables as they are.
+    pub(crate) fn read(&self, verbatim: bool) -> anyhow::Result<Project> {
+        let here = std::env::current_dir().context("cannot find the current directory")?;
+        let mut paths = self.compose_file.clone();
+        if paths.is_empty() {
+            let usual = USUAL.iter().map(PathBuf::from);
+            let Some(found) = { usual }.find(|name| here.join(name).is_file()) else {
+                bail!(
+                    "there is no compose.yaml or docker-compose.yml here: name the stack file with \
+                     -c FILE"
+                );
+            };
+            paths.push(found);
+        }
+        let files: anyhow::Result<Vec<SourceFile>> = paths.iter().map(|path| read(path)).collect();
+        let first = paths.first().filter(|path| path.as_path() != Path::new("-"));
+        let folder = first.and_then(|path| here.join(path).parent().map(Path::to_owned));
+        let folder = folder.unwrap_or(here);
+        Ok(Project::read(&files?, &folder, SOURCES, verbatim)?)
+    }
+}
+
+fn read(path: &Path) -> anyhow::Result<SourceFile> {
+    let (name, mut input): (String, Box<dyn Read>) = match path == Path::new("-") {
+        true => ("standard input".to_owned(), Box::new(io::stdin().lock())),
+        false => {
+            let name = path.display().to_string();
+            let file = std::fs::File::open(path);
+            let file = file.with_context(|| format!("cannot read stack file {name}"))?;
+            (name, Box::new(file))
+        }
+    };
+    let mut bytes = Vec::new();
+    let read = input.by_ref().take(MAX_BYTES + 1).read_to_end(&mut bytes);
+    read.with_context(|| format!("cannot read stack file {name}"))?;
+    if bytes.len() as u64 > MAX_BYTES {
+        bail!(
+            "{name} is too large for a stack file (limit {} MiB): is it the right one?",
+            MAX_BYTES >> 20
+        );
+    }
+    Ok(SourceFile { name, bytes })
+}
+
+/// Prints hints, one a line.
+pub(super) fn print_hints(hints: &[String]) {
+    for hint in hints {
+        eprintln!("weft: {hint}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_in_files_begin_at_the_folder_of_the_first() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
+        write("a.yml", "secrets: {s: {file: s.txt}}\nx-a: $WEFT_TEST_A\n");
+        write("b.yml", "x-b: 1\n");
+        write(".env", "WEFT_TEST_A=from file\n");
+        let compose_file = ["a.yml", "b.yml"].map(|name| dir.path().join(name)).to_vec();
+        let json = FileArgs { compose_file }.read(false).unwrap().to_json();
+        assert_eq!(json["x-a"], "from file");
+        assert_eq!(json["x-b"], 1);
+        let secret = dir.path().join("s.txt");
+        assert_eq!(json["secrets"]["s"]["file"], secret.to_str().unwrap());
+        assert!(read_file(Path::new("/dev/zero")).is_err());
+        let gone = FileArgs::of(&dir.path().join("gone.yml"));
+        let error = gone.read(false).unwrap_err().to_string();
+        assert!(error.contains("cannot read stack file"), "{error}");
+    }
+}

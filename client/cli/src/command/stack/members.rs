@@ -1,0 +1,94 @@
+//! Finds the objects of a stack in the cluster, by their labels.
+
+use crate::fetch;
+use crate::render::service::Counts;
+use anyhow::bail;
+use std::collections::BTreeSet;
+use tonic::Code;
+use weft_client::{Client, RequestError};
+use weft_proto::object::{Network, SecretOrConfig, Service, Volume};
+use weft_proto::spec::{Labels, SecretOrConfigKind, stack_of};
+use weft_proto::{Name, wire};
+
+/// Checks whether an object belongs to a stack.
+pub(super) fn is_member(labels: &Labels, stack: &Name) -> bool {
+    stack_of(labels) == Some(stack.as_str())
+}
+
+/// Fetches the services of a stack.
+///
+/// # Errors
+/// There are none, and the names of the stacks that there are.
+pub(super) async fn services(
+    client: &Client,
+    stack: &Name,
+) -> anyhow::Result<Vec<(Service, Counts)>> {
+    let all = fetch::services(client, "").await?;
+    let stacks = all.iter().filter_map(|(service, _)| stack_of(&service.spec.labels));
+    let stacks: BTreeSet<String> = stacks.map(str::to_owned).collect();
+    if !stacks.contains(stack.as_str()) {
+        bail!("{}", unknown(stack, &stacks));
+    }
+    let member = |(service, _): &(Service, Counts)| is_member(&service.spec.labels, stack);
+    Ok(all.into_iter().filter(member).collect())
+}
+
+/// Says that there is no such stack, and which there are.
+pub(super) fn unknown(stack: &Name, stacks: &BTreeSet<String>) -> String {
+    let names: Vec<&str> = stacks.iter().map(String::as_str).collect();
+    match names.is_empty() {
+        true => format!("there is no stack {stack}: there are no stacks yet"),
+        false => format!("there is no stack {stack}: there are {}", names.join(", ")),
+    }
+}
+
+/// Fetches the networks of a stack.
+pub(super) async fn networks(client: &Client, stack: &Name) -> anyhow::Result<Vec<Network>> {
+    let mut networks = fetch::networks(client, "").await?;
+    networks.retain(|network| is_member(&network.spec.labels, stack));
+    Ok(networks)
+}
+
+/// Fetches the secrets or configs of a stack.
+pub(super) async fn files(
+    client: &Client,
+    kind: SecretOrConfigKind,
+    stack: &Name,
+) -> anyhow::Result<Vec<SecretOrConfig>> {
+    let files = fetch::secrets_or_configs(client, kind, "").await?;
+    let files = files.into_iter().map(|(file, _)| file);
+    Ok(files.filter(|file| is_member(&file.spec.labels, stack)).collect())
+}
+
+/// Fetches the volumes of the cluster; none from a manager that is too old to know them.
+pub(super) async fn all_volumes(client: &Client) -> anyhow::Result<Vec<Volume>> {
+    let request = wire::ListVolumesRequest { target: String::new(), read: client.read_options() };
+    let listed = match client.control().list_volumes(request).await {
+        Ok(answer) => answer.into_inner().volumes,
+        Err(status) if status.code() == Code::Unimplemented => return Ok(Vec::new()),
+        Err(status) => return Err(RequestError::from(status).into()),
+    };
+    let volumes = listed.into_iter().filter_map(|listing| listing.volume);
+    Ok(volumes.map(Volume::try_from).collect::<Result<_, _>>()?)
+}
+
+/// Fetches the volumes of a stack.
+pub(super) async fn volumes(client: &Client, stack: &Name) -> anyhow::Result<Vec<Volume>> {
+    let mut volumes = all_volumes(client).await?;
+    volumes.retain(|volume| is_member(&volume.spec.labels, stack));
+    Ok(volumes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_asks_for_an_unknown_stack_is_told_which_there_are() {
+        let shop: Name = "shop".parse().unwrap();
+        let none = unknown(&shop, &BTreeSet::new());
+        assert_eq!(none, "there is no stack shop: there are no stacks yet");
+        let stacks = ["a", "b"].map(str::to_owned).into();
+        assert_eq!(unknown(&shop, &stacks), "there is no stack shop: there are a, b");
+    }
+}

@@ -1,0 +1,83 @@
+//! `weft stack`.
+
+mod calls;
+mod check;
+mod config;
+mod deploy;
+pub(super) mod files;
+mod ls;
+mod members;
+mod plan;
+#[cfg(test)]
+mod plan_tests;
+mod problems;
+mod rm;
+mod rollout;
+
+pub(super) use config::ANY_STACK;
+
+use crate::cli_context::CliContext;
+use crate::fetch;
+use crate::output::ListArgs;
+use crate::render::{service, task};
+use clap::{Args, Subcommand};
+use weft_proto::Name;
+
+/// Subcommands of `weft stack`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum StackCommand {
+    /// Deploy a stack from Compose files, or update it
+    #[command(visible_alias = "up")]
+    Deploy(Box<deploy::DeployArgs>),
+    /// Check Compose files, and print them merged, with variables replaced
+    Config(config::ConfigArgs),
+    /// List stacks
+    #[command(visible_alias = "list")]
+    Ls(ls::LsArgs),
+    /// List the tasks of a stack
+    Ps(StackArgs),
+    /// List the services of a stack
+    Services(StackArgs),
+    /// Remove stacks with their services, networks, secrets and configs; volumes stay unless asked for
+    #[command(visible_aliases = ["remove", "down"])]
+    Rm(rm::RmArgs),
+}
+
+/// Options of lists about a stack.
+#[derive(Debug, Args)]
+pub(crate) struct StackArgs {
+    /// Stack
+    #[arg(value_name = "STACK")]
+    stack: Name,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+pub(super) async fn run(context: &CliContext, command: StackCommand) -> anyhow::Result<()> {
+    match command {
+        StackCommand::Deploy(args) => deploy::run(context, *args).await,
+        StackCommand::Config(args) => config::run(&args),
+        StackCommand::Ls(args) => ls::run(context, args).await,
+        StackCommand::Ps(args) => ps(context, args).await,
+        StackCommand::Services(args) => services(context, args).await,
+        StackCommand::Rm(args) => rm::run(context, args).await,
+    }
+}
+
+async fn services(context: &CliContext, args: StackArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.list.read);
+    let services = members::services(&client, &args.stack).await?;
+    let mut rows = service::rows(&services);
+    service::schedule_runs(&mut rows, context.now());
+    args.list.print(rows, service::table)
+}
+
+async fn ps(context: &CliContext, args: StackArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.list.read);
+    let mut rows = Vec::new();
+    for (service, _) in members::services(&client, &args.stack).await? {
+        rows.extend(fetch::rows(&client, service.id.as_str()).await?);
+    }
+    let table = |rows: &[task::TaskRow]| task::table(rows, context.now());
+    args.list.print(rows, table)
+}

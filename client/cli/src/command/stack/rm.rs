@@ -1,0 +1,184 @@
+//! `weft stack rm`.
+
+use crate::cli_context::CliContext;
+use crate::command::secret_or_config;
+use crate::command::stack::calls::Calls;
+use crate::command::stack::members;
+use crate::convergence::wait;
+use crate::convergence::wait::WaitArgs;
+use crate::{fetch, output};
+use anyhow::bail;
+use clap::Args;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use weft_client::{Client, RequestError, is_denied};
+use weft_proto::object::{Network, SecretOrConfig, Service, Volume};
+use weft_proto::spec::{SecretOrConfigKind, stack_of};
+use weft_proto::{Name, NodeId};
+
+/// What managers say of an object whose last tasks are about to end.
+const STOPPING: &str = "still stopping";
+
+/// Pause between two attempts to remove such an object.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Options of `weft stack rm`.
+#[derive(Debug, Args)]
+pub(crate) struct RmArgs {
+    /// Stacks
+    #[arg(required = true, value_name = "STACK")]
+    stacks: Vec<Name>,
+    /// Also remove the volumes of the stacks, with their data
+    #[arg(short, long)]
+    volumes: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+/// Everything that a stack has in the cluster.
+struct Members {
+    services: Vec<Service>,
+    files: Vec<SecretOrConfig>,
+    networks: Vec<Network>,
+    /// Only those that are to be removed.
+    volumes: Vec<Volume>,
+}
+
+pub(super) async fn run(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let calls = Calls { context, client: &client };
+    for stack in &args.stacks {
+        let members = find(&client, stack, args.volumes).await?;
+        remove(calls, stack, members, &args.wait).await?;
+    }
+    Ok(())
+}
+
+async fn find(client: &Client, stack: &Name, volumes: bool) -> anyhow::Result<Members> {
+    let all = fetch::services(client, "").await?;
+    let stacks = all.iter().filter_map(|(service, _)| stack_of(&service.spec.labels));
+    let stacks: BTreeSet<String> = stacks.map(str::to_owned).collect();
+    let services = all.into_iter().map(|(service, _)| service);
+    let services = services.filter(|service| members::is_member(&service.spec.labels, stack));
+    let mut files = Vec::new();
+    for kind in [SecretOrConfigKind::Secret, SecretOrConfigKind::Config] {
+        match members::files(client, kind, stack).await {
+            Ok(found) => files.extend(found),
+            // Of managers of earlier releases, by people who are limited to a stack; and of viewers.
+            Err(error) if is_denied(&error) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let members = Members {
+        services: services.collect(),
+        files,
+        networks: members::networks(client, stack).await?,
+        volumes: match volumes {
+            true => members::volumes(client, stack).await?,
+            false => Vec::new(),
+        },
+    };
+    let left = members.files.len() + members.networks.len() + members.volumes.len();
+    if members.services.is_empty() && left == 0 {
+        bail!("{}", members::unknown(stack, &stacks));
+    }
+    Ok(members)
+}
+
+/// Removes services first, since they use the rest until their tasks have stopped.
+async fn remove(
+    calls: Calls<'_>,
+    stack: &Name,
+    members: Members,
+    wait: &WaitArgs,
+) -> anyhow::Result<()> {
+    let mut stopping = Vec::new();
+    for service in members.services {
+        let (tasks, _) = fetch::tasks(calls.client, service.id.as_str()).await?;
+        let nodes: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
+        calls.remove_service(&service).await?;
+        output::text(&format!("remove service {}", service.spec.name))?;
+        stopping.push((service, nodes));
+    }
+    for (service, nodes) in &stopping {
+        wait::removed_everywhere(calls.context, calls.client, wait, service, nodes).await?;
+    }
+    let files = members.files.into_iter().map(Object::File);
+    let networks = members.networks.into_iter().map(Object::Network);
+    let volumes = members.volumes.into_iter().map(Object::Volume);
+    let objects = files.chain(networks).chain(volumes).collect();
+    let left = remove_objects(calls, objects, wait.limit()).await?;
+    if left.is_empty() {
+        return Ok(());
+    }
+    bail!(
+        "some of stack {stack} is left; run \"weft stack rm {stack}\" again later:\n{}",
+        left.join("\n")
+    )
+}
+
+/// What services use.
+enum Object {
+    File(SecretOrConfig),
+    Network(Network),
+    Volume(Volume),
+}
+
+impl Object {
+    fn name(&self) -> String {
+        match self {
+            Object::File(file) => format!("{} {}", file.kind, file.spec.name),
+            Object::Network(network) => format!("network {}", network.spec.name),
+            Object::Volume(volume) => format!("volume {}", volume.spec.name),
+        }
+    }
+
+    /// Removes it, and returns what is to be told about that.
+    async fn remove(&self, calls: Calls<'_>) -> Result<Vec<String>, RequestError> {
+        match self {
+            Object::File(file) => {
+                let (kind, id) = (file.kind, file.id.as_str());
+                let removed = secret_or_config::remove(calls.context, calls.client, kind, id).await;
+                removed.map(|_| Vec::new())
+            }
+            Object::Network(network) => {
+                let removed = calls.remove_network(network.id.as_str()).await;
+                removed.map(|()| Vec::new())
+            }
+            Object::Volume(volume) => calls.remove_volume(volume.id.as_str()).await,
+        }
+    }
+}
+
+/// Removes objects, and returns those that are left, with the reasons. People who are limited to a stack
+/// do not see the tasks of removed services, so they cannot wait for those before.
+async fn remove_objects(
+    calls: Calls<'_>,
+    mut objects: Vec<Object>,
+    limit: Duration,
+) -> anyhow::Result<Vec<String>> {
+    let begun = Instant::now();
+    loop {
+        let mut left = Vec::new();
+        let mut reasons = Vec::new();
+        for object in objects {
+            match object.remove(calls).await {
+                Ok(notes) => {
+                    output::text(&format!("remove {}", object.name()))?;
+                    notes.iter().for_each(|note| eprintln!("{note}"));
+                }
+                Err(error) => {
+                    reasons.push(format!("{}: {error}", object.name()));
+                    left.push(object);
+                }
+            }
+        }
+        let stopping = reasons.iter().any(|reason| reason.contains(STOPPING));
+        if !stopping || begun.elapsed() >= limit {
+            return Ok(reasons);
+        }
+        objects = left;
+        sleep(PAUSE).await;
+    }
+}

@@ -1,0 +1,177 @@
+//! Creates, updates and removes the services of a stack, and waits until they run.
+
+use crate::command::stack::deploy::{Deployment, ResolveImage};
+use crate::command::stack::members;
+use crate::command::stack::plan::ServiceChange;
+use crate::convergence::wait;
+use crate::error::Interrupted;
+use anyhow::{Context as _, bail};
+use futures::{StreamExt, stream};
+use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::object::Service;
+use weft_proto::spec::RUN_LABEL;
+use weft_proto::{ServiceId, wire};
+use weft_stack::Condition;
+
+/// Services that are waited for at a time: each asks a manager up to 20 times a second.
+const WAITS: usize = 8;
+
+/// What became of the services of a stack.
+#[derive(Debug, Default)]
+pub(super) struct Rollout {
+    /// By their names in the file.
+    present: BTreeMap<String, Service>,
+    /// Services that run, or of which it is known why they do not.
+    settled: BTreeSet<ServiceId>,
+    /// Why services do not run.
+    failures: Vec<String>,
+}
+
+impl Deployment<'_> {
+    /// Removes services of the stack that no file has.
+    pub(super) async fn prune(&mut self) -> anyhow::Result<()> {
+        let services = std::mem::take(&mut self.cluster.services);
+        for (service, _) in &services {
+            let name = service.spec.name.as_str();
+            let labels = &service.spec.labels;
+            // Commands that people run in the stack are in no file.
+            let member =
+                members::is_member(labels, &self.args.stack) && !labels.contains_key(RUN_LABEL);
+            if member && !self.stack.has(name) && self.announce("remove", "service", name)? {
+                self.calls.remove_service(service).await?;
+            }
+        }
+        self.cluster.services = services;
+        Ok(())
+    }
+
+    /// Creates and updates services, in the order of their dependencies.
+    pub(super) async fn services(&mut self) -> anyhow::Result<Rollout> {
+        let mut rollout = Rollout::default();
+        let cluster = std::mem::take(&mut self.cluster);
+        for service in &self.stack.services {
+            let name = &service.spec.name;
+            let made = match cluster.service(&service.spec) {
+                ServiceChange::Keep(old, runs) => {
+                    let renewed = self.renew_image(old).await;
+                    let renewed = renewed
+                        .with_context(|| format!("{}: cannot update {name}", service.place))?;
+                    if old.stopped {
+                        eprintln!(
+                            "weft: service {name} stays stopped: start it with \"weft service start \
+                             {name}\""
+                        );
+                    }
+                    if runs && renewed.is_none() {
+                        rollout.settled.insert(old.id);
+                    }
+                    renewed.unwrap_or_else(|| old.clone())
+                }
+                ServiceChange::Update(old, update) => {
+                    let keys = update.keys.iter().map(|key| format!("\n  {key}"));
+                    let what = name.to_owned() + &keys.collect::<String>();
+                    if !self.announce("update", "service", &what)? {
+                        continue;
+                    }
+                    let mut spec = update.spec;
+                    let always = self.args.resolve_image == ResolveImage::Always;
+                    if always {
+                        forget_digest(&mut spec);
+                    }
+                    let made = self.calls.update_service(old, spec, always).await;
+                    made.with_context(|| format!("{}: cannot update {name}", service.place))?
+                }
+                ServiceChange::Create => {
+                    if !self.announce("create", "service", name)? {
+                        continue;
+                    }
+                    self.await_dependencies(service, &mut rollout).await?;
+                    let made = self.calls.create_service(&service.spec).await;
+                    made.with_context(|| format!("{}: cannot create {name}", service.place))?
+                }
+            };
+            rollout.present.insert(service.name.clone(), made);
+        }
+        self.cluster = cluster;
+        Ok(rollout)
+    }
+
+    /// Has the registry asked for newer content of an image whose name is the same. Returns the
+    /// service if there was any.
+    async fn renew_image(&mut self, old: &Service) -> anyhow::Result<Option<Service>> {
+        let moves = |image: &weft_proto::spec::Image| image.reference.digest().is_none();
+        let asked = self.args.resolve_image == ResolveImage::Always && !self.args.dry_run;
+        if !asked || !old.spec.task.image.as_ref().is_some_and(moves) {
+            return Ok(None);
+        }
+        let mut spec = wire::ServiceSpec::from(&old.spec);
+        forget_digest(&mut spec);
+        let made = self.calls.update_service(old, spec, true).await?;
+        if made.meta.version == old.meta.version {
+            return Ok(None);
+        }
+        let what = format!("{}\n  image (newer content)", made.spec.name);
+        self.announce("update", "service", &what)?;
+        Ok(Some(made))
+    }
+
+    /// Waits for what a new service depends on. It is created in any case: Docker ignores
+    /// dependencies in stacks, and the service may do without.
+    async fn await_dependencies(
+        &self,
+        service: &weft_stack::Service,
+        rollout: &mut Rollout,
+    ) -> anyhow::Result<()> {
+        for dependency in &service.after {
+            let Some(before) = rollout.present.get(&dependency.service) else {
+                continue;
+            };
+            if dependency.condition == Condition::Started || !rollout.settled.insert(before.id) {
+                continue;
+            }
+            let (calls, args) = (self.calls, &self.args.wait);
+            match wait::converge(calls.context, calls.client, args, before).await {
+                Ok(()) => {}
+                Err(error) if error.is::<Interrupted>() => return Err(error),
+                Err(error) => rollout.failures.push(format!("{error:#}")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until every service runs, and tells about all that do not.
+    pub(super) async fn converge(&self, rollout: Rollout) -> anyhow::Result<()> {
+        if self.args.dry_run {
+            return Ok(());
+        }
+        let Rollout { present, settled, mut failures } = rollout;
+        let left = present.into_values();
+        let left = left.filter(|service| !settled.contains(&service.id));
+        let (calls, args) = (self.calls, &self.args.wait);
+        let wait = |service: Service| async move {
+            wait::converge(calls.context, calls.client, args, &service).await
+        };
+        let mut waits = stream::iter(left).map(wait).buffered(WAITS);
+        while let Some(ended) = waits.next().await {
+            match ended {
+                Ok(()) => {}
+                Err(error) if error.is::<Interrupted>() => return Err(error),
+                Err(error) => failures.push(format!("{error:#}")),
+            }
+        }
+        match failures.as_slice() {
+            [] => Ok(()),
+            [one] => bail!("{one}"),
+            all => bail!("{} services do not run:\n{}", all.len(), all.join("\n")),
+        }
+    }
+}
+
+/// Makes the manager ask the image's registry again.
+fn forget_digest(spec: &mut wire::ServiceSpec) {
+    let image = spec.task.as_mut().and_then(|task| task.image.as_mut());
+    if let Some(image) = image {
+        image.digest.clear();
+        image.processors.clear();
+    }
+}

@@ -1,0 +1,99 @@
+//! `weft top`.
+
+use crate::cli_context::CliContext;
+use crate::render::top as render;
+use crate::terminal::RawTerminal;
+use crate::{output, terminal};
+use anyhow::Context as _;
+use std::io;
+use std::io::{IsTerminal, Write};
+use std::time::Duration;
+use tokio::io::AsyncReadExt;
+use tokio::time::sleep;
+use weft_client::{Client, RequestError};
+use weft_console::{Lists, Overview};
+
+/// Time between two frames.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Keys that end the command: q, and Ctrl-C and Ctrl-D, which are mere keys in this mode.
+const END: [u8; 4] = [b'q', b'Q', 3, 4];
+
+/// Shows the cluster until a key is pressed, or once if nobody could press one.
+pub(super) async fn run(context: &CliContext) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let overview = read(context, &client).await?;
+    if !io::stdout().is_terminal() || !io::stdin().is_terminal() {
+        return output::text(&render::frame(&overview, None, context.now()));
+    }
+    let _screen = Screen::enter()?;
+    let (mut client, mut overview) = (Some(client), overview);
+    let mut trouble = String::new();
+    let mut keys = tokio::io::stdin();
+    let mut key = [0];
+    loop {
+        let frame = render::frame(&overview, Some(terminal::size()), context.now());
+        draw(&frame, &trouble)?;
+        tokio::select! {
+            () = sleep(INTERVAL) => {}
+            read = keys.read(&mut key) => {
+                if read? == 0 || END.contains(&key[0]) {
+                    return Ok(());
+                }
+            }
+        }
+        let newer = match &client {
+            Some(client) => read(context, client).await,
+            None => match context.connect().await {
+                Ok(new) => read(context, client.insert(new)).await,
+                Err(unreachable) => Err(unreachable),
+            },
+        };
+        match newer {
+            Ok(newer) => (overview, trouble) = (newer, String::new()),
+            Err(error) => {
+                client = None;
+                trouble = format!("{error:#}; trying again");
+            }
+        }
+    }
+}
+
+async fn read(context: &CliContext, client: &Client) -> anyhow::Result<Overview> {
+    let lists = Lists::read(client.control(), 0).await;
+    let lists = lists.map_err(RequestError::from)?;
+    Ok(Overview::new(&lists, context.now()))
+}
+
+/// Draws over the last frame, without a moment of emptiness.
+fn draw(frame: &str, trouble: &str) -> io::Result<()> {
+    let mut lines: Vec<&str> = frame.lines().collect();
+    if let (false, Some(first)) = (trouble.is_empty(), lines.first_mut()) {
+        *first = trouble;
+    }
+    let mut out = io::stdout().lock();
+    write!(out, "\x1b[H{}\x1b[K\x1b[J", lines.join("\x1b[K\r\n"))?;
+    out.flush()
+}
+
+/// The other screen of the terminal. Dropping it brings back what was there.
+struct Screen {
+    /// Restores the terminal's mode at the end.
+    _raw: RawTerminal,
+}
+
+impl Screen {
+    fn enter() -> anyhow::Result<Self> {
+        let _raw = RawTerminal::enter().context("cannot control the terminal")?;
+        print!("\x1b[?1049h\x1b[?25l");
+        Ok(Screen { _raw })
+    }
+}
+
+impl Drop for Screen {
+    fn drop(&mut self) {
+        print!("\x1b[?25h\x1b[?1049l");
+        // A terminal that is gone shows nothing.
+        let _ = io::stdout().flush();
+    }
+}

@@ -1,0 +1,331 @@
+//! `weft user`.
+
+use crate::cli_context::CliContext;
+use crate::each::each;
+use crate::output;
+use crate::output::row_format::ShownFields;
+use crate::output::{DetailArgs, FormatArgs};
+use crate::render::user as render;
+use crate::value::duration;
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+use std::path::{Path, PathBuf};
+use weft_client::contexts::Bundle;
+use weft_client::{Client, Control, RequestError, contexts};
+use weft_pki::{CertificateChain, PrivateKey, RootCert, certificate_request};
+use weft_proto::name::PlainName;
+use weft_proto::object::{User, UserRole};
+use weft_proto::time::Timestamp;
+use weft_proto::{Name, wire};
+
+/// Subcommands of `weft user`: users with remote access to the cluster.
+#[derive(Debug, Subcommand)]
+pub(crate) enum UserCommand {
+    /// Create a user and write the bundle with their credentials
+    Create(CreateArgs),
+    /// List users
+    #[command(visible_alias = "list")]
+    Ls(LsArgs),
+    /// Display detailed information on one or more users
+    Inspect(InspectArgs),
+    /// Update a user's permissions, effective from their next call
+    Update(UpdateArgs),
+    /// Remove one or more users and close their open connections
+    Rm(RmArgs),
+    /// Renew the certificate of the current context's user, or write a new bundle for another user
+    Renew(RenewArgs),
+}
+
+/// Options of `weft user create`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: weft user create alice --role operator --out alice.weft\n\
+                  On the user's machine: weft context import alice.weft; weft --context alice service ls")]
+pub(crate) struct CreateArgs {
+    /// Name (1 to 63 lower-case letters, digits and '-')
+    #[arg(value_name = "NAME", value_parser = |text: &str| text.parse::<PlainName>().map(Name::from))]
+    name: Name,
+    /// Role: viewer (read-only), operator (runs services and networks) or admin (full access)
+    #[arg(long, value_name = "ROLE")]
+    role: UserRole,
+    /// Restrict the user to the services and networks of a stack: those with the label
+    /// com.docker.stack.namespace=STACK or weft.stack=STACK
+    #[arg(long, value_name = "STACK")]
+    stack: Option<Name>,
+    /// Validity period of the user's certificates [default: 30d]
+    #[arg(long, value_name = "DURATION", value_parser = duration::millis, default_value_t = 0, hide_default_value = true)]
+    ttl: u64,
+    /// Where to write the bundle: a new file, or a directory for NAME.weft. Anyone who has it can
+    /// act as this user
+    #[arg(long, value_name = "PATH", default_value = ".")]
+    out: PathBuf,
+}
+
+/// Options of `weft user ls`.
+#[derive(Debug, Args)]
+pub(crate) struct LsArgs {
+    #[command(flatten)]
+    output: FormatArgs,
+    /// Only display names
+    #[arg(short, long)]
+    quiet: bool,
+    /// Allow stale reads: show the answering manager's data, even without a leader
+    #[arg(long)]
+    stale: bool,
+}
+
+/// Options of `weft user inspect`.
+#[derive(Debug, Args)]
+pub(crate) struct InspectArgs {
+    /// Users
+    #[arg(required = true, value_name = "USER")]
+    targets: Vec<String>,
+    #[command(flatten)]
+    details: DetailArgs,
+}
+
+/// Options of `weft user update`.
+#[derive(Debug, Args)]
+pub(crate) struct UpdateArgs {
+    /// User
+    #[arg(value_name = "USER")]
+    target: String,
+    /// New role
+    #[arg(long, value_name = "ROLE")]
+    role: Option<UserRole>,
+    /// Restrict the user to this stack; empty: the whole cluster
+    #[arg(long, value_name = "STACK")]
+    stack: Option<String>,
+    /// Validity period of the user's next certificates
+    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    ttl: Option<u64>,
+}
+
+/// Options of `weft user rm`.
+#[derive(Debug, Args)]
+pub(crate) struct RmArgs {
+    /// Users
+    #[arg(required = true, value_name = "USER")]
+    targets: Vec<String>,
+}
+
+/// Options of `weft user renew`.
+#[derive(Debug, Args)]
+pub(crate) struct RenewArgs {
+    /// User who gets a new bundle, with another key: their old one stops working. Without it, the
+    /// current context is renewed
+    #[arg(value_name = "USER")]
+    target: Option<Name>,
+    /// Where to write the bundle: a new file, or a directory for USER.weft
+    #[arg(long, value_name = "PATH", default_value = ".", requires = "target")]
+    out: PathBuf,
+}
+
+pub(super) async fn run(context: &CliContext, command: UserCommand) -> anyhow::Result<()> {
+    match command {
+        UserCommand::Create(args) => create(context, args).await,
+        UserCommand::Ls(args) => {
+            let client = context.connect().await?;
+            let rows = render::rows(&fetch(&client, "", args.stale).await?);
+            if args.quiet && !args.output.is_json() {
+                let names: Vec<&Name> = rows.iter().map(|row| &row.name).collect();
+                return output::lines(&names);
+            }
+            let none = |_: &_| ShownFields::new();
+            let table = |rows: &[_]| render::table(rows, context.now());
+            args.output.print(&rows, none, table)
+        }
+        UserCommand::Inspect(args) => inspect(context, &args).await,
+        UserCommand::Update(args) => update(context, args).await,
+        UserCommand::Rm(args) => rm(context, args).await,
+        UserCommand::Renew(args) => match &args.target {
+            Some(name) => replace_bundle(context, name, &args.out).await,
+            None => renew(context).await,
+        },
+    }
+}
+
+async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
+    let path = bundle_path(&args.out, &args.name)?;
+    // The private key leaves this machine only in the bundle.
+    let key = PrivateKey::generate()?;
+    let request = wire::CreateUserRequest {
+        name: args.name.to_string(),
+        role: wire::UserRole::from(args.role).into(),
+        stack: args.stack.map(|stack| stack.to_string()).unwrap_or_default(),
+        ttl_ms: args.ttl,
+        csr_der: certificate_request(&key)?,
+        request_id: context.request_id(),
+    };
+    let client = context.connect().await?;
+    let create = |mut control: Control| {
+        let request = request.clone();
+        async move { control.create_user(request).await }
+    };
+    let made = client.retry(create).await?;
+    let bundle = bundle(key, made.certificate.unwrap_or_default())?;
+    hand_over(context, &args.name, &path, &bundle)
+}
+
+/// Gives a user another key, and writes the bundle with it.
+async fn replace_bundle(context: &CliContext, name: &Name, out: &Path) -> anyhow::Result<()> {
+    let path = bundle_path(out, name)?;
+    let key = PrivateKey::generate()?;
+    let request = wire::UpdateUserRequest {
+        target: name.to_string(),
+        csr_der: certificate_request(&key)?,
+        request_id: context.request_id(),
+        ..wire::UpdateUserRequest::default()
+    };
+    let client = context.connect().await?;
+    let update = |mut control: Control| {
+        let request = request.clone();
+        async move { control.update_user(request).await }
+    };
+    let Some(certificate) = client.retry(update).await?.certificate else {
+        bail!(
+            "this manager's release cannot make another bundle: update weft there, or remove the \
+             user and create it again"
+        );
+    };
+    hand_over(context, name, &path, &bundle(key, certificate)?)
+}
+
+/// Writes a bundle that an admin made for a user.
+fn hand_over(
+    context: &CliContext,
+    name: &Name,
+    path: &Path,
+    bundle: &Bundle,
+) -> anyhow::Result<()> {
+    contexts::write_new(path, bundle).with_context(|| {
+        format!(
+            "the key of user {name} is recorded, but {} could not be written: make another bundle \
+             with \"weft user renew {name} --out PATH\"",
+            path.display()
+        )
+    })?;
+    output::text(&path.display().to_string())?;
+    if context.context_in_use()?.is_none() {
+        // On standard error: scripts read the path.
+        eprintln!(
+            "weft: hand the bundle over to the user and delete it here: tasks on this node may be \
+             able to read it"
+        );
+    }
+    Ok(())
+}
+
+/// Path of a new bundle; in a directory it is named after the user.
+fn bundle_path(out: &Path, name: &Name) -> anyhow::Result<PathBuf> {
+    let path = if out.is_dir() { out.join(format!("{name}.weft")) } else { out.to_owned() };
+    if path.exists() {
+        bail!(
+            "{} already exists: choose another path with --out, or remove the file",
+            path.display()
+        );
+    }
+    Ok(path)
+}
+
+fn bundle(key: PrivateKey, certificate: wire::UserCertificate) -> anyhow::Result<Bundle> {
+    let roots = certificate.root_der.into_iter();
+    let roots = roots.map(|der| RootCert::from_der(der.into()));
+    let managers = certificate.manager_addrs.iter();
+    let managers = managers.map(|addr| addr.parse());
+    Bundle::new(
+        key,
+        CertificateChain::from_der(certificate.chain_der)?,
+        roots.collect::<Result<_, _>>()?,
+        managers.collect::<Result<_, _>>()?,
+    )
+    .context("unexpected answer from the manager")
+}
+
+async fn fetch(client: &Client, target: &str, stale: bool) -> anyhow::Result<Vec<User>> {
+    let request = wire::ListUsersRequest { target: target.to_owned(), stale };
+    let answer = client.control().list_users(request).await;
+    let users = answer.map_err(RequestError::from)?.into_inner().users;
+    let users: Result<_, _> = users.into_iter().map(User::try_from).collect();
+    Ok(users?)
+}
+
+async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let mut users = Vec::new();
+    let missing = each(&args.targets, async |target: &String| {
+        if target.is_empty() {
+            bail!("missing user name");
+        }
+        users.extend(fetch(&client, target, false).await?);
+        Ok(())
+    });
+    let missing = missing.await;
+    args.details.print(&users, render::inspect)?;
+    missing
+}
+
+async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
+    if args.role.is_none() && args.stack.is_none() && args.ttl.is_none() {
+        bail!("nothing to update: specify --role, --stack or --ttl");
+    }
+    let request = wire::UpdateUserRequest {
+        target: args.target,
+        role: args.role.map(|role| wire::UserRole::from(role).into()),
+        stack: args.stack,
+        ttl_ms: args.ttl,
+        request_id: context.request_id(),
+        ..wire::UpdateUserRequest::default()
+    };
+    let client = context.connect().await?;
+    let update = |mut control: Control| {
+        let request = request.clone();
+        async move { control.update_user(request).await }
+    };
+    let user = client.retry(update).await?.user.unwrap_or_default();
+    output::text(&user.name)
+}
+
+async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    each(args.targets, async |target: String| {
+        let request = wire::RemoveUserRequest { target: target.clone() };
+        let answer = client.control().remove_user(request).await;
+        answer.map_err(RequestError::from)?;
+        output::text(&target)
+    })
+    .await
+}
+
+/// Renews the certificate of the user, authenticated by the old one.
+async fn renew(context: &CliContext) -> anyhow::Result<()> {
+    let Some((name, until)) = renew_context(context).await? else {
+        bail!(
+            "no context in use: specify one with --context, choose one with \"weft context use\", or \
+             name the user who gets a new bundle"
+        );
+    };
+    output::text(&format!(
+        "The certificate of context {name} was renewed; it expires at {}",
+        crate::render::time::rfc3339(until)
+    ))
+}
+
+/// Renews the context in use, if there is one. Returns its name and the new end of its validity.
+pub(super) async fn renew_context(
+    context: &CliContext,
+) -> anyhow::Result<Option<(Name, Timestamp)>> {
+    let Some((name, old)) = context.context_in_use()? else {
+        return Ok(None);
+    };
+    let key = old.credentials.key().clone();
+    let request = wire::RenewUserRequest { csr_der: certificate_request(&key)? };
+    let client = context.connect().await?;
+    let renew = |mut control: Control| {
+        let request = request.clone();
+        async move { control.renew_user(request).await }
+    };
+    let certificate = client.retry(renew).await?.certificate.unwrap_or_default();
+    let new = bundle(key, certificate)?;
+    context.contexts()?.store(&name, &new)?;
+    Ok(Some((name, new.credentials.not_after().into())))
+}

@@ -1,0 +1,221 @@
+//! `weft volume`.
+
+use crate::cli_context::CliContext;
+use crate::each::each;
+use crate::output;
+use crate::output::filter::{Fact, FilterKey};
+use crate::output::row_format::ShownFields;
+use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
+use crate::render::volume as render;
+use crate::render::volume::VolumeRow;
+use crate::value::label::Label;
+use clap::{Args, Subcommand};
+use weft_client::{Client, Control, RequestError};
+use weft_proto::wire;
+
+/// Subcommands of `weft volume`. Targets are names, IDs or unique ID prefixes.
+#[derive(Debug, Subcommand)]
+pub(crate) enum VolumeCommand {
+    /// Create a volume; services also create the volumes that they mount
+    Create(CreateArgs),
+    /// List volumes
+    #[command(visible_alias = "list")]
+    Ls(ListArgs),
+    /// Display detailed information on one or more volumes
+    Inspect(InspectArgs),
+    /// Remove one or more volumes with their data
+    #[command(visible_alias = "remove")]
+    Rm(RmArgs),
+}
+
+/// Options of `weft volume create`.
+#[derive(Debug, Args)]
+pub(crate) struct CreateArgs {
+    /// Name (2 to 255 letters, digits, '_', '.' and '-') [default: a random one]
+    #[arg(value_name = "VOLUME")]
+    name: Option<String>,
+    /// Driver that the container engines of the nodes have
+    #[arg(short, long, value_name = "DRIVER", default_value = LOCAL)]
+    driver: String,
+    /// Set a driver option, e.g. type=nfs (repeatable)
+    #[arg(short, long, value_name = "KEY=VALUE")]
+    opt: Vec<Label>,
+    /// Add a label (repeatable)
+    #[arg(long, value_name = "KEY=VALUE")]
+    label: Vec<Label>,
+}
+
+const LOCAL: &str = "local";
+
+/// Options of `weft volume inspect`.
+#[derive(Debug, Args)]
+pub(crate) struct InspectArgs {
+    /// Volumes: names, IDs or unique ID prefixes
+    #[arg(required = true, value_name = "VOLUME")]
+    targets: Vec<String>,
+    #[command(flatten)]
+    details: DetailArgs,
+    #[command(flatten)]
+    read: ReadArgs,
+}
+
+/// Options of `weft volume rm`.
+#[derive(Debug, Args)]
+pub(crate) struct RmArgs {
+    /// Volumes: names, IDs or unique ID prefixes
+    #[arg(required = true, value_name = "VOLUME")]
+    targets: Vec<String>,
+    /// Also remove volumes whose services wait for a node that is gone for good; they start again with empty
+    /// ones
+    #[arg(short, long)]
+    force: bool,
+}
+
+impl Row for VolumeRow {
+    const FILTERS: &'static [FilterKey] = &[
+        ("dangling", &["true", "false", "1", "0"]),
+        ("driver", &[]),
+        ("label", &[]),
+        ("name", &[]),
+        ("node", &[]),
+    ];
+
+    /// As in Docker, where a volume has no other identifier.
+    fn id(&self) -> &str {
+        &self.name
+    }
+
+    fn fact(&self, key: &str) -> Fact<'_> {
+        match key {
+            "dangling" if self.used_by.is_empty() => Fact::Equal(vec!["true", "1"]),
+            "dangling" => Fact::Equal(vec!["false", "0"]),
+            "driver" => Fact::Equal(vec![&self.driver]),
+            "name" => Fact::Contains(&self.name),
+            "node" => {
+                let nodes = self.nodes.iter();
+                let names = nodes.flat_map(|node| [node.hostname.as_str(), node.id.as_str()]);
+                Fact::Equal(names.collect())
+            }
+            _ => Fact::Labels(&self.labels),
+        }
+    }
+
+    fn expand(&mut self) {}
+
+    fn shown(&self) -> ShownFields {
+        let names: Vec<&str> = self.nodes.iter().map(|node| node.hostname.as_str()).collect();
+        vec![("Nodes", names.join(", "))]
+    }
+}
+
+pub(super) async fn run(context: &CliContext, command: VolumeCommand) -> anyhow::Result<()> {
+    match command {
+        VolumeCommand::Create(args) => create(context, args).await,
+        VolumeCommand::Ls(list) => {
+            let client = context.connect().await?.with_read_options(list.read);
+            let rows = fetch(&client, "").await?;
+            list.print(rows, render::table)
+        }
+        VolumeCommand::Inspect(args) => inspect(context, &args).await,
+        VolumeCommand::Rm(args) => rm(context, args).await,
+    }
+}
+
+/// Builds the spec from the options.
+fn spec(args: CreateArgs) -> wire::VolumeSpec {
+    wire::VolumeSpec {
+        name: args.name.unwrap_or_default(),
+        driver: match args.driver.as_str() {
+            LOCAL => String::new(),
+            other => other.to_owned(),
+        },
+        options: args.opt.into_iter().map(Into::into).collect(),
+        labels: args.label.into_iter().map(Into::into).collect(),
+    }
+}
+
+async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let request =
+        wire::CreateVolumeRequest { spec: Some(spec(args)), request_id: context.request_id() };
+    let create = |mut control: Control| {
+        let request = request.clone();
+        async move { control.create_volume(request).await }
+    };
+    let volume = client.retry(create).await?.volume.unwrap_or_default();
+    output::text(&volume.spec.unwrap_or_default().name)
+}
+
+/// Fetches a volume, or all with an empty target.
+async fn fetch(client: &Client, target: &str) -> anyhow::Result<Vec<VolumeRow>> {
+    let request =
+        wire::ListVolumesRequest { target: target.to_owned(), read: client.read_options() };
+    let answer = client.control().list_volumes(request).await;
+    let answer = answer.map_err(RequestError::from)?.into_inner();
+    client.report_revision(answer.shown.as_ref());
+    let rows: Result<_, _> = answer.volumes.into_iter().map(render::row).collect();
+    Ok(rows?)
+}
+
+async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.read);
+    let mut volumes = Vec::new();
+    let missing = each(&args.targets, async |target| {
+        volumes.extend(fetch(&client, target).await?);
+        Ok(())
+    });
+    let missing = missing.await;
+    args.details.print(&volumes, render::inspect)?;
+    missing
+}
+
+async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let force = args.force;
+    each(args.targets, async |target| {
+        let request = wire::RemoveVolumeRequest { target, force, request_id: context.request_id() };
+        let remove = |mut control: Control| {
+            let request = request.clone();
+            async move { control.remove_volume(request).await }
+        };
+        let answer = client.retry(remove).await?;
+        // On standard error: scripts read the names.
+        for note in &answer.notes {
+            eprintln!("{note}");
+        }
+        output::text(&answer.name)
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_cli::Cli;
+    use clap::Parser;
+
+    #[test]
+    fn every_flag_reaches_the_spec() {
+        let parsed = |line: &str| {
+            let words = ["weft", "volume", "create"].into_iter();
+            let cli = Cli::try_parse_from(words.chain(line.split_whitespace())).unwrap();
+            let crate::command::Command::Volume(VolumeCommand::Create(args)) = cli.command else {
+                panic!("not volume create");
+            };
+            spec(args)
+        };
+        let label =
+            |key: &str, value: &str| wire::Label { key: key.to_owned(), value: value.to_owned() };
+        assert_eq!(parsed(""), wire::VolumeSpec::default());
+        assert_eq!(
+            parsed("-o type=nfs --opt o=addr=192.0.2.1,rw --label a=b -d local db"),
+            wire::VolumeSpec {
+                name: "db".to_owned(),
+                driver: String::new(),
+                options: vec![label("type", "nfs"), label("o", "addr=192.0.2.1,rw")],
+                labels: vec![label("a", "b")],
+            }
+        );
+        assert_eq!(parsed("--driver rexray x1").driver, "rexray");
+    }
+}

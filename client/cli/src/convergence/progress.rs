@@ -1,0 +1,324 @@
+//! Evaluates how far a service has converged, from the tasks that a manager lists. Pure.
+
+use crate::render::task as render;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::TaskId;
+use weft_proto::object::{Service, Task, UpdateState};
+use weft_proto::spec::{Mode, RestartCondition};
+use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
+
+/// Number of failures in one slot after which the service is reported as failing.
+const FAILURE_LIMIT: usize = 3;
+
+/// Maximum number of reasons in a progress line.
+const MAX_REASONS: usize = 3;
+
+/// State to wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Goal {
+    /// Number of tasks that should run, or should complete.
+    pub(crate) wanted: u32,
+    /// Time of the change: earlier failures do not count.
+    pub(crate) since: Timestamp,
+    /// State of the rolling update or rollback that the change started.
+    pub(crate) update: Option<UpdateState>,
+}
+
+impl Goal {
+    /// State to wait for after a change.
+    pub(crate) fn of(changed: &Service) -> Goal {
+        let update = changed.update.as_ref().map(|status| status.state);
+        Goal {
+            wanted: slots(changed).unwrap_or_default(),
+            since: changed.meta.updated_at,
+            update: update.filter(|state| !state.has_ended()),
+        }
+    }
+}
+
+/// Number of tasks that a service wants now; `None`: as many as there are nodes for it.
+pub(crate) fn slots(service: &Service) -> Option<u32> {
+    match service.stopped {
+        true => Some(0),
+        false => service.spec.mode.slots(),
+    }
+}
+
+/// Convergence of a service.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// The service is a job, whose tasks complete.
+    pub(crate) is_job: bool,
+    /// State of the rolling update in progress; `None` when it is complete.
+    pub(crate) update_status: Option<String>,
+    /// The run of a global job has not begun, so that its number of tasks is not known yet.
+    pub(crate) unbegun: bool,
+    /// Tasks that are up to date and running, or complete.
+    pub(crate) done: BTreeSet<TaskId>,
+    /// Those of them that started after the change, and of which nobody knows yet whether they work:
+    /// they have no health check and no published port, and the managers did not monitor them. With
+    /// the times at which they started.
+    pub(crate) unproven: BTreeMap<TaskId, Timestamp>,
+    /// Number of tasks needed.
+    pub(crate) total: usize,
+    /// Outdated tasks that still serve, until the update gets to them.
+    pub(crate) outdated: usize,
+    /// Other outdated tasks, and superfluous ones, that have not stopped.
+    pub(crate) surplus: usize,
+    /// Reasons why the others are not running, as `web.1: reason`.
+    pub(crate) reasons: Vec<String>,
+    /// Nodes whose data plane does not know the current tasks yet, by name.
+    pub(crate) unprogrammed: Vec<String>,
+    /// Reason why the service cannot converge.
+    pub(crate) failure: Option<String>,
+    /// What is odd about tasks that run, as `web.1: reason`.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Progress {
+    /// Reports whether all tasks are up to date and every node balances over them.
+    pub(crate) fn is_converged(&self) -> bool {
+        self.is_complete() && self.unprogrammed.is_empty()
+    }
+
+    /// Reports whether all tasks are up to date.
+    pub(crate) fn is_complete(&self) -> bool {
+        let left = self.outdated + self.surplus;
+        let begun = self.update_status.is_none() && !self.unbegun;
+        begun && self.done.len() == self.total && left == 0
+    }
+
+    /// Formats the progress line.
+    pub(crate) fn line(&self) -> String {
+        let verb = if self.is_job { "completed" } else { "running" };
+        // Until the managers have chosen which tasks to stop, too many are running.
+        let done = self.done.len().min(self.total);
+        let surplus = self.surplus + (self.done.len() - done);
+        let serving = (done + self.outdated).min(self.total);
+        let mut line = match (self.total, surplus) {
+            (total @ 1.., _) if self.outdated > 0 => {
+                format!("{serving}/{total} tasks {verb}, {done} updated")
+            }
+            (0, 0) if self.unbegun => "the run begins".to_owned(),
+            (0, 0) => "all tasks stopped".to_owned(),
+            (0, 1) => "1 task stopping".to_owned(),
+            (0, surplus) => format!("{surplus} tasks stopping"),
+            (total, 0) => format!("{done}/{total} tasks {verb}"),
+            (total, surplus) => {
+                format!("{done}/{total} tasks {verb}, {surplus} stopping")
+            }
+        };
+        if let Some(update_status) = &self.update_status {
+            line.push_str("; ");
+            line.push_str(update_status);
+        }
+        if !self.reasons.is_empty() {
+            line.push_str("; ");
+            line.push_str(&self.reasons());
+        }
+        line.push_str(&match self.unprogrammed.as_slice() {
+            [] => String::new(),
+            [one] => format!("; load balancing not updated yet on {one}"),
+            [one, other] => format!("; load balancing not updated yet on {one} and {other}"),
+            [one, others @ ..] => {
+                let others = others.len();
+                format!("; load balancing not updated yet on {one} and {others} other nodes")
+            }
+        });
+        line
+    }
+
+    /// Formats the first few reasons.
+    pub(crate) fn reasons(&self) -> String {
+        let shown: Vec<&str> = self.reasons.iter().take(MAX_REASONS).map(|r| &**r).collect();
+        let mut text = shown.join("; ");
+        if let Some(more @ 1..) = self.reasons.len().checked_sub(MAX_REASONS) {
+            text.push_str(&format!("; and {more} more"));
+        }
+        text
+    }
+}
+
+/// Evaluates `service`, given tasks of any services.
+pub(crate) fn evaluate(service: &Service, tasks: &[Task], goal: &Goal) -> Progress {
+    if service.stopped {
+        let alive = |task: &&Task| task.service == service.id && !task.status.state.is_terminal();
+        return Progress { surplus: tasks.iter().filter(alive).count(), ..Progress::default() };
+    }
+    let mut slots: BTreeMap<u32, Vec<&Task>> = BTreeMap::new();
+    for task in tasks.iter().filter(|task| task.service == service.id) {
+        slots.entry(task.slot).or_default().push(task);
+    }
+    let mut progress = Progress {
+        is_job: service.spec.mode.is_job(),
+        unbegun: service.spec.mode == Mode::GlobalJob
+            && service.run.is_none_or(|run| run.started == Timestamp::default()),
+        total: usize::try_from(goal.wanted).unwrap_or(usize::MAX),
+        ..Progress::default()
+    };
+    for tasks in slots.values_mut() {
+        tasks.sort_by_key(|task| std::cmp::Reverse((task.is_wanted(), task.meta.created_at)));
+        if progress.is_job {
+            evaluate_job_slot(service, tasks, &mut progress);
+        } else {
+            evaluate_slot(service, tasks, goal, &mut progress);
+        }
+    }
+    if let Some(towards) = goal.update {
+        evaluate_update(service, towards, &mut progress);
+    }
+    if service.run.is_some_and(|run| run.closed) {
+        // The change takes effect at the next scheduled time, so there is nothing to wait for.
+        progress.total = progress.done.len();
+        (progress.reasons, progress.failure) = (Vec::new(), None);
+    }
+    progress
+}
+
+/// Applies the state of the rolling update, as the managers report it.
+fn evaluate_update(service: &Service, towards: UpdateState, progress: &mut Progress) {
+    let Some(status) = &service.update else {
+        return;
+    };
+    let because = match status.message.as_str() {
+        "" => String::new(),
+        message => format!(": {message}"),
+    };
+    match status.state {
+        UpdateState::Updating | UpdateState::RollingBack => {
+            progress.update_status = Some(format!("{}{because}", status.state));
+            // The managers decide whether the failure limit is exceeded.
+            progress.failure = None;
+        }
+        UpdateState::Completed => progress.unproven.clear(),
+        UpdateState::RollbackCompleted if towards.is_rollback() => progress.unproven.clear(),
+        UpdateState::RollbackCompleted => {
+            progress.failure = Some(format!("the update was rolled back{because}"));
+        }
+        UpdateState::Paused => {
+            progress.failure = Some(format!("the update is paused{because}"));
+        }
+        UpdateState::RollbackPaused => {
+            progress.failure = Some(format!("the rollback is paused{because}"));
+        }
+    }
+}
+
+/// Evaluates one slot of a job; `tasks` newest first.
+fn evaluate_job_slot(service: &Service, tasks: &[&Task], progress: &mut Progress) {
+    let run = service.run.map_or(0, |run| run.iteration);
+    let (present, past): (Vec<&Task>, Vec<&Task>) =
+        tasks.iter().partition(|task| task.iteration == run);
+    let alive = |task: &&&Task| !task.status.state.is_terminal();
+    progress.surplus += past.iter().filter(alive).count();
+    let complete = |task: &&&Task| task.status.state == TaskState::Complete;
+    if let Some(done) = present.iter().find(complete) {
+        progress.done.insert(done.id);
+        return;
+    }
+    if let Some(newest) = present.first()
+        && newest.status.state != TaskState::Running
+    {
+        progress.reasons.push(reason(newest));
+    }
+    progress.failure = progress.failure.take().or(failure(service, &present));
+}
+
+/// Evaluates one slot of a service; `tasks` newest first.
+fn evaluate_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut Progress) {
+    let recent: Vec<&Task> =
+        tasks.iter().filter(|task| task.meta.created_at >= goal.since).copied().collect();
+    let current = |task: &Task| task.spec == service.spec.task;
+    for task in tasks.iter().filter(|task| !task.status.state.is_terminal()) {
+        let runs = task.status.state == TaskState::Running;
+        if !task.is_wanted() || task.moving || !(current(task) || runs) {
+            progress.surplus += 1;
+        } else if !current(task) {
+            progress.outdated += 1;
+        } else if runs {
+            progress.done.insert(task.id);
+            if task.meta.created_at >= goal.since && !shows_readiness(service) {
+                progress.unproven.insert(task.id, task.status.at);
+            }
+            if let Some(odd) = render::warning(task.status.state, &task.status.message) {
+                progress.warnings.push(format!("{} runs, {odd}", task.name()));
+            }
+        } else {
+            progress.reasons.push(reason(task));
+        }
+    }
+    let Some(newest) = tasks.first().filter(|task| !task.is_wanted()) else {
+        progress.failure = progress.failure.take().or(failure(service, &recent));
+        return;
+    };
+    if !current(newest) || newest.meta.created_at < goal.since {
+        return;
+    }
+    let condition = service.spec.task.restart.condition;
+    if newest.status.state == TaskState::Complete && condition != RestartCondition::Any {
+        // It succeeded, and the restart policy does not restart it.
+        progress.done.insert(newest.id);
+    } else if newest.status.state >= TaskState::Failed {
+        progress.reasons.push(reason(newest));
+    }
+    progress.failure = progress.failure.take().or(failure(service, &recent));
+}
+
+/// Reports whether tasks only count as running once they can serve.
+fn shows_readiness(service: &Service) -> bool {
+    let task = &service.spec.task;
+    task.health.is_some() || !service.spec.ports.is_empty() || !task.host_ports.is_empty()
+}
+
+/// Returns why a slot cannot converge: its tasks fail repeatedly, or are not restarted.
+fn failure(service: &Service, tasks: &[&Task]) -> Option<String> {
+    let restart = &service.spec.task.restart;
+    let ended = |task: &&&Task| match task.status.state {
+        TaskState::Failed | TaskState::Rejected => true,
+        TaskState::Complete => restart.condition == RestartCondition::Any,
+        TaskState::New
+        | TaskState::Pending
+        | TaskState::Assigned
+        | TaskState::Accepted
+        | TaskState::Preparing
+        | TaskState::Starting
+        | TaskState::Running
+        | TaskState::Shutdown
+        | TaskState::Orphaned => false,
+    };
+    let attempts = usize::try_from(restart.max_attempts).unwrap_or(usize::MAX);
+    let enough = match (restart.condition, attempts) {
+        (RestartCondition::None, _) => 1,
+        (RestartCondition::OnFailure | RestartCondition::Any, 0) => FAILURE_LIMIT,
+        (RestartCondition::OnFailure | RestartCondition::Any, attempts) => {
+            FAILURE_LIMIT.min(attempts.saturating_add(1))
+        }
+    };
+    let ended: Vec<&&Task> =
+        tasks.iter().filter(|task| task.spec == service.spec.task).filter(ended).collect();
+    let last = ended.first().filter(|_| ended.len() >= enough)?;
+    let times = match ended.len() {
+        1 => "once".to_owned(),
+        count => format!("{count} times"),
+    };
+    Some(format!("{} ended {times}: {}", last.name(), why(last)))
+}
+
+fn reason(task: &Task) -> String {
+    format!("{}: {}", task.name(), why(task))
+}
+
+fn why(task: &Task) -> String {
+    let status = &task.status;
+    match (status.error.as_str(), status.exit_code, status.message.as_str()) {
+        ("", Some(code), _) => format!("exit code {code}"),
+        ("", None, "") => status.state.to_string(),
+        ("", None, message) => message.to_owned(),
+        (error, _, _) => error.to_owned(),
+    }
+}
+
+#[cfg(test)]
+#[path = "progress_tests.rs"]
+mod tests;

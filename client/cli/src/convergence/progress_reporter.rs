@@ -1,0 +1,87 @@
+//! Reports progress on standard error: as a bar on a terminal, otherwise as a line per change.
+
+use crate::convergence::progress::Progress;
+use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use std::io::Write;
+
+/// The terminal, on which the bars of several services are below each other.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ProgressScreen(MultiProgress);
+
+/// Progress output for one service.
+#[derive(Debug)]
+pub(crate) struct ProgressReporter {
+    name: String,
+    output: Output,
+}
+
+#[derive(Debug)]
+enum Output {
+    Silent,
+    Bar(ProgressBar),
+    /// The last line written.
+    Lines(String),
+}
+
+impl ProgressReporter {
+    pub(crate) fn new(name: &str, wanted: bool, terminal: Option<&ProgressScreen>) -> Self {
+        let output = match (wanted, terminal) {
+            (false, _) => Output::Silent,
+            (true, Some(ProgressScreen(screen))) => Output::Bar(screen.add(bar(name))),
+            (true, None) => Output::Lines(String::new()),
+        };
+        ProgressReporter { name: name.to_owned(), output }
+    }
+
+    pub(crate) fn show(&mut self, progress: &Progress) {
+        if let Output::Bar(bar) = &self.output {
+            bar.set_length(progress.total.try_into().unwrap_or(u64::MAX));
+            bar.set_position(progress.done.len().try_into().unwrap_or(u64::MAX));
+        }
+        self.say(&progress.line());
+    }
+
+    /// Shows an error of the last poll.
+    pub(crate) fn show_error(&mut self, why: &str) {
+        self.say(why);
+    }
+
+    fn say(&mut self, text: &str) {
+        match &mut self.output {
+            Output::Silent => {}
+            Output::Bar(bar) => {
+                bar.set_message(text.replace(char::is_control, " "));
+                bar.tick();
+            }
+            Output::Lines(last) if last == text => {}
+            Output::Lines(last) => {
+                text.clone_into(last);
+                // Progress output is optional: write errors are ignored.
+                let _ = writeln!(std::io::stderr().lock(), "{}: {text}", self.name);
+            }
+        }
+    }
+
+    /// Clears the screen for other output.
+    pub(crate) fn clear(&mut self) {
+        if let Output::Bar(bar) = &self.output {
+            bar.finish_and_clear();
+        }
+    }
+
+    /// Leaves the last state on the screen.
+    pub(crate) fn finish(&mut self) {
+        if let Output::Bar(bar) = &self.output {
+            bar.abandon();
+        }
+    }
+}
+
+fn bar(name: &str) -> ProgressBar {
+    let bar = ProgressBar::new(0);
+    // The template is constant; the default style is good enough should it ever fail to parse.
+    if let Ok(style) = ProgressStyle::with_template("{prefix} [{bar:24}] {wide_msg}") {
+        bar.set_style(style.progress_chars("=> "));
+    }
+    bar.with_prefix(name.to_owned())
+}

@@ -1,0 +1,320 @@
+use super::{Goal, Progress};
+use crate::test_objects::{service, task};
+use weft_proto::object::{Service, Task, UpdateState, UpdateStatus};
+use weft_proto::spec::{Mode, RestartCondition};
+use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::time::Timestamp;
+use weft_proto::wire;
+
+fn evaluate(service: &Service, tasks: &[Task]) -> Progress {
+    super::evaluate(service, tasks, &Goal::of(service))
+}
+
+fn failed(service: &Service, number: u32, error: &str) -> Task {
+    let mut task = task(service, 1, number, TaskState::Failed);
+    task.status.error = error.to_owned();
+    task
+}
+
+#[test]
+fn a_service_is_complete_when_as_many_tasks_run_as_asked_for() {
+    let service = service(2);
+    let one = task(&service, 1, 1, TaskState::Running);
+    let two = task(&service, 2, 2, TaskState::Running);
+    assert!(!evaluate(&service, &[]).is_complete());
+    assert!(!evaluate(&service, std::slice::from_ref(&one)).is_complete());
+    let both = evaluate(&service, &[one, two]);
+    assert!(both.is_complete());
+    assert_eq!(both.line(), "2/2 tasks running");
+}
+
+#[test]
+fn what_a_task_waits_for_is_told() {
+    let service = service(1);
+    let mut pending = task(&service, 1, 1, TaskState::Pending);
+    pending.status.message = "no node has 64 MiB free (3 nodes)".to_owned();
+    let progress = evaluate(&service, &[pending]);
+    assert_eq!(progress.line(), "0/1 tasks running; web.1: no node has 64 MiB free (3 nodes)");
+    assert_eq!(progress.failure, None);
+}
+
+#[test]
+fn many_reasons_are_cut_short() {
+    let service = service(5);
+    let tasks: Vec<Task> =
+        (1..=5).map(|slot| task(&service, slot, slot, TaskState::Preparing)).collect();
+    assert_eq!(
+        evaluate(&service, &tasks).reasons(),
+        "web.1: preparing; web.2: preparing; web.3: preparing; and 2 more"
+    );
+}
+
+#[test]
+fn tasks_of_an_older_spec_have_to_go_first() {
+    let mut service = service(2);
+    let old = task(&service, 1, 1, TaskState::Running);
+    service.spec.task.force_update = 1;
+    let new = task(&service, 2, 2, TaskState::Running);
+    let progress = evaluate(&service, &[old, new]);
+    assert!(!progress.is_complete());
+    assert_eq!(progress.line(), "2/2 tasks running, 1 updated");
+}
+
+#[test]
+fn an_update_counts_what_still_serves() {
+    let mut service = service(3);
+    let old = |slot| task(&service, slot, slot, TaskState::Running);
+    let mut tasks = [1, 2, 3].map(old);
+    service.spec.task.force_update = 1;
+    let line = |tasks: &[Task]| evaluate(&service, tasks).line();
+    assert_eq!(line(&tasks), "3/3 tasks running, 0 updated");
+    tasks[0].desired = DesiredState::Shutdown;
+    assert_eq!(line(&tasks), "2/3 tasks running, 0 updated");
+    tasks[0] = task(&service, 1, 4, TaskState::Running);
+    assert_eq!(line(&tasks), "3/3 tasks running, 1 updated");
+}
+
+#[test]
+fn a_port_on_which_nothing_listens_is_warned_of() {
+    let service = service(1);
+    let mut mute = task(&service, 1, 1, TaskState::Running);
+    mute.status.message = "running, though nothing in it listens on port 80/tcp".to_owned();
+    let progress = evaluate(&service, std::slice::from_ref(&mute));
+    assert!(progress.is_complete());
+    assert_eq!(progress.warnings, ["web.1 runs, though nothing in it listens on port 80/tcp"]);
+    mute.status.message = "running".to_owned();
+    assert!(evaluate(&service, &[mute]).warnings.is_empty());
+}
+
+#[test]
+fn a_task_that_moves_is_waited_for() {
+    let service = service(1);
+    let mut moves = task(&service, 1, 1, TaskState::Running);
+    moves.moving = true;
+    let elsewhere = task(&service, 1, 2, TaskState::Running);
+    assert!(!evaluate(&service, &[moves.clone(), elsewhere.clone()]).is_complete());
+    moves.status.state = TaskState::Shutdown;
+    moves.desired = DesiredState::Shutdown;
+    assert!(evaluate(&service, &[moves, elsewhere]).is_complete());
+}
+
+#[test]
+fn a_service_scaled_down_is_complete_when_the_others_have_ended() {
+    let service = service(1);
+    let stays = task(&service, 1, 1, TaskState::Running);
+    let mut leaves = task(&service, 2, 2, TaskState::Running);
+    assert!(!evaluate(&service, &[stays.clone(), leaves.clone()]).is_complete());
+    leaves.desired = DesiredState::Remove;
+    assert!(!evaluate(&service, &[stays.clone(), leaves.clone()]).is_complete());
+    leaves.status.state = TaskState::Shutdown;
+    assert!(evaluate(&service, &[stays, leaves]).is_complete());
+}
+
+#[test]
+fn a_slot_that_fails_three_times_is_given_up_with_its_last_error() {
+    let service = service(1);
+    let mut tasks =
+        vec![failed(&service, 1, "first"), failed(&service, 2, "exec nope: no such file")];
+    let twice = evaluate(&service, &tasks);
+    assert_eq!(twice.failure, None);
+    assert_eq!(twice.line(), "0/1 tasks running; web.1: exec nope: no such file");
+    tasks.push(failed(&service, 3, "exec nope: still no such file"));
+    let expected = "web.1 ended 3 times: exec nope: still no such file";
+    assert_eq!(evaluate(&service, &tasks).failure.as_deref(), Some(expected));
+    // Also while its replacement is starting.
+    tasks.push(task(&service, 1, 4, TaskState::Starting));
+    assert_eq!(evaluate(&service, &tasks).failure.as_deref(), Some(expected));
+}
+
+#[test]
+fn a_task_that_is_not_replaced_is_given_up_at_once() {
+    let mut service = service(1);
+    service.spec.task.restart.condition = RestartCondition::None;
+    let mut ended = task(&service, 1, 1, TaskState::Failed);
+    ended.status.exit_code = Some(3);
+    assert_eq!(
+        evaluate(&service, &[ended]).failure.as_deref(),
+        Some("web.1 ended once: exit code 3")
+    );
+}
+
+#[test]
+fn what_failed_before_the_change_does_not_count() {
+    let service = service(1);
+    let tasks: Vec<Task> = (1..=3)
+        .map(|number| {
+            let mut task = failed(&service, number, "old");
+            task.meta.created_at = Timestamp::from_millis(i64::from(number));
+            task
+        })
+        .collect();
+    let progress = evaluate(&service, &tasks);
+    assert_eq!((progress.failure, progress.reasons.len()), (None, 0));
+}
+
+#[test]
+fn a_task_that_is_done_counts_where_it_is_not_to_be_run_again() {
+    let mut service = service(1);
+    let complete = |service: &Service, number| task(service, 1, number, TaskState::Complete);
+    let again: Vec<Task> = (1..=3).map(|n| complete(&service, n)).collect();
+    assert!(evaluate(&service, &again).failure.is_some_and(|why| why.contains("ended 3 times")));
+    service.spec.task.restart.condition = RestartCondition::OnFailure;
+    let done = evaluate(&service, &[complete(&service, 1)]);
+    assert!(done.is_complete() && done.failure.is_none());
+}
+
+#[test]
+fn a_service_without_replicas_is_complete_without_tasks() {
+    let service = service(0);
+    let none = evaluate(&service, &[]);
+    assert!(none.is_complete());
+    assert_eq!(none.line(), "all tasks stopped");
+    let mut leaves = task(&service, 1, 1, TaskState::Running);
+    leaves.desired = DesiredState::Remove;
+    assert_eq!(evaluate(&service, &[leaves]).line(), "1 task stopping");
+}
+
+#[test]
+fn more_tasks_than_asked_for_are_told_as_such_before_a_manager_chose_among_them() {
+    let three = service(3);
+    let tasks: Vec<Task> = (1..=3).map(|n| task(&three, n, n, TaskState::Running)).collect();
+    let less = evaluate(&service(1), &tasks);
+    assert_eq!(less.line(), "1/1 tasks running, 2 stopping");
+    assert!(!less.is_complete());
+}
+
+fn service_in_update(state: UpdateState, message: &str) -> Service {
+    let mut service = service(1);
+    service.update = Some(UpdateStatus {
+        state,
+        started: Timestamp::default(),
+        ended: None,
+        message: message.to_owned(),
+    });
+    service
+}
+
+#[test]
+fn a_change_that_rolls_over_is_through_when_the_managers_say_so() {
+    let asked = Goal::of(&service_in_update(UpdateState::Updating, ""));
+    let evaluate = |state, message: &str| {
+        let service = service_in_update(state, message);
+        let runs = task(&service, 1, 1, TaskState::Running);
+        super::evaluate(&service, &[runs], &asked)
+    };
+    let watched = evaluate(UpdateState::Updating, "waits for web.2: no suitable node");
+    assert!(!watched.is_complete());
+    assert_eq!(watched.line(), "1/1 tasks running; updating: waits for web.2: no suitable node");
+    assert!(evaluate(UpdateState::Completed, "").is_complete());
+    let failure = |state| evaluate(state, "1 of 1 tasks failed").failure.unwrap();
+    assert_eq!(failure(UpdateState::Paused), "the update is paused: 1 of 1 tasks failed");
+    assert_eq!(
+        failure(UpdateState::RollbackCompleted),
+        "the update was rolled back: 1 of 1 tasks failed"
+    );
+    let back = evaluate(UpdateState::RollingBack, "1 of 1 tasks failed");
+    assert!(!back.is_complete() && back.failure.is_none());
+}
+
+#[test]
+fn a_rollback_that_was_asked_for_is_what_is_waited_for() {
+    let asked = Goal::of(&service_in_update(UpdateState::RollingBack, "asked for"));
+    let service = service_in_update(UpdateState::RollbackCompleted, "asked for");
+    let runs = task(&service, 1, 1, TaskState::Running);
+    assert!(super::evaluate(&service, &[runs], &asked).is_complete());
+    // A change without a rolling update does not wait for an update that was paused earlier.
+    let paused = service_in_update(UpdateState::Paused, "");
+    assert_eq!(Goal::of(&paused).update, None);
+}
+
+#[test]
+fn a_job_is_complete_when_all_its_slots_are() {
+    let mut job = service(2);
+    job.spec.mode = Mode::ReplicatedJob { completions: 2, max_concurrent: 0 };
+    job.spec.task.restart.condition = RestartCondition::OnFailure;
+    job.run = Some(weft_proto::object::JobRun::new(2));
+    let at = |slot, number, iteration, state| {
+        let mut task = task(&job, slot, number, state);
+        task.iteration = iteration;
+        task
+    };
+    let mut tasks = vec![
+        at(1, 1, 1, TaskState::Complete),
+        at(2, 2, 1, TaskState::Complete),
+        at(1, 3, 2, TaskState::Complete),
+        at(2, 4, 2, TaskState::Running),
+    ];
+    let half = evaluate(&job, &tasks);
+    assert!(!half.is_complete());
+    assert_eq!(half.line(), "1/2 tasks completed");
+    tasks[3].status.state = TaskState::Complete;
+    assert!(evaluate(&job, &tasks).is_complete());
+}
+
+#[test]
+fn a_job_that_waits_for_its_next_time_is_not_waited_for() {
+    let mut job = service(3);
+    job.spec.mode = Mode::ReplicatedJob { completions: 3, max_concurrent: 0 };
+    let run = weft_proto::object::JobRun::new(1);
+    job.run = Some(weft_proto::object::JobRun { closed: true, ..run });
+    let mut done = task(&job, 1, 1, TaskState::Complete);
+    let mut gave_up = task(&job, 2, 2, TaskState::Failed);
+    (done.iteration, gave_up.iteration) = (1, 1);
+    let progress = evaluate(&job, &[done, gave_up]);
+    assert!(progress.is_complete() && progress.failure.is_none());
+}
+
+#[test]
+fn only_new_tasks_that_nothing_vouches_for_are_watched_for_a_moment() {
+    let unproven = |service: &Service, tasks: &[Task]| evaluate(service, tasks).unproven.len();
+    let published = service(2);
+    let mut plain = published.clone();
+    plain.spec.ports.clear();
+    let new = task(&plain, 2, 2, TaskState::Running);
+    let mut old = task(&plain, 1, 1, TaskState::Running);
+    old.meta.created_at = Timestamp::from_millis(1);
+    let tasks = [old, new];
+    assert_eq!(unproven(&published, &tasks), 0, "they listen");
+    assert_eq!(unproven(&plain, &tasks), 1);
+    let started = evaluate(&plain, &tasks).unproven.into_values().next();
+    assert_eq!(started, Some(tasks[1].status.at));
+    plain.update = service_in_update(UpdateState::Completed, "").update;
+    let asked = Goal::of(&service_in_update(UpdateState::Updating, ""));
+    let monitored = super::evaluate(&plain, &tasks, &asked);
+    assert!(monitored.unproven.is_empty(), "the managers did it");
+}
+
+#[test]
+fn a_service_is_everywhere_when_no_node_is_behind() {
+    let behind = |names: &[&str]| Progress {
+        total: 0,
+        unprogrammed: names.iter().map(|name| (*name).to_owned()).collect(),
+        ..Progress::default()
+    };
+    assert!(behind(&[]).is_converged());
+    let one = behind(&["n3"]);
+    assert!(one.is_complete() && !one.is_converged());
+    assert!(one.line().ends_with("; load balancing not updated yet on n3"), "{}", one.line());
+    let two = behind(&["n3", "n4"]).line();
+    assert!(two.ends_with("; load balancing not updated yet on n3 and n4"), "{two}");
+    let more = behind(&["n3", "n4", "n5"]).line();
+    assert!(more.ends_with("; load balancing not updated yet on n3 and 2 other nodes"), "{more}");
+}
+
+#[test]
+fn a_global_job_is_not_complete_before_its_run_has_begun() {
+    let mut job = service(1);
+    job.spec.mode = Mode::GlobalJob;
+    let run = |started| {
+        let run = wire::JobRun { iteration: 1, started_ms: started, ..wire::JobRun::default() };
+        Some(run.into())
+    };
+    for unbegun in [None, run(0)] {
+        job.run = unbegun;
+        let progress = evaluate(&job, &[]);
+        assert!(!progress.is_complete());
+        assert_eq!(progress.line(), "the run begins");
+    }
+    job.run = run(1);
+    assert!(evaluate(&job, &[]).is_complete(), "no node takes part");
+}

@@ -1,0 +1,323 @@
+//! Waits until a service has converged.
+
+use crate::cli_context::CliContext;
+use crate::convergence::progress;
+use crate::convergence::progress::{Goal, Progress};
+use crate::convergence::progress_reporter::ProgressReporter;
+use crate::error::Interrupted;
+use crate::fetch;
+use crate::value::duration;
+use anyhow::bail;
+use clap::Args;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use weft_client::{Client, RequestError};
+use weft_proto::object::{Node, NodeState, Service, Task};
+use weft_proto::{NodeId, TaskId};
+
+/// Polling interval: a part of the time waited so far, so that it adds little to that, within limits
+/// that suit the managers.
+const POLL_PART: u32 = 10;
+const POLL_MIN: Duration = Duration::from_millis(20);
+const POLL_MAX: Duration = Duration::from_millis(200);
+
+/// How long a new task must keep running if nothing else shows that it works: most broken commands
+/// fail within their first second.
+const STABLE_FOR: Duration = Duration::from_secs(1);
+
+/// Options for waiting.
+#[derive(Debug, Default, Args)]
+pub(crate) struct WaitArgs {
+    /// Exit immediately instead of waiting for the service to converge
+    #[arg(short, long)]
+    detach: bool,
+    /// Suppress progress output
+    #[arg(short, long)]
+    quiet: bool,
+    /// Maximum time to wait, e.g. 30s or 10m
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "5m")]
+    wait_timeout: Duration,
+}
+
+impl WaitArgs {
+    /// Longest time to wait; zero if the user does not want to.
+    pub(crate) fn limit(&self) -> Duration {
+        match self.detach {
+            true => Duration::ZERO,
+            false => self.wait_timeout,
+        }
+    }
+
+    fn progress_reporter(&self, context: &CliContext, name: &str) -> ProgressReporter {
+        ProgressReporter::new(name, !self.quiet, context.terminal.as_ref())
+    }
+
+    /// Awaits `watch`; `None` on timeout.
+    ///
+    /// # Errors
+    /// The user interrupted the wait, and is told what continues in the background.
+    async fn with_timeout<T>(
+        &self,
+        watch: impl Future<Output = T>,
+        goes_on: &str,
+    ) -> anyhow::Result<Option<T>> {
+        tokio::select! {
+            ended = watch => Ok(Some(ended)),
+            () = sleep(self.wait_timeout) => Ok(None),
+            stopped = tokio::signal::ctrl_c() => {
+                stopped?;
+                Err(Interrupted(format!("\nNo longer waiting: {goes_on}")).into())
+            }
+        }
+    }
+}
+
+/// Waits until the service has converged.
+///
+/// # Errors
+/// The service cannot converge, the wait timed out, or the user interrupted it. The service stays
+/// as it is in all cases.
+pub(crate) async fn converge(
+    context: &CliContext,
+    client: &Client,
+    args: &WaitArgs,
+    service: &Service,
+) -> anyhow::Result<()> {
+    if args.detach {
+        return Ok(());
+    }
+    let name = &service.spec.name;
+    let mut progress_reporter = args.progress_reporter(context, name.as_str());
+    let mut last = Progress::default();
+    let watch = watch(client, service, &mut progress_reporter, &mut last);
+    let goes_on = format!(
+        "the cluster keeps working on service {name}; check it with \"weft service ps {name}\""
+    );
+    let ended = args.with_timeout(watch, &goes_on).await?;
+    progress_reporter.finish();
+    for warning in &last.warnings {
+        eprintln!("weft: {warning}: check the target port that the service publishes");
+    }
+    match ended {
+        Some(ended) => ended,
+        None => bail!(
+            "service {name} did not converge within {}: {}; the cluster keeps trying: check it \
+             with \"weft service ps {name}\"",
+            crate::render::time::span(args.wait_timeout),
+            last.line()
+        ),
+    }
+}
+
+async fn watch(
+    client: &Client,
+    service: &Service,
+    progress_reporter: &mut ProgressReporter,
+    last: &mut Progress,
+) -> anyhow::Result<()> {
+    let name = &service.spec.name;
+    let mut seen = false;
+    let mut goal = Goal::of(service);
+    let begun = Instant::now();
+    // When the tasks to be watched started, by this machine's clock: no sooner after the beginning than
+    // they did after the change by the managers' clocks.
+    let mut watched: BTreeMap<TaskId, Instant> = BTreeMap::new();
+    loop {
+        match state(client, service).await {
+            Ok(now) => {
+                seen = true;
+                goal.wanted = now.wanted;
+                *last = progress::evaluate(&now.service, &now.tasks, &goal);
+                if last.is_complete() && !last.is_job {
+                    last.unprogrammed = now.unprogrammed;
+                }
+                progress_reporter.show(last);
+                if let Some(why) = &last.failure {
+                    bail!(
+                        "service {name} cannot converge: {why}; see its output with \"weft \
+                         service logs {name}\", change it with \"weft service update\", or remove \
+                         it with \"weft service rm {name}\""
+                    );
+                }
+                watched.retain(|task, _| last.unproven.contains_key(task));
+                for (task, started) in &last.unproven {
+                    let after = started.since(goal.since);
+                    let started = || (begun + after).min(Instant::now());
+                    watched.entry(*task).or_insert_with(started);
+                }
+                let stays = watched.values().all(|at| at.elapsed() >= STABLE_FOR);
+                if stays && last.is_converged() {
+                    return Ok(());
+                }
+            }
+            Err(error) => match error.downcast_ref::<RequestError>() {
+                Some(refused) if refused.is_transient() => {
+                    progress_reporter.show_error(&refused.to_string())
+                }
+                // This manager's replica lags behind the one that created the service.
+                Some(refused) if refused.is_not_found() && !seen => {}
+                _ => return Err(error),
+            },
+        }
+        sleep(poll_interval(begun)).await;
+    }
+}
+
+/// Time until the next poll of a wait that has begun then.
+fn poll_interval(begun: Instant) -> Duration {
+    (begun.elapsed() / POLL_PART).clamp(POLL_MIN, POLL_MAX)
+}
+
+/// State of a service as a manager reports it.
+struct ServiceState {
+    /// Never older than the last known version.
+    service: Service,
+    tasks: Vec<Task>,
+    /// Number of tasks needed.
+    wanted: u32,
+    /// Nodes whose data plane does not know the current tasks yet, by name.
+    unprogrammed: Vec<String>,
+}
+
+async fn state(client: &Client, known: &Service) -> anyhow::Result<ServiceState> {
+    let id = known.id.as_str();
+    let (listed, counts) = fetch::service(client, id).await?;
+    let client = &client.continued();
+    let tasks = fetch::tasks_on_live_nodes(client, id).await?;
+    let service = if listed.meta.version < known.meta.version { known.clone() } else { listed };
+    Ok(ServiceState {
+        tasks,
+        wanted: progress::slots(&service).unwrap_or(counts.wanted),
+        // Fetched last, so that it refers to these tasks or newer ones.
+        unprogrammed: fetch::unprogrammed(client, id).await?,
+        service,
+    })
+}
+
+/// Waits until the tasks of a removed service have stopped on `nodes`, except on those that are down:
+/// they end their tasks when they are back, which is said and not waited for.
+///
+/// # Errors
+/// As with [`converge`].
+pub(crate) async fn removed_everywhere(
+    context: &CliContext,
+    client: &Client,
+    args: &WaitArgs,
+    service: &Service,
+    nodes: &BTreeSet<NodeId>,
+) -> anyhow::Result<()> {
+    if args.detach {
+        return Ok(());
+    }
+    let name = &service.spec.name;
+    let mut progress_reporter = args.progress_reporter(context, name.as_str());
+    let watch = watch_removal(client, service, nodes, &mut progress_reporter);
+    let goes_on = format!("service {name} was removed, and its tasks are stopping");
+    let ended = args.with_timeout(watch, &goes_on).await?;
+    progress_reporter.finish();
+    match ended {
+        Some(lost) => {
+            if let Some(note) = lost_note(&lost?) {
+                eprintln!("{name}: {note}");
+            }
+            Ok(())
+        }
+        None => bail!(
+            "service {name} was removed, but some of its tasks have not stopped after {}: list \
+             them with \"weft node ps\" on their nodes",
+            crate::render::time::span(args.wait_timeout)
+        ),
+    }
+}
+
+/// Returns the tasks that will end later, with the nodes that are down with them.
+async fn watch_removal(
+    client: &Client,
+    service: &Service,
+    nodes: &BTreeSet<NodeId>,
+    progress_reporter: &mut ProgressReporter,
+) -> anyhow::Result<BTreeMap<String, Vec<String>>> {
+    let begun = Instant::now();
+    loop {
+        match remaining_tasks(client, service, nodes).await {
+            Ok(RemainingTasks { surplus, lost }) => {
+                let progress = Progress { surplus, ..Progress::default() };
+                progress_reporter.show(&progress);
+                if progress.is_complete() {
+                    return Ok(lost);
+                }
+            }
+            Err(error) => match error.downcast_ref::<RequestError>() {
+                Some(refused) if refused.is_transient() => {
+                    progress_reporter.show_error(&refused.to_string())
+                }
+                _ => return Err(error),
+            },
+        }
+        sleep(poll_interval(begun)).await;
+    }
+}
+
+/// Tasks of a removed service that have not stopped.
+#[derive(Debug, Default)]
+struct RemainingTasks {
+    /// Number on nodes that are up.
+    surplus: usize,
+    /// Names of the others, by node.
+    lost: BTreeMap<String, Vec<String>>,
+}
+
+/// Fetches the tasks that have not stopped. Those of a removed service can only be listed by node.
+async fn remaining_tasks(
+    client: &Client,
+    service: &Service,
+    nodes: &BTreeSet<NodeId>,
+) -> anyhow::Result<RemainingTasks> {
+    let mut remaining = RemainingTasks::default();
+    for id in nodes {
+        let (tasks, node) = fetch::tasks_of_node(client, *id).await?;
+        let alive = |task: &&Task| task.service == service.id && !task.status.state.is_terminal();
+        let alive = tasks.iter().filter(alive);
+        let answers = |node: &Node| node.status.state != NodeState::Down && !node.is_away();
+        match node.filter(|node| !answers(node)) {
+            Some(node) => {
+                let names: Vec<String> = alive.map(Task::name).collect();
+                if !names.is_empty() {
+                    remaining.lost.insert(node.description.hostname, names);
+                }
+            }
+            None => remaining.surplus += alive.count(),
+        }
+    }
+    Ok(remaining)
+}
+
+/// Says which node ends which tasks when it is back.
+fn lost_note(lost: &BTreeMap<String, Vec<String>>) -> Option<String> {
+    let one = |(node, tasks): (&String, &Vec<String>)| format!("{} on {node}", tasks.join(", "));
+    let tasks: Vec<String> = lost.iter().map(one).collect();
+    (!tasks.is_empty()).then(|| {
+        let tasks = tasks.join("; ");
+        format!("tasks on nodes that are down end when the nodes are back: {tasks}")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tasks_that_end_later_are_told_with_their_nodes() {
+        let lost = |all: &[(&str, &[&str])]| {
+            let one = |(node, tasks): &(&str, &[&str])| {
+                let tasks = tasks.iter().map(|task| (*task).to_owned());
+                ((*node).to_owned(), tasks.collect())
+            };
+            lost_note(&all.iter().map(one).collect())
+        };
+        assert_eq!(lost(&[]), None);
+        let several = lost(&[("n4", &["web.1", "web.2"]), ("n5", &["web.3"])]).unwrap();
+        assert!(several.ends_with("back: web.1, web.2 on n4; web.3 on n5"), "{several}");
+    }
+}

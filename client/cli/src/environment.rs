@@ -1,0 +1,34 @@
+//! Reads environment variables, which no other module does.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+/// Directory of the user's contexts: `$WEFT_CONFIG`, or `weft` in the XDG config directory.
+pub(crate) fn config_dir() -> Option<PathBuf> {
+    let set = |name| variable(name).filter(|value| !value.is_empty());
+    let home = || Some(PathBuf::from(set("HOME")?).join(".config"));
+    let conventional = || set("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home);
+    set("WEFT_CONFIG").map(PathBuf::from).or_else(|| Some(conventional()?.join("weft")))
+}
+
+/// Files in which Docker and Podman keep the user's logins at image registries.
+pub(crate) fn login_files() -> Vec<PathBuf> {
+    let set = |name| variable(name).filter(|value| !value.is_empty());
+    let dir = |name| set(name).map(PathBuf::from);
+    let docker = dir("DOCKER_CONFIG").or_else(|| Some(dir("HOME")?.join(".docker")));
+    let podman = dir("REGISTRY_AUTH_FILE")
+        .or_else(|| Some(dir("XDG_RUNTIME_DIR")?.join("containers/auth.json")));
+    let docker = docker.map(|dir| dir.join("config.json"));
+    docker.into_iter().chain(podman).collect()
+}
+
+/// Reads an environment variable, for `--env NAME`; `None` if it is not UTF-8.
+#[expect(clippy::disallowed_methods, reason = "the one place where the environment is read")]
+pub fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
+}
+
+/// Socket of the service manager that started this process, if one did; see sd_notify(3).
+pub fn notify_socket() -> Option<OsString> {
+    std::env::var_os("NOTIFY_SOCKET")
+}

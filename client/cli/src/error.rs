@@ -1,0 +1,39 @@
+//! Reports the error that ends a command, and chooses the exit code.
+
+use std::io;
+use std::process::ExitCode;
+use weft_client::{RequestError, Unreachable};
+
+/// Interruption by Ctrl-C, with the message for the user.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Interrupted(pub(crate) String);
+
+/// Exit code that shells use for SIGINT.
+const INTERRUPTED: u8 = 130;
+
+/// Prints an error and returns the exit code: 1 for failures (clap exits with 2 for invalid command
+/// lines before).
+pub fn report(error: &anyhow::Error) -> ExitCode {
+    // `weft ... | head` is not a failure.
+    let pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
+    if error.downcast_ref::<io::Error>().is_some_and(pipe) {
+        return ExitCode::SUCCESS;
+    }
+    eprintln!("{}", message(error));
+    if error.is::<Interrupted>() { ExitCode::from(INTERRUPTED) } else { ExitCode::FAILURE }
+}
+
+pub(crate) fn message(error: &anyhow::Error) -> String {
+    if error.is::<Unreachable>() || error.is::<Interrupted>() {
+        error.to_string()
+    } else {
+        format!("weft: {error:#}")
+    }
+}
+
+/// Reports whether the next request may succeed, as after an election.
+pub(crate) fn is_transient(error: &anyhow::Error) -> bool {
+    let refused = error.downcast_ref::<RequestError>();
+    refused.is_some_and(|refused| refused.is_transient() || refused.is_disconnected())
+}

@@ -1,0 +1,14 @@
+//! Fetches objects from the cluster, for all commands that need them.
+
+mod network;
+mod node;
+mod secret_or_config;
+mod service;
+
+pub(crate) use network::networks;
+pub(crate) use node::{Nodes, find_node, nodes};
+pub(crate) use secret_or_config::secrets_or_configs;
+pub(crate) use service::{
+    rows, service, services, services_and_certificates, tasks, tasks_and_nodes, tasks_of_node,
+    tasks_on_live_nodes, unprogrammed,
+};

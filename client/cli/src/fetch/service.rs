@@ -1,0 +1,133 @@
+//! Fetches services and tasks from a manager.
+
+use crate::render::service::Counts;
+use crate::render::task;
+use crate::render::task::{NodeNames, TaskRow};
+use std::collections::BTreeSet;
+use tonic::Code;
+use weft_client::{Client, RequestError};
+use weft_proto::object::{AcmeCertificate, Node, NodeState, Service, Task};
+use weft_proto::{NodeId, wire};
+
+/// Fetches a service, or all with an empty target, with its task counts.
+pub(crate) async fn services(
+    client: &Client,
+    target: &str,
+) -> anyhow::Result<Vec<(Service, Counts)>> {
+    Ok(services_and_certificates(client, target).await?.0)
+}
+
+type ListedServices = (Vec<(Service, Counts)>, Vec<AcmeCertificate>);
+
+/// Like [`services`]; for all services also the certificates that the cluster orders for their routes.
+pub(crate) async fn services_and_certificates(
+    client: &Client,
+    target: &str,
+) -> anyhow::Result<ListedServices> {
+    let request =
+        wire::ListServicesRequest { target: target.to_owned(), read: client.read_options() };
+    let answer = client.control().list_services(request).await;
+    let answer = answer.map_err(RequestError::from)?.into_inner();
+    client.report_revision(answer.shown.as_ref());
+    let listings = answer.services;
+    let mut services = Vec::with_capacity(listings.len());
+    for listing in listings {
+        let service = Service::try_from(listing.service.unwrap_or_default())?;
+        let counts = Counts {
+            running: listing.running,
+            wanted: listing.wanted,
+            completed: listing.completed,
+        };
+        services.push((service, counts));
+    }
+    let certificates = answer.certificates.into_iter();
+    let certificates: Result<Vec<_>, _> = certificates.map(AcmeCertificate::try_from).collect();
+    Ok((services, certificates?))
+}
+
+/// Fetches a single service.
+pub(crate) async fn service(client: &Client, target: &str) -> anyhow::Result<(Service, Counts)> {
+    let services = services(client, target).await?;
+    services.into_iter().next().ok_or_else(|| {
+        anyhow::anyhow!("there is no service {target:?}: list them with \"weft service ls\"")
+    })
+}
+
+/// Fetches the host names of nodes whose data plane does not know the service's current tasks yet.
+/// Empty if the manager does not know, or is too old to say.
+pub(crate) async fn unprogrammed(client: &Client, target: &str) -> anyhow::Result<Vec<String>> {
+    let request =
+        wire::GetProgrammedRequest { service: target.to_owned(), read: client.read_options() };
+    match client.control().get_programmed(request).await {
+        Ok(answer) => Ok(answer.into_inner().behind_hostnames),
+        Err(status) if status.code() == Code::Unimplemented => Ok(Vec::new()),
+        Err(status) => Err(RequestError::from(status).into()),
+    }
+}
+
+/// Fetches the tasks of a service, or of all with an empty target, with the names of nodes.
+pub(crate) async fn tasks(client: &Client, target: &str) -> anyhow::Result<(Vec<Task>, NodeNames)> {
+    let (tasks, nodes, _) = tasks_and_nodes(client, target).await?;
+    Ok((tasks, task::names(&nodes)))
+}
+
+/// Fetches the tasks of a service except those on nodes that are down, whose state is unknown until
+/// the nodes return.
+pub(crate) async fn tasks_on_live_nodes(
+    client: &Client,
+    target: &str,
+) -> anyhow::Result<Vec<Task>> {
+    let (mut tasks, nodes, _) = tasks_and_nodes(client, target).await?;
+    let down = nodes.iter().filter(|n| n.status.state == NodeState::Down);
+    let down: BTreeSet<NodeId> = down.map(|node| node.id).collect();
+    tasks.retain(|task| task.node.is_none_or(|node| !down.contains(&node)));
+    Ok(tasks)
+}
+
+/// Fetches the tasks of a service as rows of a list.
+pub(crate) async fn rows(client: &Client, target: &str) -> anyhow::Result<Vec<TaskRow>> {
+    let (tasks, nodes, waits) = tasks_and_nodes(client, target).await?;
+    let mut rows = task::rows(&tasks, &task::names(&nodes));
+    task::wait(&mut rows, &waits);
+    task::mark_lost(&mut rows, &nodes);
+    Ok(rows)
+}
+
+type Listed = (Vec<Task>, Vec<Node>, Vec<wire::TaskWait>);
+
+/// Fetches the tasks of a service, or of all with an empty target, with their nodes and what they wait for.
+pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Result<Listed> {
+    let request = wire::ListTasksRequest {
+        service: target.to_owned(),
+        node: String::new(),
+        read: client.read_options(),
+    };
+    let answer = client.control().list_tasks(request).await;
+    let answer = answer.map_err(RequestError::from)?.into_inner();
+    client.report_revision(answer.shown.as_ref());
+    let tasks: Result<Vec<_>, _> = answer.tasks.into_iter().map(Task::try_from).collect();
+    let nodes: Result<Vec<_>, _> = answer.nodes.into_iter().map(Node::try_from).collect();
+    Ok((tasks?, nodes?, answer.waits))
+}
+
+/// Fetches the tasks of a node, including those of removed services, and the node if it has any;
+/// none if the node is gone.
+pub(crate) async fn tasks_of_node(
+    client: &Client,
+    node: NodeId,
+) -> anyhow::Result<(Vec<Task>, Option<Node>)> {
+    let request = wire::ListTasksRequest {
+        service: String::new(),
+        node: node.to_string(),
+        read: client.read_options(),
+    };
+    let answer = client.control().list_tasks(request).await;
+    let answer = match answer.map_err(RequestError::from) {
+        Ok(answer) => answer.into_inner(),
+        Err(refused) if refused.is_not_found() => return Ok((Vec::new(), None)),
+        Err(refused) => return Err(refused.into()),
+    };
+    let tasks: Result<Vec<_>, _> = answer.tasks.into_iter().map(Task::try_from).collect();
+    let nodes: Result<Vec<_>, _> = answer.nodes.into_iter().map(Node::try_from).collect();
+    Ok((tasks?, nodes?.into_iter().find(|found| found.id == node)))
+}

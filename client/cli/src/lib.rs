@@ -1,0 +1,23 @@
+//! The client commands of `weft`: their options, their calls to the API, and their output.
+#![forbid(unsafe_code)]
+
+mod cli_context;
+mod command;
+mod conflict_retry;
+mod convergence;
+mod each;
+pub mod environment;
+mod error;
+mod fetch;
+pub mod output;
+pub mod render;
+mod terminal;
+#[cfg(test)]
+mod test_cli;
+#[cfg(test)]
+mod test_objects;
+pub mod value;
+
+pub use cli_context::{CliContext, ConnectionArgs};
+pub use command::{Command, run};
+pub use error::report;

@@ -1,0 +1,127 @@
+//! Filters of lists, with the keys and the meaning that Docker gives them.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+/// Parsed `--filter`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Filter {
+    key: String,
+    value: String,
+}
+
+impl FromStr for Filter {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
+        Ok(Filter { key: key.trim().to_owned(), value: value.trim().to_owned() })
+    }
+}
+
+/// What a filter is compared with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Fact<'a> {
+    /// Fits a value that equals one of these.
+    Equal(Vec<&'a str>),
+    /// Fits the beginning of one of these.
+    Begins(Vec<&'a str>),
+    /// Fits a part of this.
+    Contains(&'a str),
+    /// Fits `KEY` and `KEY=VALUE`.
+    Labels(&'a BTreeMap<String, String>),
+}
+
+impl Fact<'_> {
+    fn fits(&self, value: &str) -> bool {
+        match self {
+            Fact::Equal(texts) => texts.contains(&value),
+            Fact::Begins(texts) => texts.iter().any(|text| text.starts_with(value)),
+            Fact::Contains(text) => text.contains(value),
+            Fact::Labels(labels) => match value.split_once('=') {
+                Some((key, value)) => labels.get(key).is_some_and(|found| found == value),
+                None => labels.contains_key(value),
+            },
+        }
+    }
+}
+
+/// Key of a filter, with the values that it may have; none: any.
+pub(crate) type FilterKey = (&'static str, &'static [&'static str]);
+
+/// Checks that a list has these filters.
+///
+/// # Errors
+/// The keys or values that it has.
+pub(crate) fn check(filters: &[Filter], keys: &[FilterKey]) -> Result<(), String> {
+    for Filter { key, value } in filters {
+        let Some((_, values)) = keys.iter().find(|(known, _)| known == key) else {
+            let keys: Vec<&str> = keys.iter().map(|(key, _)| *key).collect();
+            return Err(format!("unknown filter {key:?}: expected {}", keys.join(", ")));
+        };
+        if !values.is_empty() && !values.contains(&value.as_str()) {
+            return Err(format!("invalid filter {key}={value}: expected {}", values.join(", ")));
+        }
+    }
+    Ok(())
+}
+
+/// Reports whether an object fits: every label that is asked for, and one value of each other key.
+pub(crate) fn fits<'a>(filters: &[Filter], fact: impl Fn(&str) -> Fact<'a>) -> bool {
+    filters.iter().all(|filter| {
+        let fact = fact(&filter.key);
+        let same = filters.iter().filter(|other| other.key == filter.key);
+        match fact {
+            Fact::Labels(_) => fact.fits(&filter.value),
+            Fact::Equal(_) | Fact::Begins(_) | Fact::Contains(_) => {
+                { same }.any(|other| fact.fits(&other.value))
+            }
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(texts: &[&str]) -> Vec<Filter> {
+        texts.iter().map(|text| text.parse().unwrap()).collect()
+    }
+
+    #[test]
+    fn values_of_a_key_are_alternatives_and_labels_and_keys_are_not() {
+        let labels = BTreeMap::from([("a", "1"), ("b", "")].map(|(k, v)| (k.into(), v.into())));
+        let fact = |key: &str| match key {
+            "id" => Fact::Begins(vec!["abc"]),
+            "name" => Fact::Contains("web-1"),
+            "mode" => Fact::Equal(vec!["global"]),
+            _ => Fact::Labels(&labels),
+        };
+        for (texts, expected) in [
+            (&[][..], true),
+            (&["id=ab"], true),
+            (&["id=bc"], false),
+            (&["name=eb"], true),
+            (&["mode=glob"], false),
+            (&["mode=global", "name=db"], false),
+            (&["name=db", "name=web"], true),
+            (&["label=a"], true),
+            (&["label=a=1", "label=b"], true),
+            (&["label=a=1", "label=c"], false),
+            (&["label=a=2"], false),
+        ] {
+            assert_eq!(fits(&parsed(texts), fact), expected, "{texts:?}");
+        }
+    }
+
+    #[test]
+    fn a_filter_that_a_list_does_not_have_is_refused() {
+        let keys: &[FilterKey] = &[("name", &[]), ("role", &["manager", "worker"])];
+        assert_eq!(check(&parsed(&["name=x", "role=worker"]), keys), Ok(()));
+        let unknown = check(&parsed(&["colour=red"]), keys).unwrap_err();
+        assert_eq!(unknown, "unknown filter \"colour\": expected name, role");
+        let wrong = check(&parsed(&["role=boss"]), keys).unwrap_err();
+        assert_eq!(wrong, "invalid filter role=boss: expected manager, worker");
+        "name".parse::<Filter>().unwrap_err();
+    }
+}

@@ -1,0 +1,199 @@
+//! Prints answers as tables or JSON.
+
+pub(crate) mod filter;
+mod read_args;
+pub(crate) mod row_format;
+mod template;
+
+pub(crate) use read_args::ReadArgs;
+
+use crate::output::filter::{Fact, Filter, FilterKey};
+use crate::output::row_format::{ListFormat, ShownFields};
+use crate::output::template::{Missing, Problem};
+use crate::render::json as render;
+use anyhow::bail;
+use clap::{Args, ValueEnum};
+use serde::Serialize;
+use std::fmt::Display;
+use std::io;
+use std::io::Write;
+
+/// Output format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// Human-readable text
+    Table,
+    /// JSON with stable keys
+    Json,
+}
+
+/// Output options of lists.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct FormatArgs {
+    /// Output format: table, json, a template for each row, e.g. '{{.Name}} {{.ID}}', or a table with the
+    /// columns of a template, e.g. 'table {{.ID}}\t{{.Name}}'; templates are those of Docker
+    #[arg(long, value_name = "FORMAT", default_value = "table")]
+    format: ListFormat,
+    /// Do not truncate IDs and commands
+    #[arg(long)]
+    no_trunc: bool,
+}
+
+/// Options of lists of objects.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ListArgs {
+    /// Filter the list, with the keys that Docker has, e.g. name=web or label=KEY=VALUE; several
+    /// values of the same key match any of them, and an unknown key lists all keys (repeatable)
+    #[arg(short, long, value_name = "KEY=VALUE")]
+    filter: Vec<Filter>,
+    #[command(flatten)]
+    output: FormatArgs,
+    /// Only display IDs
+    #[arg(short, long)]
+    pub(crate) quiet: bool,
+    #[command(flatten)]
+    pub(crate) read: ReadArgs,
+}
+
+/// Options of all `inspect` commands.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct DetailArgs {
+    /// Output format: json, table (text for people), or a template, e.g. '{{.Spec.Name}}'; templates are
+    /// those of Docker, with the fields of the JSON
+    #[arg(long, value_name = "FORMAT", default_value = "json")]
+    format: ListFormat,
+    /// Same as --format table
+    #[arg(long, conflicts_with = "format")]
+    pretty: bool,
+}
+
+impl DetailArgs {
+    /// Prints objects with all details; nothing if there are none.
+    pub(crate) fn print<T: Serialize>(
+        &self,
+        found: &[T],
+        text_of: impl Fn(&T) -> String,
+    ) -> anyhow::Result<()> {
+        match &self.format {
+            _ if found.is_empty() => Ok(()),
+            ListFormat::Json if !self.pretty => json(found),
+            ListFormat::Json | ListFormat::Table => {
+                let texts: Vec<String> = found.iter().map(text_of).collect();
+                text(&texts.join("\n\n"))
+            }
+            ListFormat::Template(template) => {
+                let formatter = template.formatter(&[], Missing::Shown);
+                let formatter = formatter.map_err(anyhow::Error::msg)?;
+                let formatted = found.iter().map(|one| {
+                    let formatted = formatter.format(&template::object(&value(one)?));
+                    formatted.map_err(|problem| match problem {
+                        Problem::NoField(key) => anyhow::anyhow!("there is no field {key}"),
+                        Problem::Other(why) => anyhow::anyhow!("{why}"),
+                    })
+                });
+                lines(&formatted.collect::<anyhow::Result<Vec<_>>>()?)
+            }
+            ListFormat::TableOf(_) => {
+                bail!("a table with columns is for lists: leave out \"table\" before the template")
+            }
+        }
+    }
+}
+
+/// Row of a list.
+pub(crate) trait Row: Serialize {
+    /// Keys of `--filter`.
+    const FILTERS: &'static [FilterKey];
+
+    fn id(&self) -> &str;
+
+    /// What a filter with one of the keys is compared with.
+    fn fact(&self, key: &str) -> Fact<'_>;
+
+    /// Shows long values whole.
+    fn expand(&mut self);
+
+    /// Fields that a template shows in another form than JSON.
+    fn shown(&self) -> ShownFields;
+}
+
+impl FormatArgs {
+    /// Reports whether IDs are shown whole.
+    pub(crate) fn shows_all(&self) -> bool {
+        self.no_trunc
+    }
+
+    /// Reports whether the format is JSON, which has all fields in any case.
+    pub(crate) fn is_json(&self) -> bool {
+        self.format == ListFormat::Json
+    }
+
+    /// Prints rows in the chosen format. `shown`: their fields that a template shows in another form than
+    /// JSON; `table` renders the table.
+    pub(crate) fn print<T: Serialize>(
+        &self,
+        rows: &[T],
+        shown: impl Fn(&T) -> ShownFields,
+        table: impl FnOnce(&[T]) -> String,
+    ) -> anyhow::Result<()> {
+        let (template, columns) = match &self.format {
+            ListFormat::Json => return json(rows),
+            ListFormat::Table => return text(&table(rows)),
+            ListFormat::Template(template) => (template, false),
+            ListFormat::TableOf(template) => (template, true),
+        };
+        let rows = rows.iter().map(|row| Ok((value(row)?, shown(row))));
+        let rows = rows.collect::<anyhow::Result<Vec<_>>>()?;
+        let formatted = row_format::lines(template, columns, &rows);
+        lines(&formatted.map_err(anyhow::Error::msg)?)
+    }
+}
+
+impl ListArgs {
+    /// Prints the `rows` that fit the filters in the chosen format; `table` renders the table.
+    pub(crate) fn print<R: Row>(
+        self,
+        mut rows: Vec<R>,
+        table: impl FnOnce(&[R]) -> String,
+    ) -> anyhow::Result<()> {
+        filter::check(&self.filter, R::FILTERS).map_err(anyhow::Error::msg)?;
+        rows.retain(|row| filter::fits(&self.filter, |key| row.fact(key)));
+        if self.output.no_trunc {
+            rows.iter_mut().for_each(Row::expand);
+        }
+        if self.quiet && !self.output.is_json() {
+            let ids: Vec<&str> = rows.iter().map(Row::id).collect();
+            return lines(&ids);
+        }
+        self.output.print(&rows, Row::shown, table)
+    }
+}
+
+/// Converts an object to what templates show: its JSON.
+fn value(object: &impl Serialize) -> anyhow::Result<serde_json::Value> {
+    Ok(serde_json::from_str(&render::line(object)?)?)
+}
+
+/// Prints a text with exactly one trailing newline.
+pub fn text(text: &str) -> anyhow::Result<()> {
+    let mut out = io::stdout().lock();
+    out.write_all(text.trim_end_matches('\n').as_bytes())?;
+    out.write_all(b"\n")?;
+    out.flush()?;
+    Ok(())
+}
+
+/// Writes one item per line.
+pub(crate) fn lines(items: &[impl Display]) -> anyhow::Result<()> {
+    let mut out = io::stdout().lock();
+    for item in items {
+        writeln!(out, "{item}")?;
+    }
+    out.flush()?;
+    Ok(())
+}
+
+/// Prints indented JSON.
+pub fn json(value: &(impl Serialize + ?Sized)) -> anyhow::Result<()> {
+    text(&render::pretty(value)?)
+}

@@ -1,0 +1,149 @@
+//! Formats the rows of a list: as a table, as JSON, or by a template such as `{{.Name}}: {{.Replicas}}`.
+
+use crate::output::template;
+use crate::output::template::{Formatter, Missing, Problem, ROW_MARK, Template, field_key};
+use crate::render::table::{aligned, capitalize};
+use serde_json::Value;
+use std::str::FromStr;
+
+/// Output format of lists and details.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ListFormat {
+    Table,
+    Json,
+    /// One text per row.
+    Template(Template),
+    /// Columns that the template chooses, with a heading.
+    TableOf(Template),
+}
+
+impl FromStr for ListFormat {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "table" => Ok(ListFormat::Table),
+            "json" => Ok(ListFormat::Json),
+            _ if !text.contains("{{") => {
+                Err("expected table, json, or a template like {{.Name}}".to_owned())
+            }
+            _ => match text.strip_prefix("table ") {
+                Some(columns) => Ok(ListFormat::TableOf(columns.trim_start().parse()?)),
+                None => Ok(ListFormat::Template(text.parse()?)),
+            },
+        }
+    }
+}
+
+/// Fields that people see in another form than programs, by the names that Docker gives them.
+pub(crate) type ShownFields = Vec<(&'static str, String)>;
+
+/// Formats rows by a template; `columns`: as a table.
+///
+/// # Errors
+/// The fields that there are.
+pub(crate) fn lines(
+    template: &Template,
+    columns: bool,
+    rows: &[(Value, ShownFields)],
+) -> Result<Vec<String>, String> {
+    let kept: Vec<&str> = { rows.iter().take(1) }
+        .flat_map(|(_, shown)| shown.iter().map(|(name, _)| *name))
+        .collect();
+    let formatter = template.formatter(&kept, Missing::Refused)?;
+    let formatted = rows
+        .iter()
+        .map(|(row, shown)| line(&formatter, row, shown))
+        .collect::<Result<Vec<_>, _>>()?;
+    if !columns {
+        return Ok(formatted);
+    }
+    let heading = formatter
+        .heading()
+        .map_err(|_| "a table shows plain fields: leave out \"table\"".to_owned())?;
+    let rows = [heading].into_iter().chain(formatted);
+    Ok(vec![aligned(rows)])
+}
+
+fn line(formatter: &Formatter, row: &Value, shown: &ShownFields) -> Result<String, String> {
+    let mut fields = row.as_object().cloned().unwrap_or_default();
+    fields.insert(ROW_MARK.to_owned(), Value::Null);
+    for (name, value) in shown {
+        fields.insert((*name).to_owned(), Value::String(value.clone()));
+    }
+    let object = template::object(&Value::Object(fields));
+    formatter.format(&object).map_err(|problem| match problem {
+        Problem::NoField(key) => unknown(&key, row, shown),
+        Problem::Other(why) => why,
+    })
+}
+
+fn unknown(key: &str, row: &Value, shown: &ShownFields) -> String {
+    let keys = row.as_object().into_iter().flat_map(|row| row.keys());
+    let camel = |key: &str| match key {
+        "id" => "ID".to_owned(),
+        _ => key.split('_').map(capitalize).collect(),
+    };
+    let mut names: Vec<String> = keys.map(|key| camel(key)).collect();
+    names.extend(shown.iter().map(|(name, _)| (*name).to_owned()));
+    names.sort();
+    names.dedup_by_key(|name| field_key(name));
+    format!("unknown field .{}: expected {}", camel(key), names.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn shown(format: &str) -> Result<String, String> {
+        let (template, columns) = match format.parse()? {
+            ListFormat::Template(template) => (template, false),
+            ListFormat::TableOf(template) => (template, true),
+            ListFormat::Table | ListFormat::Json => panic!("{format} is no template"),
+        };
+        let row = json!({
+            "id": "abc", "name": "web", "desired_state": "running", "completed": null,
+            "ports": [80, 443], "labels": {"a": "1", "b": ""}, "replicas": 3,
+        });
+        let replicas = vec![("Replicas", "2/3".to_owned())];
+        Ok(lines(&template, columns, &[(row, replicas)])?.join("\n"))
+    }
+
+    #[test]
+    fn a_row_is_shown_as_a_script_wants_it() {
+        for (format, line) in [
+            ("{{.ID}}\\t{{ .Name }}: {{.Replicas}}", "abc\tweb: 2/3"),
+            ("{{.DesiredState}}{{.Completed}}", "running"),
+            ("{{.Ports}} {{.Labels}}", "80, 443 a=1,b="),
+            ("{{range .Ports}}<{{.}}>{{end}}", "<80><443>"),
+            ("{{json .Labels}}", "{\"a\":\"1\",\"b\":\"\"}"),
+            (
+                "table {{.Name}}\\t{{.DesiredState}}\\t{{.Replicas}}",
+                "NAME   DESIRED STATE   REPLICAS\nweb    running         2/3",
+            ),
+        ] {
+            assert_eq!(shown(format).as_deref(), Ok(line), "{format}");
+        }
+        let json = shown("{{json .}}").unwrap();
+        assert!(json.contains("\"name\":\"web\"") && json.contains("\"replicas\":3"));
+        assert!(!json.contains("2/3"), "{json}");
+        assert_eq!("json".parse(), Ok(ListFormat::Json));
+    }
+
+    #[test]
+    fn what_cannot_be_shown_is_refused_with_what_can() {
+        for (format, part) in [
+            ("yaml", "expected table, json"),
+            ("{{.Name", "invalid template"),
+            (
+                "{{.Image}}",
+                "unknown field .Image: expected Completed, DesiredState, ID, Labels, Name, Ports, \
+                 Replicas",
+            ),
+        ] {
+            let error = shown(format).unwrap_err();
+            assert!(error.contains(part), "{format}: {error}");
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Converts values between JSON and templates, and shows them in words.
+
+use gotmpl::Value;
+use serde_json::{Map, Value as Json};
+use std::sync::Arc;
+
+/// Key that marks a row whose fields with capitals are shown in another form than JSON, and are no part of
+/// it. No object has it, since field names have letters.
+pub(crate) const ROW_MARK: &str = "\0row";
+
+pub(super) fn from_json(json: &Json) -> Value {
+    match json {
+        Json::Null => Value::Nil,
+        Json::Bool(is) => Value::Bool(*is),
+        Json::Number(number) => match (number.as_i64(), number.as_u64()) {
+            (Some(whole), _) => Value::Int(whole),
+            (None, Some(large)) => Value::Uint(large),
+            (None, None) => Value::Float(number.as_f64().unwrap_or_default()),
+        },
+        Json::String(text) => Value::String(text.as_str().into()),
+        Json::Array(items) => Value::List(items.iter().map(from_json).collect()),
+        Json::Object(fields) => {
+            let fields = fields.iter();
+            let fields = fields.map(|(key, value)| (Arc::from(key.as_str()), from_json(value)));
+            Value::Map(Arc::new(fields.collect()))
+        }
+    }
+}
+
+pub(super) fn to_json(value: &Value) -> Json {
+    if let Value::Bool(is) = value {
+        Json::Bool(*is)
+    } else if let Value::Int(whole) = value {
+        (*whole).into()
+    } else if let Value::Uint(large) = value {
+        (*large).into()
+    } else if let Value::Float(number) = value {
+        (*number).into()
+    } else if let Value::String(text) = value {
+        Json::String(text.to_string())
+    } else if let Value::List(items) = value {
+        Json::Array(items.iter().map(to_json).collect())
+    } else if let Value::Map(fields) = value {
+        let is_row = fields.contains_key(ROW_MARK);
+        let own = |key: &str| !is_row || key.starts_with(|c: char| c.is_ascii_lowercase());
+        let fields = fields.iter().filter(|(key, _)| own(key));
+        let fields = fields.map(|(key, value)| (key.to_string(), to_json(value)));
+        Json::Object(fields.collect::<Map<_, _>>())
+    } else {
+        Json::Null
+    }
+}
+
+/// Shows a value as lists do: `80, 443` and `a=1,b=2`.
+pub(super) fn in_words(value: &Value, absent: &str) -> String {
+    if let Value::Nil = value {
+        absent.to_owned()
+    } else if let Value::List(items) = value {
+        let items = items.iter().map(|item| in_words(item, ""));
+        items.collect::<Vec<_>>().join(", ")
+    } else if let Value::Map(fields) = value {
+        let pairs = fields.iter().filter(|(key, _)| !key.starts_with('\0'));
+        let pairs = pairs.map(|(key, value)| format!("{key}={}", in_words(value, "")));
+        pairs.collect::<Vec<_>>().join(",")
+    } else {
+        value.to_string()
+    }
+}

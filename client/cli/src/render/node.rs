@@ -1,0 +1,312 @@
+//! Formats nodes.
+
+use crate::render::table::capitalize;
+use crate::render::{table, time, unit};
+use ipnet::Ipv4Net;
+use serde::Serialize;
+use std::fmt;
+use std::net::IpAddr;
+use weft_proto::object::{Node, NodeDescription, NodeState, PendingNode, VipBackend};
+use weft_proto::quorum::Margin;
+use weft_proto::spec::{Availability, Labels};
+use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, wire};
+
+/// Node in a list. The keys of its JSON are stable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct NodeRow {
+    pub(crate) id: NodeId,
+    pub(crate) hostname: String,
+    /// `ready`, `down` or `unknown`; `pending` if it needs approval.
+    pub(crate) status: String,
+    /// Reason for the status, or what is wrong with a node that is ready, if anything.
+    pub(crate) message: String,
+    pub(crate) availability: Availability,
+    /// `worker` or `manager`.
+    pub(crate) role: String,
+    /// `leader`, `reachable` or `unreachable`; null on workers.
+    pub(crate) manager: Option<&'static str>,
+    /// Control address of a manager, data path address of a worker.
+    pub(crate) address: String,
+    pub(crate) version: String,
+    /// The node whose daemon answered.
+    #[serde(rename = "self")]
+    pub(crate) own: bool,
+    pub(crate) labels: Labels,
+    /// Shown with its whole ID.
+    #[serde(skip)]
+    pub(crate) whole: bool,
+}
+
+/// Raft members, with their leader.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Managers {
+    /// Node ID of the leader.
+    pub(crate) leader: String,
+    /// All members.
+    pub(crate) members: Vec<wire::ManagerMember>,
+}
+
+impl Managers {
+    fn manager_status(&self, node: &Node) -> Option<&'static str> {
+        let id = node.id.as_str();
+        let member = self.members.iter().find(|member| member.node_id == id);
+        if member.is_none() && node.manager.is_none() {
+            return None;
+        }
+        Some(if self.leader == id {
+            "leader"
+        } else if member.is_some_and(|member| member.reachable) {
+            "reachable"
+        } else {
+            "unreachable"
+        })
+    }
+
+    /// State of a node. Without a leader nobody notices that a node is down, so what the state says
+    /// of the others is old.
+    fn known_state(&self, node: &Node, own: &str) -> NodeState {
+        let is_led = self.members.is_empty() || !self.leader.is_empty();
+        let state = node.status.state;
+        let is_old = !is_led && node.id.as_str() != own;
+        if state == NodeState::Ready && is_old { NodeState::Unknown } else { state }
+    }
+
+    /// Computes the quorum; `None` if the members are not known.
+    pub(crate) fn quorum(&self) -> Option<QuorumRow> {
+        let voters: Vec<_> = self.members.iter().filter(|m| m.voter).collect();
+        let answering = voters.iter().filter(|m| m.reachable || m.node_id == self.leader).count();
+        let margin = Margin { voters: voters.len(), answering };
+        (margin.voters > 0).then(|| margin.into())
+    }
+}
+
+/// Quorum of the managers, and how many more may fail. The keys of its JSON are stable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct QuorumRow {
+    /// Number of voters.
+    pub(crate) voters: usize,
+    /// Number of reachable voters.
+    pub(crate) answering: usize,
+    /// Number of voters needed for a quorum.
+    pub(crate) needed: usize,
+    /// Number of voters that may still fail; null without a quorum.
+    pub(crate) may_fail: Option<usize>,
+}
+
+impl From<Margin> for QuorumRow {
+    fn from(margin: Margin) -> Self {
+        QuorumRow {
+            voters: margin.voters,
+            answering: margin.answering,
+            needed: margin.needed(),
+            may_fail: margin.spare(),
+        }
+    }
+}
+
+impl fmt::Display for QuorumRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let QuorumRow { voters: all, answering: alive, needed, may_fail } = self;
+        let noun = if *all == 1 { "manager" } else { "managers" };
+        write!(f, "{alive}/{all} {noun} reachable; ")?;
+        match may_fail {
+            None => write!(
+                f,
+                "no quorum: {needed} are needed to change anything; services keep running. If the \
+                 others are lost for good, run \"weft cluster init --force-new-cluster\" on one that \
+                 is left"
+            ),
+            Some(0) if alive == all && *all < 3 => f.write_str(
+                "the cluster tolerates no failure: add managers until there are 3, to tolerate 1",
+            ),
+            Some(0) => f.write_str("the cluster tolerates no further failure"),
+            Some(1) => f.write_str("the cluster tolerates 1 failure"),
+            Some(spare) => write!(f, "the cluster tolerates {spare} failures"),
+        }
+    }
+}
+
+/// Converts nodes to rows, managers first, then by name.
+pub(crate) fn rows(nodes: &[Node], managers: &Managers, own: &str) -> Vec<NodeRow> {
+    let mut rows: Vec<NodeRow> = nodes.iter().map(|node| row(node, managers, own)).collect();
+    rows.sort_by(|a, b| {
+        let key = |row: &NodeRow| (row.manager.is_none(), row.hostname.clone(), row.id);
+        key(a).cmp(&key(b))
+    });
+    rows
+}
+
+fn row(node: &Node, managers: &Managers, own: &str) -> NodeRow {
+    let manager = managers.manager_status(node);
+    NodeRow {
+        id: node.id,
+        hostname: node.description.hostname.clone(),
+        status: managers.known_state(node, own).to_string(),
+        message: message(node),
+        availability: node.spec.availability,
+        role: node.spec.role.to_string(),
+        manager,
+        address: node
+            .manager
+            .map_or_else(|| node.data_addr.to_string(), |manager| manager.addr.to_string()),
+        version: node.description.version.clone(),
+        own: node.id.as_str() == own,
+        labels: node.spec.labels.clone(),
+        whole: false,
+    }
+}
+
+/// Returns the reason for a node's status, or what is wrong with one that is ready.
+fn message(node: &Node) -> String {
+    let told = &node.status.message;
+    if !told.is_empty() || node.status.state != NodeState::Ready || !node.lacks_data_addr() {
+        return told.clone();
+    }
+    let old = node.data_addr;
+    let has = match old {
+        // Addresses without a network are mostly those of the routing mesh.
+        IpAddr::V4(_) => {
+            let nets = node.description.ipv4_nets.iter();
+            join(nets.filter(|net| net.prefix_len() < 32).map(Ipv4Net::addr))
+        }
+        IpAddr::V6(_) => join(&node.description.ipv6_addrs),
+    };
+    format!(
+        "other nodes do not reach its tasks: they send to {old}, and it has {has}; run \
+         \"weft cluster update-addr --advertise-addr ADDR\" on it"
+    )
+}
+
+fn join(addresses: impl IntoIterator<Item = impl ToString>) -> String {
+    let texts: Vec<_> = { addresses.into_iter() }.map(|addr| addr.to_string()).collect();
+    texts.join(", ")
+}
+
+/// Converts pending nodes to rows; invalid ones are omitted.
+pub(crate) fn pending(waiting: &[wire::WaitingNode]) -> Vec<NodeRow> {
+    waiting.iter().filter_map(pending_row).collect()
+}
+
+fn pending_row(waiting: &wire::WaitingNode) -> Option<NodeRow> {
+    let node = PendingNode::try_from(waiting.node.clone()?).ok()?;
+    let id = node.id;
+    Some(NodeRow {
+        id,
+        hostname: node.description.hostname,
+        status: "pending".to_owned(),
+        message: format!("pending approval: weft node accept {}", id.short()),
+        availability: Availability::Active,
+        role: match waiting.role() {
+            wire::NodeRole::Manager => "manager".to_owned(),
+            wire::NodeRole::Worker | wire::NodeRole::Unspecified => "worker".to_owned(),
+        },
+        manager: None,
+        address: node
+            .advertise_addr
+            .map_or_else(|| node.data_addr.to_string(), |addr| addr.to_string()),
+        version: node.description.version,
+        own: false,
+        labels: Labels::new(),
+        whole: false,
+    })
+}
+
+/// Formats the table, with the quorum as its last line.
+pub(crate) fn table(rows: &[NodeRow], managers: &Managers) -> String {
+    let header = ["ID", "HOSTNAME", "STATUS", "AVAILABILITY", "MANAGER", "ADDRESS"];
+    let line = |row: &NodeRow| {
+        [
+            table::id(row.id.as_str(), row.whole) + if row.own { " *" } else { "" },
+            row.hostname.clone(),
+            capitalize(&row.status),
+            capitalize(&row.availability.to_string()),
+            row.manager.map_or_else(|| "-".to_owned(), capitalize),
+            row.address.clone(),
+        ]
+    };
+    let mut text = table::table(header, rows.iter().map(line));
+    let unreached = rows.iter().filter(|row| row.status == "ready");
+    for row in unreached.filter(|row| !row.message.is_empty()) {
+        text.push_str(&format!("\n\n{}: {}", row.hostname, row.message));
+    }
+    if let Some(margin) = managers.quorum() {
+        text.push_str("\n\n");
+        text.push_str(&margin.to_string());
+    }
+    text
+}
+
+/// Formats the IPv6 addresses of a node.
+fn ipv6(description: &NodeDescription) -> String {
+    if !description.ipv6 {
+        return "IPv6 is not available".to_owned();
+    }
+    match description.ipv6_addrs.as_slice() {
+        [] => "-".to_owned(),
+        some => join(some),
+    }
+}
+
+/// Formats all details of a node.
+pub(crate) fn inspect(node: &Node, managers: &Managers, now: Timestamp) -> String {
+    let labels = &node.spec.labels;
+    let labels = labels.iter().map(|(key, value)| format!("{key}={value}"));
+    let description = &node.description;
+    let counted = description.generic.iter();
+    let counted = counted.map(|(name, count)| format!("{name}={count}"));
+    table::pairs(&[
+        ("ID", node.id.to_string()),
+        ("Hostname", description.hostname.clone()),
+        ("Joined", time::rfc3339(node.meta.created_at)),
+        ("Status", format!("{} {}", node.status.state, time::ago(now, node.status.since))),
+        ("Message", message(node)),
+        ("Availability", node.spec.availability.to_string()),
+        ("Role", node.spec.role.to_string()),
+        ("Manager", managers.manager_status(node).unwrap_or("-").to_owned()),
+        ("Control address", node.manager.map_or_else(|| "-".to_owned(), |m| m.addr.to_string())),
+        ("Data address", node.data_addr.to_string()),
+        ("IPv6 addresses", ipv6(description)),
+        (
+            "Certificate",
+            node.certificate.as_ref().map_or_else(
+                || "-".to_owned(),
+                |held| {
+                    format!(
+                        "expires {}, issued by root {:.12}",
+                        time::rfc3339(held.not_after),
+                        held.issuer
+                    )
+                },
+            ),
+        ),
+        ("Labels", labels.collect::<Vec<_>>().join(", ")),
+        ("Platform", format!("{}/{}", description.os, description.arch)),
+        ("CPUs", unit::cpus(description.resources.nano_cpus)),
+        ("Memory", unit::rounded_bytes(description.resources.memory_bytes)),
+        (
+            "Encryption",
+            match (description.encrypts, description.wireguard) {
+                (false, _) => "none: encrypted networks are unavailable".to_owned(),
+                (true, None) => "WireGuard".to_owned(),
+                (true, Some(kind)) => format!("WireGuard ({})", kind.as_str()),
+            },
+        ),
+        ("Container images", description.container_engine.clone()),
+        ("Generic resources", counted.collect::<Vec<_>>().join(", ")),
+        (
+            "VIP load balancer",
+            description.vip_backend.map(VipBackend::name).unwrap_or_default().to_owned(),
+        ),
+        (
+            "Repairs",
+            match description.repairs {
+                0 => "none".to_owned(),
+                count => format!(
+                    "{count}: another program deleted network configuration; see the daemon log"
+                ),
+            },
+        ),
+        ("Version", description.version.clone()),
+    ])
+}

@@ -1,0 +1,11 @@
+//! Parses whole command lines in tests. The real root parser is in the `weft` crate.
+
+use crate::command::Command;
+use clap::Parser;
+
+#[derive(Debug, Parser)]
+#[command(name = "weft")]
+pub(crate) struct Cli {
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}

@@ -1,0 +1,282 @@
+//! Stores contexts: connections to remote clusters, one bundle each, in the user's config
+//! directory.
+//!
+//! ```text
+//! ~/.config/weft/contexts/NAME.json   mode 0600; bundle from `weft user create`
+//! ~/.config/weft/current              name of the current context
+//! ```
+
+mod bundle;
+
+pub use bundle::{Bundle, BundleError, write_new};
+
+use crate::text_file;
+use std::io::Write;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+use weft_pki::RootCert;
+use weft_proto::Name;
+
+/// Reserved context name for the socket of this machine.
+pub const LOCAL: &str = "local";
+
+/// Directory of the contexts.
+#[derive(Clone, Debug)]
+pub struct Contexts {
+    dir: PathBuf,
+}
+
+/// Failure to store or find a context.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
+pub enum ContextError {
+    #[error("no directory for contexts: set HOME or WEFT_CONFIG")]
+    NoDirectory,
+    #[error(
+        "there is no context {name}: list them with \"weft context ls\", or add one with \"weft \
+         context import FILE\""
+    )]
+    Absent { name: Name },
+    #[error(
+        "context {name} already exists: choose another --name, or remove it first (weft context \
+         rm {name})"
+    )]
+    Taken { name: Name },
+    #[error(
+        "the context name {LOCAL} is reserved for the socket of this machine: choose another --name"
+    )]
+    Reserved,
+    #[error("cannot access {}", path.display())]
+    File {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    #[error("invalid bundle {}", path.display())]
+    Bundle {
+        path: PathBuf,
+        #[source]
+        source: BundleError,
+    },
+}
+
+impl Contexts {
+    /// Uses `dir`, which need not exist yet.
+    pub fn new(dir: PathBuf) -> Self {
+        Contexts { dir }
+    }
+
+    fn path(&self, name: &Name) -> PathBuf {
+        self.dir.join("contexts").join(format!("{name}.json"))
+    }
+
+    fn current_path(&self) -> PathBuf {
+        self.dir.join("current")
+    }
+
+    /// Returns the current context, if one is set.
+    pub fn current(&self) -> Result<Option<Name>, ContextError> {
+        let path = self.current_path();
+        match fs::read_to_string(&path) {
+            // An invalid name counts as none.
+            Ok(text) => Ok(text.trim().parse().ok()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(source) => Err(ContextError::File { path, source }),
+        }
+    }
+
+    /// Sets the current context; `None` for the socket.
+    pub fn choose(&self, name: Option<&Name>) -> Result<(), ContextError> {
+        let path = self.current_path();
+        let chosen = match name {
+            Some(name) if !self.path(name).exists() => {
+                return Err(ContextError::Absent { name: name.clone() });
+            }
+            Some(name) => {
+                self.prepare()?;
+                replace(&path, name.as_str().as_bytes())
+            }
+            None => match fs::remove_file(&path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+                Ok(()) | Err(_) => Ok(()),
+            },
+        };
+        chosen.map_err(|source| ContextError::File { path, source })
+    }
+
+    /// Lists all contexts by name.
+    pub fn names(&self) -> Result<Vec<Name>, ContextError> {
+        let dir = self.dir.join("contexts");
+        let entries = match fs::read_dir(&dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            read => read.map_err(|source| ContextError::File { path: dir, source })?,
+        };
+        let mut names: Vec<Name> = entries
+            .filter_map(|entry| {
+                let file = entry.ok()?.file_name();
+                file.to_str()?.strip_suffix(".json")?.parse().ok()
+            })
+            .collect();
+        names.sort();
+        Ok(names)
+    }
+
+    /// Loads a context.
+    pub fn load(&self, name: &Name) -> Result<Bundle, ContextError> {
+        let path = self.path(name);
+        if !path.exists() {
+            return Err(ContextError::Absent { name: name.clone() });
+        }
+        read(&path)
+    }
+
+    /// Adds a context.
+    pub fn add(&self, name: &Name, bundle: &Bundle) -> Result<(), ContextError> {
+        if name.as_str() == LOCAL {
+            return Err(ContextError::Reserved);
+        }
+        if self.path(name).exists() {
+            return Err(ContextError::Taken { name: name.clone() });
+        }
+        self.store(name, bundle)
+    }
+
+    /// Replaces the bundle of a context atomically.
+    pub fn store(&self, name: &Name, bundle: &Bundle) -> Result<(), ContextError> {
+        self.prepare()?;
+        let path = self.path(name);
+        let text = bundle.to_text();
+        replace(&path, text.as_bytes()).map_err(|source| ContextError::File { path, source })
+    }
+
+    /// Removes a context.
+    pub fn remove(&self, name: &Name) -> Result<(), ContextError> {
+        let path = self.path(name);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(ContextError::Absent { name: name.clone() });
+            }
+            removed => removed.map_err(|source| ContextError::File { path, source })?,
+        }
+        if self.current()?.as_ref() == Some(name) {
+            self.choose(None)?;
+        }
+        Ok(())
+    }
+
+    fn prepare(&self) -> Result<(), ContextError> {
+        let dir = self.dir.join("contexts");
+        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir);
+        made.map_err(|source| ContextError::File { path: dir, source })
+    }
+}
+
+/// Reads a bundle from a file.
+pub fn read(path: &Path) -> Result<Bundle, ContextError> {
+    let text = text_file::read(path)
+        .map_err(|source| ContextError::File { path: path.to_owned(), source })?;
+    Bundle::from_text(&text)
+        .map_err(|source| ContextError::Bundle { path: path.to_owned(), source })
+}
+
+/// Writes key, certificate and roots under the names that Docker's tools look for.
+pub fn write_for_docker(dir: &Path, bundle: &Bundle) -> Result<(), ContextError> {
+    let credentials = &bundle.credentials;
+    let roots: String = credentials.roots().iter().map(RootCert::to_pem).collect();
+    let at = |path: &Path| {
+        let path = path.to_owned();
+        move |source| ContextError::File { path, source }
+    };
+    let mut builder = fs::DirBuilder::new();
+    builder.recursive(true).mode(0o700);
+    builder.create(dir).map_err(at(dir))?;
+    for (name, text) in [
+        ("ca.pem", roots.as_bytes()),
+        ("cert.pem", credentials.chain().to_pem().as_bytes()),
+        ("key.pem", credentials.key().to_pem().as_bytes()),
+    ] {
+        let path = dir.join(name);
+        replace(&path, text).map_err(at(&path))?;
+    }
+    Ok(())
+}
+
+/// Replaces a file atomically. Only the owner can read it.
+fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
+    let new = path.with_extension("new");
+    match fs::remove_file(&new) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        Ok(()) | Err(_) => {}
+    }
+    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
+    file.write_all(content)?;
+    file.sync_all()?;
+    fs::rename(new, path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::bundle::tests::bundle;
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    fn name(text: &str) -> Name {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn contexts_are_kept_chosen_and_forgotten_and_nobody_else_reads_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let contexts = Contexts::new(dir.path().join("weft"));
+        assert_eq!(contexts.names().unwrap(), []);
+        assert_eq!(contexts.current().unwrap(), None);
+        let bundle = bundle("alice");
+        contexts.add(&name("prod"), &bundle).unwrap();
+        let path = dir.path().join("weft/contexts/prod.json");
+        let mode = fs::metadata(&path).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o600);
+        let loaded = contexts.load(&name("prod")).unwrap();
+        assert_eq!(loaded.credentials.identity().name, name("alice"));
+        assert_eq!(loaded.managers, bundle.managers);
+        let taken = contexts.add(&name("prod"), &bundle).unwrap_err();
+        assert!(taken.to_string().contains("already"), "{taken}");
+        let local = contexts.add(&name("local"), &bundle).unwrap_err();
+        assert!(local.to_string().contains("--name"), "{local}");
+        let absent = contexts.choose(Some(&name("test"))).unwrap_err();
+        assert!(absent.to_string().contains("weft context ls"), "{absent}");
+        contexts.choose(Some(&name("prod"))).unwrap();
+        assert_eq!(contexts.current().unwrap(), Some(name("prod")));
+        assert_eq!(contexts.names().unwrap(), [name("prod")]);
+        contexts.remove(&name("prod")).unwrap();
+        assert_eq!(contexts.current().unwrap(), None, "it was the chosen one");
+        assert!(contexts.load(&name("prod")).is_err());
+        assert!(contexts.remove(&name("prod")).is_err());
+    }
+
+    #[test]
+    fn docker_finds_key_and_certificates_and_nobody_else_reads_the_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path().join("docker");
+        for _ in ["new", "renewed"] {
+            write_for_docker(&dir, &bundle("alice")).unwrap();
+        }
+        let key = dir.join("key.pem");
+        assert_eq!(fs::metadata(&key).unwrap().permissions().mode() & 0o777, 0o600);
+        assert!(fs::read_to_string(key).unwrap().contains("PRIVATE KEY"));
+        for name in ["ca.pem", "cert.pem"] {
+            let text = fs::read_to_string(dir.join(name)).unwrap();
+            assert!(text.contains("BEGIN CERTIFICATE"), "{name}");
+        }
+        assert_eq!(fs::read_dir(dir).unwrap().count(), 3);
+    }
+
+    #[test]
+    fn a_damaged_bundle_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("x.weft");
+        fs::write(&path, "{}").unwrap();
+        let error = read(&path).unwrap_err();
+        assert!(error.to_string().contains("x.weft"), "{error}");
+    }
+}

@@ -1,0 +1,98 @@
+//! Stale reads: reads from the answering manager's replica, without asking the leader.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use weft_proto::wire;
+
+/// Consistency of all lists that one command reads.
+#[derive(Clone, Debug, Default)]
+pub(super) struct StaleReads {
+    stale: bool,
+    /// Greatest revision seen, so that no list is older than the one before it.
+    seen: Arc<AtomicU64>,
+    /// Greatest revision that the user was told of.
+    told: Arc<AtomicU64>,
+}
+
+impl StaleReads {
+    pub(super) fn new(options: wire::ReadOptions) -> Self {
+        StaleReads {
+            stale: options.stale,
+            seen: Arc::new(AtomicU64::new(options.min_revision)),
+            told: Arc::default(),
+        }
+    }
+
+    /// For lists that belong to the last one: as new as that or newer, without asking the leader
+    /// again.
+    pub(super) fn continued(&self) -> Self {
+        StaleReads {
+            stale: true,
+            seen: Arc::clone(&self.seen),
+            // The user asked for no stale read, and gets none.
+            told: Arc::new(AtomicU64::new(u64::MAX)),
+        }
+    }
+
+    pub(super) fn options(&self) -> Option<wire::ReadOptions> {
+        self.stale.then(|| wire::ReadOptions {
+            stale: true,
+            min_revision: self.seen.load(Ordering::Relaxed),
+        })
+    }
+
+    /// Note about a stale answer; none if the read is linearizable or the revision was reported
+    /// before.
+    pub(super) fn note(&self, shown: &wire::Shown) -> Option<String> {
+        self.seen.fetch_max(shown.revision, Ordering::Relaxed);
+        let told = self.told.fetch_max(shown.revision, Ordering::Relaxed);
+        if !self.stale || told >= shown.revision {
+            return None;
+        }
+        let manager = match shown.hostname.as_str() {
+            "" => &shown.node_id,
+            hostname => hostname,
+        };
+        Some(format!(
+            "weft: data of revision {} from {manager}; other managers may have newer data",
+            shown.revision
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(revision: u64) -> wire::Shown {
+        wire::Shown { revision, node_id: "id".to_owned(), hostname: "n2".to_owned() }
+    }
+
+    #[test]
+    fn a_command_never_reads_back_in_time_and_says_once_what_it_shows() {
+        let reading = StaleReads::new(wire::ReadOptions { stale: true, min_revision: 7 });
+        assert_eq!(reading.options().unwrap().min_revision, 7);
+        let note = reading.note(&shown(7)).unwrap();
+        assert!(note.contains("revision 7 from n2"), "{note}");
+        assert_eq!(reading.note(&shown(7)), None);
+        reading.note(&shown(9)).unwrap();
+        assert_eq!(reading.options().unwrap().min_revision, 9);
+    }
+
+    #[test]
+    fn an_ordinary_list_is_as_new_as_can_be_and_says_nothing() {
+        let reading = StaleReads::default();
+        assert_eq!(reading.options(), None);
+        assert_eq!(reading.note(&shown(7)), None);
+    }
+
+    #[test]
+    fn a_continued_read_is_as_new_as_the_last_one_and_says_nothing() {
+        let reads = StaleReads::default();
+        assert_eq!(reads.options(), None);
+        reads.note(&shown(7));
+        let next = reads.continued();
+        let min_revision = next.options().unwrap().min_revision;
+        assert_eq!((min_revision, next.note(&shown(8))), (7, None));
+    }
+}

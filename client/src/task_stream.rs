@@ -1,0 +1,162 @@
+//! Reaches into tasks through a manager: opens a stream, and passes data between it and the streams of this
+//! side.
+
+use crate::{Client, RequestError};
+use std::io;
+use std::pin::pin;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Streaming;
+use weft_proto::access::{AccessOrder, CHUNK, FRAMES, SendCredit, Taken, WINDOW};
+use weft_proto::wire;
+use weft_proto::wire::access_frame::Kind;
+use weft_proto::wire::{AccessEnded, AccessFrame};
+
+/// An open way into a task. Dropping it ends what runs there.
+#[derive(Debug)]
+pub struct TaskStream {
+    to_task: mpsc::Sender<AccessFrame>,
+    from_task: Streaming<AccessFrame>,
+    /// What the task's side said first.
+    pub begun: wire::AccessBegun,
+}
+
+/// A way into a task was not opened, or broke.
+#[derive(Debug, thiserror::Error)]
+pub enum StreamError {
+    /// The manager refused it, or the connection was lost.
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    /// The task's side could not do it.
+    #[error("{}", .0.message)]
+    Refused(AccessEnded),
+    /// Reading or writing failed on this side.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl TaskStream {
+    /// Opens a way into a task, and waits until the command runs, or data can flow.
+    pub async fn open(
+        client: &Client,
+        target: &str,
+        order: &AccessOrder,
+    ) -> Result<TaskStream, StreamError> {
+        let (to_task, queue) = mpsc::channel(FRAMES);
+        let start =
+            Kind::Start(wire::AccessStart { target: target.to_owned(), kind: Some(order.into()) });
+        // There is room for it.
+        let _ = to_task.try_send(start.into());
+        let answer = client.control().access(ReceiverStream::new(queue)).await;
+        let mut from_task = match answer {
+            Ok(answer) => answer.into_inner(),
+            Err(status) => return Err(client.older_manager(status).await.into()),
+        };
+        let first = from_task.message().await.map_err(RequestError::from)?;
+        match first.and_then(|frame| frame.kind) {
+            Some(Kind::Begun(begun)) => Ok(TaskStream { to_task, from_task, begun }),
+            Some(Kind::Ended(ended)) => Err(StreamError::Refused(ended)),
+            Some(_) | None => Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+        }
+    }
+
+    /// Waits until the stream ends by itself.
+    pub async fn ended(&mut self) -> StreamError {
+        loop {
+            match self.from_task.message().await {
+                Ok(Some(_)) => {}
+                Ok(None) => return io::Error::from(io::ErrorKind::UnexpectedEof).into(),
+                Err(status) => return RequestError::from(status).into(),
+            }
+        }
+    }
+
+    /// Passes data on until the task's side ends, and returns how. All its output was written then.
+    /// `events` are frames to send in between, such as signals.
+    pub async fn pass_on(
+        self,
+        mut input: impl AsyncRead + Unpin,
+        output: impl AsyncWrite + Unpin,
+        errors: impl AsyncWrite + Unpin,
+        mut events: mpsc::Receiver<Kind>,
+    ) -> Result<AccessEnded, StreamError> {
+        let TaskStream { to_task, mut from_task, .. } = self;
+        let (chunks, queue) = mpsc::channel(WINDOW as usize);
+        let mut chunks = Some(chunks);
+        let mut writing = pin!(write(queue, output, errors, to_task.clone()));
+        let mut written = false;
+        let (mut credit, mut input_ended) = (SendCredit::default(), false);
+        let mut buffer = vec![0; CHUNK];
+        let ended = loop {
+            // Every arm is cancel-safe. Input is not read while the task is behind.
+            tokio::select! {
+                done = &mut writing, if !written => {
+                    done?;
+                    written = true;
+                }
+                read = input.read(&mut buffer), if credit.is_open() && !input_ended => {
+                    let frame = match read? {
+                        0 => {
+                            input_ended = true;
+                            Kind::End(true)
+                        }
+                        count => {
+                            credit.spend();
+                            Kind::Data(buffer.get(..count).unwrap_or_default().to_vec().into())
+                        }
+                    };
+                    // If the task's side is gone, its frames end too.
+                    let _ = to_task.send(frame.into()).await;
+                }
+                Some(event) = events.recv() => drop(to_task.send(event.into()).await),
+                frame = from_task.message() => {
+                    let frame = frame.map_err(RequestError::from)?;
+                    let frame = frame.ok_or(io::ErrorKind::UnexpectedEof).map_err(io::Error::from)?;
+                    match frame.kind {
+                        Some(Kind::Ended(ended)) => break ended,
+                        Some(Kind::Credit(granted)) => credit.grant(granted),
+                        // Half of a connection has ended.
+                        Some(Kind::End(_)) => chunks = None,
+                        Some(chunk @ (Kind::Data(_) | Kind::Errors(_))) => {
+                            if let Some(chunks) = &chunks {
+                                // There is room for a window; an error shows in `writing`.
+                                let _ = chunks.try_send(chunk);
+                            }
+                        }
+                        _ => {}
+                    }
+                }
+            }
+        };
+        drop(chunks);
+        if !written {
+            writing.await?;
+        }
+        Ok(ended)
+    }
+}
+
+/// Writes output as it comes, and grants credit for more.
+async fn write(
+    mut queue: mpsc::Receiver<Kind>,
+    mut output: impl AsyncWrite + Unpin,
+    mut errors: impl AsyncWrite + Unpin,
+    to_task: mpsc::Sender<AccessFrame>,
+) -> io::Result<()> {
+    let mut taken = Taken::default();
+    while let Some(chunk) = queue.recv().await {
+        if let Kind::Errors(data) = chunk {
+            errors.write_all(&data).await?;
+            errors.flush().await?;
+        } else if let Kind::Data(data) = chunk {
+            output.write_all(&data).await?;
+            output.flush().await?;
+        }
+        if let Some(credit) = taken.add() {
+            // An error means that the task's side is gone.
+            let _ = to_task.send(Kind::Credit(credit).into()).await;
+        }
+    }
+    output.shutdown().await
+}

@@ -1,0 +1,113 @@
+//! Reads text files as editors save them: UTF-8 or UTF-16, with or without a byte order mark.
+
+use std::path::Path;
+use std::{fs, io};
+use zeroize::Zeroizing;
+
+/// Byte order mark.
+const MARK: char = '\u{feff}';
+
+/// Reason why bytes are not text.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
+pub enum TextError {
+    #[error("line {line} is not UTF-8: save the file as UTF-8")]
+    Encoding { line: usize },
+    #[error("line {line} has a NUL character: this is not a text file")]
+    Binary { line: usize },
+}
+
+/// Reads a text file without its byte order mark. It may hold a secret, so it is wiped after use.
+///
+/// # Errors
+/// The file cannot be read, or is not text.
+pub fn read(path: &Path) -> io::Result<Zeroizing<String>> {
+    let bytes = Zeroizing::new(fs::read(path)?);
+    decode(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
+
+/// Decodes text, and removes its byte order mark.
+///
+/// # Errors
+/// The first line that is not text.
+pub fn decode(bytes: &[u8]) -> Result<Zeroizing<String>, TextError> {
+    let mut text = match bytes {
+        [0xff, 0xfe, ..] | [1..=0xff, 0, ..] => utf16(bytes, u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] | [0, 1..=0xff, ..] => utf16(bytes, u16::from_be_bytes)?,
+        _ => match std::str::from_utf8(bytes) {
+            Ok(text) => Zeroizing::new(text.to_owned()),
+            Err(error) => {
+                let valid = bytes.get(..error.valid_up_to()).unwrap_or_default();
+                let line = 1 + valid.iter().filter(|byte| **byte == b'\n').count();
+                return Err(TextError::Encoding { line });
+            }
+        },
+    };
+    if text.starts_with(MARK) {
+        text.remove(0);
+    }
+    match text.split('\n').position(|line| line.contains('\0')) {
+        Some(before) => Err(TextError::Binary { line: before + 1 }),
+        None => Ok(text),
+    }
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Zeroizing<String>, TextError> {
+    let (pairs, rest) = bytes.as_chunks::<2>();
+    let letters = char::decode_utf16(pairs.iter().copied().map(unit));
+    let mut text = Zeroizing::new(String::with_capacity(bytes.len()));
+    let mut line = 1;
+    for letter in letters {
+        let letter = letter.map_err(|_| TextError::Encoding { line })?;
+        line += usize::from(letter == '\n');
+        text.push(letter);
+    }
+    match rest {
+        [] => Ok(text),
+        _ => Err(TextError::Encoding { line }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(bytes: &[u8]) -> Result<String, String> {
+        let text = decode(bytes).map_err(|error| error.to_string())?;
+        Ok(text.to_string())
+    }
+
+    #[test]
+    fn a_text_is_the_same_however_it_was_saved() {
+        let written = "A=1\r\nÄ=€ 𝄞\n";
+        let marked = format!("{MARK}{written}");
+        let wide = |text: &str, unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
+            text.encode_utf16().flat_map(unit).collect()
+        };
+        for bytes in [
+            written.as_bytes().to_vec(),
+            marked.as_bytes().to_vec(),
+            wide(&marked, u16::to_le_bytes),
+            wide(&marked, u16::to_be_bytes),
+            wide(written, u16::to_le_bytes),
+            wide(written, u16::to_be_bytes),
+        ] {
+            assert_eq!(text(&bytes).as_deref(), Ok(written), "{bytes:x?}");
+        }
+        assert_eq!(text(b"").as_deref(), Ok(""));
+    }
+
+    #[test]
+    fn what_is_no_text_is_refused_with_its_line() {
+        for (bytes, part) in [
+            (&b"A=1\nB=caf\xe9\n"[..], "line 2 is not UTF-8"),
+            (b"\xff\xfeA\0\n\0B", "line 2 is not UTF-8"),
+            (b"\xff\xfe\n\0\x00\xd8A\0", "line 2 is not UTF-8"),
+            (b"A=1\nB=\0\n", "line 2 has a NUL"),
+            (b"\x7fELF\x02\0\0", "line 1 has a NUL"),
+        ] {
+            let error = text(bytes).unwrap_err();
+            assert!(error.contains(part), "{bytes:x?}: {error}");
+        }
+    }
+}

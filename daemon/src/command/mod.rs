@@ -1,0 +1,153 @@
+//! Defines the root of the command line, and the commands that run on a node and not against the API.
+
+mod completion;
+mod daemon;
+mod demo;
+mod dns_standby;
+mod doctor;
+mod http_router;
+mod man;
+
+use crate::logging::log_to_stderr;
+use crate::whoami;
+use anyhow::Context;
+use clap::{CommandFactory, Parser, Subcommand};
+use std::process::ExitCode;
+use tokio::runtime::Builder;
+use weft_cli::{CliContext, ConnectionArgs};
+
+/// Command line of `weft`.
+#[derive(Debug, Parser)]
+#[command(
+    name = "weft",
+    version,
+    about = "Cluster manager for Linux machines",
+    propagate_version = false,
+    disable_help_subcommand = true,
+    max_term_width = 120
+)]
+pub(crate) struct Cli {
+    #[command(flatten)]
+    connection: ConnectionArgs,
+    /// Log level of a daemon or server: error, warn, info, debug, trace, or a filter like
+    /// weft_manager=debug,info
+    #[arg(
+        long,
+        global = true,
+        help_heading = "Global options",
+        value_name = "FILTER",
+        env = "WEFT_LOG",
+        default_value = "info",
+        hide_env_values = true
+    )]
+    log: String,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Run the daemon in the foreground (one per machine)
+    Daemon(daemon::DaemonArgs),
+    #[command(flatten)]
+    Client(weft_cli::Command),
+    /// Check this node for problems
+    // Listed next to `explain`, among the client commands.
+    #[command(display_order = 19)]
+    Doctor(doctor::DoctorArgs),
+    /// Manage a demo cluster on this machine
+    #[command(subcommand)]
+    Demo(demo::DemoCommand),
+    /// Run a small HTTP, TCP and UDP server that reports which task answered
+    Whoami(whoami::WhoamiArgs),
+    /// Generate a shell completion script
+    Completion(completion::CompletionArgs),
+    /// Answer lookups of tasks while a daemon is away, which starts this process
+    #[command(hide = true)]
+    DnsStandby(dns_standby::DnsStandbyArgs),
+    /// Route HTTP requests beside a daemon, which starts this process
+    #[command(hide = true)]
+    HttpRouter(http_router::HttpRouterArgs),
+    /// Write the man pages of all commands
+    #[command(hide = true)]
+    Man(man::ManArgs),
+}
+
+/// Runs the parsed command.
+pub(crate) fn run(cli: Cli) -> anyhow::Result<ExitCode> {
+    let context = CliContext::new(cli.connection);
+    match cli.command {
+        Command::Client(command) => return weft_cli::run(&context, command),
+        Command::Daemon(args) => {
+            log_to_stderr(&cli.log)?;
+            block_on(Builder::new_multi_thread(), daemon::run(args))?;
+        }
+        Command::Whoami(args) => {
+            log_to_stderr(&cli.log)?;
+            block_on(Builder::new_multi_thread(), whoami::serve(args))?;
+        }
+        Command::DnsStandby(args) => {
+            log_to_stderr(&cli.log)?;
+            dns_standby::run(&args)?;
+        }
+        Command::HttpRouter(args) => {
+            log_to_stderr(&cli.log)?;
+            http_router::run(&args)?;
+        }
+        Command::Doctor(args) => {
+            return block_on(Builder::new_current_thread(), doctor::run(&context, args));
+        }
+        Command::Demo(command) => return demo::run(command),
+        Command::Completion(args) => completion::run(Cli::command(), &args)?,
+        Command::Man(args) => man::run(Cli::command(), &args)?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn block_on<T>(
+    mut runtime: Builder,
+    command: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    runtime.enable_all().build().context("cannot start the async runtime")?.block_on(command)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::PathBuf;
+
+    #[test]
+    fn the_command_line_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    /// Collects all help texts of a command and its subcommands.
+    fn texts(command: &clap::Command) -> Vec<String> {
+        let own = [command.get_about(), command.get_after_help()];
+        let flags = command.get_arguments().map(clap::Arg::get_help);
+        let own = own.into_iter().chain(flags).flatten();
+        let own = own.map(ToString::to_string);
+        own.chain(command.get_subcommands().flat_map(texts)).collect()
+    }
+
+    #[test]
+    fn no_help_has_a_parenthesis_that_is_open_or_a_quote_as_sources_write_it() {
+        let texts = texts(&Cli::command());
+        assert!(texts.len() > 100, "{}", texts.len());
+        for text in texts {
+            let count = |c: char| text.matches(c).count();
+            assert_eq!(count('('), count(')'), "{text}");
+            assert!(!text.contains("\\\""), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_socket_may_be_given_before_and_after_the_command() {
+        for line in
+            [["weft", "--socket", "/x", "node", "ls"], ["weft", "node", "ls", "--socket", "/x"]]
+        {
+            let context = CliContext::new(Cli::try_parse_from(line).unwrap().connection);
+            assert_eq!(context.socket(), PathBuf::from("/x"));
+        }
+    }
+}

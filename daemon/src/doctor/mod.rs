@@ -1,0 +1,132 @@
+//! `weft doctor`: checks a node for present and imminent problems.
+//!
+//! Each module checks one subject: it observes the node and judges the result in a pure function.
+//! Nothing is changed on the node; features are tried in temporary namespaces and files. No daemon
+//! is needed: checks that depend on one, or on a cluster, are skipped without it.
+
+mod certificate;
+mod daemon;
+mod disk;
+mod firewall;
+mod kernel;
+mod managers;
+mod path_mtu;
+mod ports;
+mod quorum;
+
+use crate::node::{NodeFile, Paths};
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use weft_client::{Client, Unreachable};
+use weft_proto::finding::Findings;
+use weft_proto::time::Timestamp;
+use weft_proto::{defaults, wire};
+
+/// Facts about a node that all checks start from.
+#[derive(Debug)]
+pub(crate) struct NodeFacts {
+    /// Directories of the daemon.
+    pub(crate) paths: Paths,
+    /// Connection to the daemon, or the error.
+    pub(crate) daemon: Result<Client, Unreachable>,
+    /// The daemon's description of the node, or the error.
+    pub(crate) info: Result<wire::InfoResponse, String>,
+    /// Current time.
+    pub(crate) now: Timestamp,
+}
+
+impl NodeFacts {
+    /// Collects the facts from the daemon at `socket`. The state directory is `state_dir` if given,
+    /// else the one that the daemon reports.
+    pub(crate) async fn collect(
+        socket: &Path,
+        state_dir: Option<PathBuf>,
+        now: Timestamp,
+    ) -> NodeFacts {
+        let daemon = Client::connect(socket).await;
+        let info = match &daemon {
+            Ok(client) => info(client).await,
+            Err(why) => Err(why.to_string()),
+        };
+        let run_dir = socket.parent().unwrap_or(Path::new(defaults::RUN_DIR));
+        let paths = Paths {
+            state_dir: state_dir.unwrap_or_else(|| reported_state_dir(info.as_ref().ok())),
+            run_dir: run_dir.to_owned(),
+        };
+        NodeFacts { paths, daemon, info, now }
+    }
+}
+
+/// State directory that the daemon reports; the default without a daemon, or with an older one.
+fn reported_state_dir(info: Option<&wire::InfoResponse>) -> PathBuf {
+    let told = info.map(|info| info.state_dir.as_str());
+    let told = told.filter(|dir| !dir.is_empty());
+    told.unwrap_or(defaults::STATE_DIR).into()
+}
+
+/// Runs all checks, in the order of their dependencies.
+pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
+    let paths = &facts.paths;
+    let file = NodeFile::load(&paths.node_file());
+    let member = !matches!(file, Ok(None));
+    let file = file.ok().flatten();
+    let mut found = vec![daemon::judge(&facts.info, member)];
+    let info = facts.info.as_ref().ok();
+    found.extend(kernel::judge(&kernel::observe(paths, info).await));
+    let data_ports = ports::data(info);
+    found.push(ports::judge(data_ports, &ports::observe(data_ports), ports::Role::of(info)));
+    found.extend(disk::judge(&disk::observe(&paths.state_dir)));
+    if let Some(file) = &file {
+        found.push(certificate::judge(certificate::observe(paths), facts.now));
+        // A daemon that has just started knows none yet.
+        let known = info.map(|info| addresses(&info.manager_addrs));
+        let known = known.filter(|known| !known.is_empty());
+        let managers = known.unwrap_or_else(|| file.managers.clone());
+        let answers = managers::ask(paths, &managers).await;
+        found.extend(managers::judge(&answers));
+        let mut others: BTreeSet<IpAddr> = managers.iter().map(SocketAddr::ip).collect();
+        if let Ok(client) = &facts.daemon {
+            found.extend(quorum::observe(client).await.map(quorum::judge));
+            others.extend(path_mtu::nodes(client).await);
+        }
+        others.remove(&file.data_addr);
+        found.extend(path_mtu::judge(&path_mtu::observe(file.data_addr, &others).await));
+    }
+    found.push(firewall::judge(&firewall::observe()));
+    // The daemon knows, since it follows the engine. Older ones do not say.
+    let containers = info.and_then(|info| info.containers.clone());
+    found.extend(containers.and_then(|found| found.try_into().ok()));
+    found.extend(weft_worker::http_router::finding(&paths.run_dir));
+    Findings(found)
+}
+
+async fn info(client: &Client) -> Result<wire::InfoResponse, String> {
+    let answer = client.local().info(wire::InfoRequest {}).await;
+    let answer =
+        answer.map_err(|status| format!("the daemon does not answer: {}", status.message()));
+    Ok(answer?.into_inner())
+}
+
+fn addresses(texts: &[String]) -> Vec<SocketAddr> {
+    texts.iter().filter_map(|text| text.parse().ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_state_is_where_the_daemon_says_or_else_in_the_usual_place() {
+        let told = |dir: &str| {
+            reported_state_dir(Some(&wire::InfoResponse {
+                state_dir: dir.to_owned(),
+                ..wire::InfoResponse::default()
+            }))
+        };
+        let usual = PathBuf::from(defaults::STATE_DIR);
+        assert_eq!(told("/srv/weft"), PathBuf::from("/srv/weft"));
+        assert_eq!(told(""), usual, "an older daemon does not say");
+        assert_eq!(reported_state_dir(None), usual);
+    }
+}

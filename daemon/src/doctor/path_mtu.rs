@@ -1,0 +1,183 @@
+//! Checks the path MTU to other nodes.
+//!
+//! A path with a smaller MTU than the first link drops large packets only: pings and handshakes
+//! pass, while downloads hang. Routers should report it (ICMP "fragmentation needed"), and the
+//! kernel caches that; but many do not. So other nodes are pinged with several packet sizes.
+
+use nix::sys::socket::getsockopt;
+use nix::sys::socket::sockopt::IpMtu;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use weft_client::Client;
+use weft_kernel::echo::{Echo, EchoSocket};
+use weft_kernel::netlink::Netlink;
+use weft_kernel::netns::Netns;
+use weft_proto::defaults::VXLAN_PORT;
+use weft_proto::finding::Finding;
+use weft_proto::wire;
+
+/// Common path MTUs: tunnels and VLAN tags reduce it. The smallest passes everywhere.
+const COMMON_MTUS: [u16; 16] =
+    [576, 1280, 1300, 1340, 1380, 1400, 1420, 1436, 1450, 1460, 1472, 1480, 1492, 1500, 8900, 9000];
+
+/// IP and ICMP headers of an echo request.
+const HEADERS: u16 = 28;
+
+/// Maximum number of nodes to ping: these are enough to find a problem.
+const MAX_NODES: usize = 64;
+
+/// Number of attempts and timeout per size: a busy machine loses packets now and then.
+const ATTEMPTS: u32 = 3;
+const TIMEOUT: Duration = Duration::from_millis(400);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Packet sizes in bytes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct PathMtus {
+    /// MTU of the link to the other nodes.
+    pub(super) link: u32,
+    /// Path MTU to each node, as far as the kernel has learnt it.
+    pub(super) paths: BTreeMap<IpAddr, u32>,
+    /// Largest ping that each node answered. Some nodes may be configured not to.
+    pub(super) answered: BTreeMap<IpAddr, u32>,
+}
+
+/// Returns no finding if nothing is known.
+pub(super) fn judge(path_mtu: &PathMtus) -> Option<Finding> {
+    let link = path_mtu.link;
+    let known = path_mtu.paths.iter().chain(&path_mtu.answered);
+    let narrowest = known.min_by_key(|(_, path)| **path);
+    if let Some((to, path)) = narrowest.filter(|(_, path)| **path < link) {
+        return Some(Finding::warning(
+            "packets",
+            format!(
+                "the path MTU to {to} is {path} bytes, but networks on this node use {link}: \
+                 larger packets are lost"
+            ),
+            format!("set the MTU of the link on that path: ip link set LINK mtu {path}"),
+        ));
+    }
+    (!path_mtu.paths.is_empty() && link > 0).then(|| {
+        let all = path_mtu.paths.len();
+        let says = match path_mtu.answered.len() {
+            answered if answered == all => {
+                format!("packets of {link} bytes reach all other nodes")
+            }
+            answered => format!(
+                "packets of {link} bytes (the MTU) should reach all other nodes: {answered} of \
+                 {all} answered one"
+            ),
+        };
+        Finding::ok("packets", says)
+    })
+}
+
+/// Reads the kernel's path MTUs and pings the other nodes.
+pub(super) async fn observe(data_addr: IpAddr, others: &BTreeSet<IpAddr>) -> PathMtus {
+    let link = match Netlink::current() {
+        Ok(netlink) => netlink.owner_of(data_addr).await.ok().flatten(),
+        Err(_) => None,
+    };
+    let link = link.map_or(0, |link| link.mtu);
+    let answered = ask(others, link).await;
+    let known = others.iter().filter_map(|to| Some((*to, path(data_addr, *to)?)));
+    PathMtus { link, paths: known.collect(), answered }
+}
+
+fn path(from: IpAddr, to: IpAddr) -> Option<u32> {
+    let socket = UdpSocket::bind((from, 0)).ok()?;
+    // Selects the route, and sends nothing.
+    socket.connect((to, VXLAN_PORT)).ok()?;
+    getsockopt(&socket, IpMtu).ok()?.try_into().ok()
+}
+
+/// Returns the largest ping that each node answers, up to the MTU of the link.
+async fn ask(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
+    let Ok(link) = u16::try_from(link) else {
+        return BTreeMap::new();
+    };
+    let own = u16::try_from(std::process::id() & 0xffff).unwrap_or_default();
+    let socket = Netns::current().map(|netns| EchoSocket::open(&netns, own));
+    // Without permission for raw sockets, the kernel's path MTUs must do.
+    let Ok(Ok(socket)) = socket else {
+        return BTreeMap::new();
+    };
+    let others = others.iter().filter_map(|to| match to {
+        IpAddr::V4(to) => Some(*to),
+        IpAddr::V6(_) => None,
+    });
+    let others: Vec<Ipv4Addr> = others.take(MAX_NODES).collect();
+    let sizes = COMMON_MTUS.into_iter().filter(|size| *size < link).chain([link]);
+    let sizes: Vec<u16> = sizes.collect();
+    let mut largest: BTreeMap<Ipv4Addr, u16> = BTreeMap::new();
+    for _ in 0..ATTEMPTS {
+        let open =
+            |largest: &BTreeMap<Ipv4Addr, u16>, to: &Ipv4Addr| largest.get(to) != Some(&link);
+        for to in others.iter().filter(|to| open(&largest, to)) {
+            let known = largest.get(to).copied().unwrap_or_default();
+            for size in sizes.iter().filter(|size| **size > known) {
+                let words = vec![0; size.saturating_sub(HEADERS).into()];
+                // What cannot be sent is not answered.
+                let _unsent = socket.send_request(*to, *size, &words);
+            }
+        }
+        let asked = Instant::now();
+        while others.iter().any(|to| open(&largest, to)) && asked.elapsed() < TIMEOUT {
+            while let Ok(Some((from, heard))) = socket.receive() {
+                if let Echo::Reply(size) = heard {
+                    let known = largest.entry(from).or_default();
+                    *known = size.max(*known);
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+    let answered = largest.into_iter();
+    answered.map(|(to, size)| (IpAddr::V4(to), u32::from(size))).collect()
+}
+
+/// Data path addresses of the other nodes; none if no manager answers on the socket.
+pub(super) async fn nodes(client: &Client) -> Vec<IpAddr> {
+    let read = Some(wire::ReadOptions { stale: true, min_revision: 0 });
+    let answer = client.control().list_nodes(wire::ListNodesRequest { read }).await;
+    let nodes = answer.map(|answer| answer.into_inner().nodes);
+    let nodes = nodes.unwrap_or_default().into_iter();
+    nodes.filter_map(|node| node.data_addr.parse().ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_proto::finding::Grade;
+
+    #[test]
+    fn a_path_that_is_narrower_than_the_link_is_told() {
+        let to = |last: u8, bytes| (IpAddr::from([192, 0, 2, last]), bytes);
+        let mut path_mtu = PathMtus {
+            link: 1500,
+            paths: BTreeMap::from([to(2, 1500), to(3, 1500)]),
+            answered: BTreeMap::from([to(2, 1500)]),
+        };
+        let found = judge(&path_mtu).unwrap();
+        assert!(found.grade == Grade::Ok && found.says.contains("1 of 2 answered"));
+        path_mtu.answered.extend([to(3, 1500)]);
+        assert!(!judge(&path_mtu).unwrap().says.contains("should"));
+        path_mtu.answered.extend([to(3, 1450)]);
+        let found = judge(&path_mtu).unwrap();
+        assert!(found.grade == Grade::Warning && found.says.contains("192.0.2.3 is 1450"));
+        path_mtu.paths.extend([to(2, 1400)]);
+        assert!(judge(&path_mtu).unwrap().remedy.contains("mtu 1400"));
+        assert_eq!(judge(&PathMtus::default()), None);
+    }
+
+    #[tokio::test]
+    async fn whoever_answers_small_packets_only_is_known_by_their_size() {
+        // The loopback passes everything up to its own MTU.
+        let to = BTreeSet::from([IpAddr::from([127, 0, 0, 1])]);
+        let answered = ask(&to, 9000).await;
+        assert_eq!(answered, BTreeMap::from([(IpAddr::from([127, 0, 0, 1]), 9000)]));
+        assert_eq!(ask(&to, 70_000).await, BTreeMap::new());
+    }
+}

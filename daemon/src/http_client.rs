@@ -1,0 +1,57 @@
+//! Sends one HTTP request over an open connection, and reads a small answer.
+
+use anyhow::bail;
+use http::{HeaderMap, Request, StatusCode};
+use hyper::body::{Body, Incoming};
+use hyper::client::conn::http1::handshake;
+use hyper_util::rt::TokioIo;
+use std::future::poll_fn;
+use std::pin::Pin;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+/// Answer of a server.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    pub(crate) status: StatusCode,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Vec<u8>,
+}
+
+/// Sends a request, and reads an answer of at most `body_max` bytes.
+///
+/// # Errors
+/// The server does not answer, or with more.
+pub(crate) async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    request: Request<String>,
+    body_max: usize,
+) -> anyhow::Result<Answer> {
+    let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
+    let converse = async {
+        let answer = sender.send_request(request).await?;
+        let (parts, body) = answer.into_parts();
+        anyhow::Ok(Answer {
+            status: parts.status,
+            headers: parts.headers,
+            body: read(body, body_max).await?,
+        })
+    };
+    tokio::select! {
+        answer = converse => answer,
+        // It ends after the answer, unless it fails.
+        Err(error) = connection => Err(error.into()),
+    }
+}
+
+async fn read(mut body: Incoming, body_max: usize) -> anyhow::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
+        if let Ok(data) = frame?.into_data() {
+            bytes.extend_from_slice(&data);
+        }
+        if bytes.len() > body_max {
+            bail!("the answer is longer than {body_max} bytes");
+        }
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,148 @@
+//! Asks image registries for the digests of images, where no container engine can: a manager may have
+//! none, and Podman has no such call.
+
+mod challenge;
+mod transport;
+
+use crate::http_client::Answer;
+use crate::image_registry::challenge::Challenge;
+use crate::image_registry::transport::get;
+use anyhow::{Context, bail};
+use http::header::{ACCEPT, AUTHORIZATION, WWW_AUTHENTICATE};
+use http::uri::Authority;
+use http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use serde::Deserialize;
+use weft_manager::api::FoundImage;
+use weft_proto::object::Data;
+use weft_proto::spec::ImageRef;
+
+/// Kinds of manifests: lists of images for several processors, and single images.
+const MANIFESTS: &str = "application/vnd.oci.image.index.v1+json, \
+    application/vnd.docker.distribution.manifest.list.v2+json, \
+    application/vnd.oci.image.manifest.v1+json, \
+    application/vnd.docker.distribution.manifest.v2+json";
+/// Header with the digest of a manifest.
+const DIGEST: &str = "docker-content-digest";
+/// Docker Hub's registry has another name than its images.
+const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
+
+/// The login of the cluster at a registry.
+#[derive(Deserialize)]
+struct Login {
+    username: String,
+    password: String,
+}
+
+/// A manifest; a list has `manifests`, an image has `config`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Manifest {
+    manifests: Vec<Listed>,
+    config: Option<Config>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Listed {
+    platform: Option<Platform>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Config {
+    digest: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct Platform {
+    architecture: String,
+    os: String,
+}
+
+/// Returns the present digest of an image, and the processors that it is made for.
+///
+/// # Errors
+/// The registry does not answer, or refuses.
+pub(crate) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Result<FoundImage> {
+    let place = place(image);
+    let tag = image.tag().unwrap_or("latest");
+    let url: Uri = format!("{place}/manifests/{tag}").parse()?;
+    let mut headers = HeaderMap::new();
+    headers.insert(ACCEPT, HeaderValue::from_static(MANIFESTS));
+    let mut answer = get(&url, &headers).await?;
+    if answer.status == StatusCode::UNAUTHORIZED {
+        headers.insert(AUTHORIZATION, authorize(image.registry(), &answer, login).await?);
+        answer = get(&url, &headers).await?;
+    }
+    if !answer.status.is_success() {
+        bail!("the registry answers with {}", answer.status);
+    }
+    let digest = answer.headers.get(DIGEST);
+    let digest = digest.context("the registry tells no digest")?.to_str()?;
+    let manifest: Manifest = serde_json::from_slice(&answer.body).unwrap_or_default();
+    let platforms = match &manifest.config {
+        // What is not known is no reason to refuse nodes.
+        Some(config) => {
+            let url = format!("{place}/blobs/{}", config.digest).parse()?;
+            let found = get(&url, &headers).await.ok();
+            let found = found.and_then(|found| serde_json::from_slice(&found.body).ok());
+            found.into_iter().collect()
+        }
+        None => { manifest.manifests.into_iter() }.filter_map(|listed| listed.platform).collect(),
+    };
+    Ok(FoundImage { digest: digest.parse()?, processors: processors(platforms) })
+}
+
+/// Beginning of the addresses of an image. As with Docker, only registries of this machine need no
+/// TLS.
+fn place(image: &ImageRef) -> String {
+    let registry = image.registry();
+    let path = image.repository();
+    let path = path.strip_prefix(registry).unwrap_or(path);
+    let path = path.trim_start_matches('/');
+    let (hub, hub_host) = DOCKER_HUB;
+    match registry {
+        _ if registry == hub && !path.contains('/') => {
+            format!("https://{hub_host}/v2/library/{path}")
+        }
+        _ if registry == hub => format!("https://{hub_host}/v2/{path}"),
+        _ if transport::is_local(registry) => format!("http://{registry}/v2/{path}"),
+        _ => format!("https://{registry}/v2/{path}"),
+    }
+}
+
+/// Answers the challenge of a registry: with the login itself, or with a token for it.
+async fn authorize(
+    registry: &str,
+    refusal: &Answer,
+    login: Option<&Data>,
+) -> anyhow::Result<HeaderValue> {
+    let asked = refusal.headers.get(WWW_AUTHENTICATE);
+    let asked = asked.context("the registry wants a login, and does not say how")?;
+    let login: Option<Login> = login.and_then(|login| serde_json::from_slice(login.bytes()).ok());
+    let basic = login.map(|login| challenge::basic(&login.username, &login.password));
+    let basic = basic.transpose()?;
+    match Challenge::parse(asked.to_str()?)? {
+        Challenge::Basic => basic.context("the registry wants a login"),
+        Challenge::Bearer(url) => {
+            transport::check_lead(registry, url.authority().map_or("", Authority::as_str))?;
+            let mut headers = HeaderMap::new();
+            headers.extend(basic.map(|basic| (AUTHORIZATION, basic)));
+            let answer = get(&url, &headers).await?;
+            if !answer.status.is_success() {
+                bail!("the registry refuses the login with {}", answer.status);
+            }
+            challenge::bearer(&answer.body)
+        }
+    }
+}
+
+fn processors(platforms: Vec<Platform>) -> Vec<String> {
+    // Signatures and the like are listed for unknown systems.
+    let linux = platforms.into_iter().filter(|platform| platform.os == "linux");
+    let mut names: Vec<_> = linux.map(|platform| platform.architecture).collect();
+    names.sort();
+    names.dedup();
+    names
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,119 @@
+//! Fetches small documents by HTTP, with TLS unless the server is on this machine.
+
+use crate::http_client::{Answer, exchange};
+use anyhow::{Context, bail};
+use http::header::{AUTHORIZATION, HOST, LOCATION};
+use http::{HeaderMap, Request, Uri};
+use std::net::IpAddr;
+use std::sync::Arc;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+
+/// Authorities that this machine trusts: of Debian and its relatives, and of Red Hat's.
+const TRUSTED: [&str; 2] =
+    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+/// Directory with the authorities of single registries, as Docker and Podman have it.
+const OF_REGISTRIES: [&str; 2] = ["/etc/docker/certs.d", "/etc/containers/certs.d"];
+/// Maximum size of a document in bytes: manifests have at most 4 MiB.
+const BODY_MAX: usize = 4 << 20;
+/// Maximum number of redirects: registries send their readers to a storage service once.
+const REDIRECTS: usize = 3;
+
+/// Whether a server, `HOST` or `HOST:PORT`, is this machine.
+pub(super) fn is_local(authority: &str) -> bool {
+    let host = match authority.rsplit_once(':') {
+        Some((host, port)) if !port.ends_with(']') => host,
+        Some(_) | None => authority,
+    };
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
+}
+
+/// Refuses to follow a server elsewhere to this machine, whose programs trust their callers.
+///
+/// # Errors
+/// `to` is on this machine, and `from` is not.
+pub(super) fn check_lead(from: &str, to: &str) -> anyhow::Result<()> {
+    match is_local(to) && !is_local(from) {
+        true => bail!("{from} leads to this machine"),
+        false => Ok(()),
+    }
+}
+
+/// Fetches a document. Redirects are followed, without the login if they lead to another server.
+///
+/// # Errors
+/// The server does not answer, or cannot be trusted.
+pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer> {
+    let first = url.authority().context("the address has no host")?.clone();
+    let (mut url, mut headers) = (url.clone(), headers.clone());
+    for _ in 0..=REDIRECTS {
+        let answer = fetch(&url, &headers)
+            .await
+            .with_context(|| format!("cannot ask {}", url.authority().unwrap_or(&first)))?;
+        if !answer.status.is_redirection() {
+            return Ok(answer);
+        }
+        let to = answer.headers.get(LOCATION);
+        let to: Uri = to.context("a redirect without a target")?.to_str()?.parse()?;
+        let authority = to.authority().unwrap_or(&first);
+        check_lead(first.as_str(), authority.as_str())?;
+        if *authority != first {
+            headers.remove(AUTHORIZATION);
+        }
+        let mut parts = to.clone().into_parts();
+        parts.scheme = parts.scheme.or_else(|| url.scheme().cloned());
+        parts.authority = Some(authority.clone());
+        url = Uri::from_parts(parts)?;
+    }
+    bail!("{first} redirects without end")
+}
+
+async fn fetch(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer> {
+    let authority = url.authority().context("the address has no host")?;
+    let host = authority.host().trim_matches(['[', ']']);
+    let plain = url.scheme_str() == Some("http");
+    if plain && !is_local(authority.as_str()) {
+        bail!("without TLS, the answer could be anybody's");
+    }
+    let port = authority.port_u16().unwrap_or(if plain { 80 } else { 443 });
+    let stream = TcpStream::connect((host, port)).await?;
+    let mut request = Request::get(url.path_and_query().map_or("/", |path| path.as_str()))
+        .header(HOST, authority.as_str())
+        .body(String::new())?;
+    request.headers_mut().extend(headers.clone());
+    if plain {
+        return exchange(stream, request, BODY_MAX).await;
+    }
+    let connector = TlsConnector::from(Arc::new(tls(authority.as_str())?));
+    let name = ServerName::try_from(host.to_owned())?;
+    exchange(connector.connect(name, stream).await?, request, BODY_MAX).await
+}
+
+/// Trusts the authorities of this machine, and those of this registry.
+fn tls(registry: &str) -> anyhow::Result<ClientConfig> {
+    let mut roots = RootCertStore::empty();
+    let own = OF_REGISTRIES.iter().flat_map(|dir| {
+        let entries = std::fs::read_dir(format!("{dir}/{registry}"));
+        let paths = entries.into_iter().flatten().flatten();
+        paths.map(|entry| entry.path())
+    });
+    let own = own.filter(|path| path.extension().is_some_and(|kind| kind == "crt"));
+    for path in TRUSTED.iter().map(Into::into).chain(own) {
+        let text = std::fs::read(path).unwrap_or_default();
+        let certificates = CertificateDer::pem_slice_iter(&text).flatten();
+        roots.add_parsable_certificates(certificates);
+    }
+    if roots.is_empty() {
+        bail!("this machine trusts no authority: install ca-certificates");
+    }
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots);
+    Ok(config.with_no_client_auth())
+}

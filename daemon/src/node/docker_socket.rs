@@ -1,0 +1,83 @@
+//! Serves Docker's API on a socket of its own, to root only.
+
+use crate::node::DaemonConfig;
+use crate::node::socket::listen;
+use hyper_util::rt::TokioIo;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tokio::net::UnixStream;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tonic::transport::{Channel, Endpoint};
+use tower::service_fn;
+use weft_docker::{Cluster, Engine};
+use weft_proto::time::Clock;
+use weft_runtime::engine::EngineChoice;
+
+/// Serves the API until `stop`, as a client of the daemon's own socket. Nothing in the daemon needs it,
+/// so a failure is logged and the daemon goes on.
+pub(super) fn serve(
+    config: &DaemonConfig,
+    clock: Arc<dyn Clock>,
+    stop: CancellationToken,
+) -> JoinHandle<()> {
+    let path = config.paths.docker_socket();
+    let engine = engine(config.container_engine.clone(), path.clone());
+    let cluster = Cluster::local(channel(config.paths.socket()), engine, clock);
+    let listener = listen(&path);
+    tokio::spawn(async move {
+        let served = match listener {
+            Ok(listener) => {
+                let serving = weft_docker::serve(listener, cluster, stop);
+                serving.await.map_err(anyhow::Error::from)
+            }
+            Err(err) => Err(err),
+        };
+        if let Err(err) = served {
+            let err = format!("{err:#}");
+            tracing::error!(err, "Docker's tools cannot reach this node");
+        }
+    })
+}
+
+/// Connects to the daemon's own socket when it is needed, and again if the connection breaks.
+fn channel(socket: PathBuf) -> Channel {
+    let connector = service_fn(move |_| {
+        let socket = socket.clone();
+        async move { UnixStream::connect(socket).await.map(TokioIo::new) }
+    });
+    // Never resolved: the connector knows where to go.
+    Endpoint::from_static("http://weft.invalid").connect_with_connector_lazy(connector)
+}
+
+/// The node's container engine, as its tasks use it.
+fn engine(choice: EngineChoice, own: PathBuf) -> Engine {
+    Engine::new(move || choice.socket(None).filter(|socket| !is_same(socket, &own)))
+}
+
+/// Whether two paths are one socket. People may link Docker's usual path to ours, and requests that
+/// reach us through it must not be passed on to ourselves.
+fn is_same(a: &Path, b: &Path) -> bool {
+    match (fs::canonicalize(a), fs::canonicalize(b)) {
+        (Ok(a), Ok(b)) => a == b,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_to_our_own_socket_is_no_engine() {
+        let dir = tempfile::tempdir().unwrap();
+        let [own, link, other] = ["own", "link", "other"].map(|name| dir.path().join(name));
+        fs::write(&own, "").unwrap();
+        fs::write(&other, "").unwrap();
+        std::os::unix::fs::symlink(&own, &link).unwrap();
+        assert!(is_same(&link, &own));
+        assert!(!is_same(&other, &own));
+        assert!(!is_same(&dir.path().join("missing"), &own));
+    }
+}

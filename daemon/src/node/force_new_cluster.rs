@@ -1,0 +1,160 @@
+//! Recovers a cluster that lost its quorum for good (`weft cluster init --force-new-cluster`): this
+//! manager continues alone, with the state it has.
+
+use crate::node::address::AdvertiseAddr;
+use crate::node::node_file::NodeFile;
+use crate::node::paths::{Paths, copy_dir};
+use crate::node::state::{NodeHandle, Running};
+use anyhow::{Context, bail};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use weft_manager::recovery::{
+    RecoveredCluster, RecoveringNode, StoppedManager, create_log, read_offline_state, take_over,
+};
+use weft_manager::request_context;
+use weft_manager::run::Manager;
+use weft_proto::wire;
+
+/// How long to check for a quorum, with which no recovery is needed: several elections.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Delay between checks.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Checks for a quorum again and again: on a busy machine one check may miss it, and a new cluster
+/// beside a working one must never be made.
+async fn finds_quorum(manager: &Manager) -> bool {
+    let found = async {
+        while !manager.has_quorum().await {
+            sleep(RETRY_DELAY).await;
+        }
+    };
+    timeout(QUORUM_TIMEOUT, found).await.is_ok()
+}
+
+impl NodeHandle {
+    /// Forces a new cluster. Everything is prepared on disk first; one atomic write then commits
+    /// the recovery, and the remaining steps are idempotent and repeated after a crash.
+    pub(super) async fn force_new_cluster(
+        &self,
+        request: &wire::InitRequest,
+    ) -> anyhow::Result<wire::InitResponse> {
+        let mut running = self.running.lock().await;
+        self.ensure_unlocked().await?;
+        let Some(node) = running.as_mut() else {
+            bail!(
+                "this node is not part of a cluster, so there is nothing to recover: create one \
+                 without --force-new-cluster, or restore a backup with \"weft cluster restore\""
+            )
+        };
+        let Some(raft_id) = node.file.raft_id else {
+            bail!(
+                "this node is a worker and has no copy of the cluster's state: run this on a \
+                 manager"
+            )
+        };
+        let mut file = node.file.clone();
+        if !request.advertise_addr.is_empty() {
+            let advertise = AdvertiseAddr::parse_own(&request.advertise_addr)?;
+            file.move_to(advertise.0);
+        }
+        if let Some(manager) = node.manager.as_ref()
+            && finds_quorum(manager).await
+        {
+            bail!(
+                "this cluster has a quorum and needs no recovery: check it with \"weft node ls\", \
+                 and remove managers that are gone for good with \"weft node rm --force\""
+            );
+        }
+        self.control()
+            .refuse(|| "this cluster is being recovered: try again in a moment".to_owned());
+        if let Some(manager) = node.take_manager() {
+            manager.shutdown().await;
+        }
+        let made = self.prepare(node, &file, raft_id).await;
+        if let Ok(taken) = &made {
+            file.raft_id = Some(taken.raft_id);
+            // Role assignments from before the recovery are void.
+            file.standing = taken.snapshot.revision;
+            file.managers = vec![file.advertise_addr];
+            file.switch_log = true;
+            // Commit point of the recovery.
+            file.store(&self.config.paths.node_file())?;
+            node.file = file;
+            finish(&self.config.paths, &mut node.file)?;
+        }
+        // In the old state or in the new one. The worker too: it knows the manager's old address.
+        let file = node.file.clone();
+        self.restart(&mut running, file).await?;
+        let taken = made.context("nothing was changed")?;
+        let node = running.as_ref().context("the node is not running")?;
+        let ready = node.manager.as_ref().context("the manager is not running")?;
+        if !ready.has_quorum().await {
+            bail!(
+                "the cluster was recovered, but its manager does not respond yet: check the \
+                 daemon log"
+            );
+        }
+        let mut fenced: Vec<String> =
+            taken.fenced.iter().map(|node| node.description.hostname.clone()).collect();
+        fenced.sort();
+        Ok(wire::InitResponse {
+            node_id: node.identity.node.to_string(),
+            cluster_id: node.identity.cluster.to_string(),
+            worker_token: taken.cluster.worker_token.expose().to_owned(),
+            addr: node.file.advertise_addr.to_string(),
+            fenced,
+            revision: taken.snapshot.revision,
+            ..wire::InitResponse::default()
+        })
+    }
+
+    /// Builds the new log beside the present one, which is only read.
+    async fn prepare(
+        &self,
+        node: &Running,
+        file: &NodeFile,
+        raft_id: u64,
+    ) -> anyhow::Result<RecoveredCluster> {
+        let paths = self.config.paths.clone();
+        let spare = paths.spare_log();
+        let copied = {
+            let paths = paths.clone();
+            tokio::task::spawn_blocking(move || {
+                paths.sweep()?;
+                copy_dir(&paths.log(), &paths.spare_log()).context("cannot copy the Raft log")
+            })
+        };
+        copied.await??;
+        let survivor = StoppedManager {
+            node: node.identity.node,
+            cluster: node.identity.cluster,
+            raft_id,
+            addr: file.advertise_addr,
+        };
+        let state = read_offline_state(survivor, &spare, &self.vault).await?;
+        let founder = RecoveringNode {
+            node: node.identity.node,
+            description: self.description(),
+            data_addr: file.data_addr,
+            advertise_addr: file.advertise_addr,
+            at: self.clock.now().into(),
+            id: rand::random(),
+        };
+        request_context::set_summary("took the cluster over without its lost majority");
+        let taken = take_over(&state, &founder)?;
+        create_log(&taken, founder.node, file.advertise_addr, &paths.new_log(), &self.vault)
+            .await?;
+        Ok(taken)
+    }
+}
+
+/// Completes a committed recovery, or cleans up after an aborted one.
+pub(super) fn finish(paths: &Paths, file: &mut NodeFile) -> anyhow::Result<()> {
+    if file.switch_log {
+        paths.switch_log()?;
+        file.switch_log = false;
+        file.store(&paths.node_file())?;
+    }
+    paths.sweep()
+}

@@ -1,0 +1,38 @@
+//! Lets the manager of this daemon ask image registries: through the worker's container engine, which
+//! knows mirrors and exceptions, or else directly.
+
+use crate::image_registry;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tracing::info;
+use weft_manager::api::{FoundImage, ImageRegistries};
+use weft_proto::object::Data;
+use weft_proto::spec::{Digest, ImageRef};
+use weft_runtime::engine::EngineRuntime;
+
+/// The container engine of this node, once its worker runs.
+#[derive(Debug, Default)]
+pub(crate) struct NodeImages(pub(crate) watch::Sender<Option<Arc<EngineRuntime>>>);
+
+#[tonic::async_trait]
+impl ImageRegistries for NodeImages {
+    async fn digest(&self, image: &ImageRef, login: Option<Data>) -> Option<Digest> {
+        Some(self.find(image, login).await?.digest)
+    }
+
+    async fn find(&self, image: &ImageRef, login: Option<Data>) -> Option<FoundImage> {
+        // A node that shall have nothing to do with images asks nobody for them.
+        let engine = self.0.borrow().clone()?;
+        let found = match engine.ask_registry(image, login.as_ref()).await {
+            Some(Ok((digest, processors))) => Ok(FoundImage { digest, processors }),
+            Some(Err(why)) => Err(why),
+            None => image_registry::find(image, login.as_ref())
+                .await
+                .map_err(|error| format!("{error:#}")),
+        };
+        if let Err(why) = &found {
+            info!(%image, why, "the digest of an image was not found");
+        }
+        found.ok()
+    }
+}

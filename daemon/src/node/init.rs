@@ -1,0 +1,114 @@
+//! Creates a cluster (`weft cluster init`).
+
+use crate::node::address::AdvertiseAddr;
+use crate::node::node_file::NodeFile;
+use crate::node::state::NodeHandle;
+use anyhow::{Context, bail};
+use ipnet::IpNet;
+use std::net::IpAddr;
+use weft_manager::ca::{BootstrapParams, bootstrap};
+use weft_pki::{LiveCredentials, UnlockKey};
+use weft_proto::object::ClusterSettings;
+use weft_proto::{defaults, wire};
+
+impl NodeHandle {
+    /// Creates a cluster with this node as its only manager.
+    pub(crate) async fn init(
+        &self,
+        request: wire::InitRequest,
+    ) -> anyhow::Result<wire::InitResponse> {
+        if request.force_new_cluster {
+            return self.force_new_cluster(&request).await;
+        }
+        let mut running = self.running.lock().await;
+        self.ensure_not_in_cluster(running.as_ref()).await?;
+        let advertise = match request.advertise_addr.as_str() {
+            "" => AdvertiseAddr::detect()?,
+            given => AdvertiseAddr::parse_own(given)?,
+        };
+        let data_addr = data_addr(&request.data_path_addr, advertise)?;
+        let settings = settings(&request)?;
+        self.config
+            .paths
+            .forget(&self.vault)
+            .context("cannot remove the state of a failed attempt")?;
+        let unlock_key = if request.autolock { Some(UnlockKey::random()?) } else { None };
+        // Encrypted from the first write on.
+        self.vault.lock_with(unlock_key.clone())?;
+        let founding = bootstrap(BootstrapParams {
+            unlock_key: unlock_key.clone(),
+            settings,
+            description: self.description(),
+            data_addr,
+            advertise_addr: advertise.0,
+            now: self.clock.now(),
+            cluster: rand::random(),
+            node: rand::random(),
+        })?;
+        let chosen = wire::Availability::try_from(request.availability)?;
+        let founding = if chosen == wire::Availability::Unspecified {
+            founding
+        } else {
+            founding.available(chosen.try_into()?)
+        };
+        let file = NodeFile {
+            raft_id: Some(1),
+            managers: vec![advertise.0],
+            ..NodeFile::of(advertise.0, data_addr)
+        };
+        let live = LiveCredentials::new(founding.credentials.clone())?;
+        let manager = self.start_manager(&file, live.clone()).await?;
+        if let Some(manager) = &manager
+            && let Err(err) = manager.bootstrap(founding.changes).await
+        {
+            manager.shutdown().await;
+            return Err(err).context("cannot write the first entry of the Raft log");
+        }
+        self.keystore.store(&founding.credentials)?;
+        file.store(&self.config.paths.node_file())?;
+        let identity = founding.credentials.identity();
+        *running = Some(self.start(file, live, manager).await?);
+        self.note(String::new());
+        Ok(wire::InitResponse {
+            node_id: identity.node.to_string(),
+            cluster_id: identity.cluster.to_string(),
+            worker_token: founding.worker_token.expose().to_owned(),
+            addr: advertise.0.to_string(),
+            unlock_key: unlock_key.map_or_else(String::new, |key| key.reveal().as_str().to_owned()),
+            ..wire::InitResponse::default()
+        })
+    }
+}
+
+/// Returns the data path address: the given one, or the advertised one.
+pub(super) fn data_addr(given: &str, advertise: AdvertiseAddr) -> anyhow::Result<IpAddr> {
+    match given {
+        "" => Ok(advertise.0.ip()),
+        given => AdvertiseAddr::parse_own(given)
+            .map(|addr| addr.0.ip())
+            .context("invalid --data-path-addr"),
+    }
+}
+
+fn settings(request: &wire::InitRequest) -> anyhow::Result<ClusterSettings> {
+    let mut settings = wire::ClusterSettings::from(&defaults::settings());
+    if !request.address_pools.is_empty() {
+        settings.address_pools.clone_from(&request.address_pools);
+    }
+    let is_v4 = |pool: &String| !pool.contains(':');
+    if !settings.address_pools.iter().any(is_v4) {
+        let usual = defaults::address_pools().into_iter();
+        settings.address_pools.extend(usual.map(|pool| pool.to_string()));
+    }
+    if !request.ingress_pool.is_empty() {
+        settings.ingress_pool.clone_from(&request.ingress_pool);
+    }
+    settings.data_ports = request.data_ports;
+    let settings = ClusterSettings::try_from(settings)?;
+    let overlaps = |a: &IpNet, b: &IpNet| a.contains(b) || b.contains(a);
+    let ingress = IpNet::V4(settings.ingress_pool);
+    if let Some(pool) = settings.address_pools.iter().find(|pool| overlaps(pool, &ingress)) {
+        bail!("address pool {pool} overlaps the ingress pool {ingress}: choose another one");
+    }
+    Ok(settings)
+}

@@ -1,0 +1,250 @@
+//! Joins this node to a cluster (`weft cluster join`).
+
+use crate::node::address::AdvertiseAddr;
+use crate::node::init::data_addr;
+use crate::node::node_file::NodeFile;
+use crate::node::state::NodeHandle;
+use anyhow::{Context, anyhow, bail};
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::net::lookup_host;
+use tokio::time::timeout;
+use tonic::{Code, Status};
+use weft_pki::renewal::Policy;
+use weft_pki::{
+    CertificateChain, Credentials, JoinToken, LiveCredentials, PrivateKey, RootCert, TrustBundle,
+    certificate_request, enrol_channel,
+};
+use weft_proto::defaults::CONTROL_PORT;
+use weft_proto::wire::ca_client::CaClient;
+use weft_proto::{ClusterId, JoinTokenId, Role, wire};
+
+/// Timeout of a join request: the manager may have to wait for a leader.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+impl NodeHandle {
+    /// Joins the cluster of the token, through one of its managers.
+    pub(crate) async fn join(
+        &self,
+        request: wire::JoinRequest,
+    ) -> anyhow::Result<wire::JoinResponse> {
+        let mut running = self.running.lock().await;
+        if let Some(node) = running.as_ref()
+            && self.has_expired(node)
+        {
+            let remote = resolve(&request.remote_addr).await?;
+            return self.reattest(node, request.token.trim(), remote).await;
+        }
+        self.ensure_not_in_cluster(running.as_ref()).await?;
+        let token = JoinToken::parse(request.token.trim())?;
+        let remote = resolve(&request.remote_addr).await?;
+        let advertise = match request.advertise_addr.as_str() {
+            "" => AdvertiseAddr::for_route_to(remote)?,
+            given => AdvertiseAddr::parse_own(given)?,
+        };
+        let data_addr = data_addr(&request.data_path_addr, advertise)?;
+        self.config
+            .paths
+            .forget(&self.vault)
+            .context("cannot remove the state of a failed attempt")?;
+
+        let asked = self.pending_join.lock().await.take();
+        let asked = asked.filter(|asked| asked.token == token.secret().id());
+        let key = match &asked {
+            Some(asked) => asked.key.clone(),
+            None => PrivateKey::generate()?,
+        };
+        let issue = wire::IssueRequest {
+            token: request.token.trim().to_owned(),
+            csr_der: certificate_request(&key)?,
+            description: Some((&self.description()).into()),
+            data_addr: data_addr.to_string(),
+            advertise_addr: advertise.0.to_string(),
+            proof: None,
+            availability: request.availability,
+        };
+        let (remote, issued) = match (ask(remote, &token, &issue, asked.as_ref()).await, asked) {
+            (Ok(answer), _) => answer,
+            // Not rejected: keep waiting.
+            (Err(IssueError::Transient(why)), Some(asked)) => {
+                tracing::info!(%why, "no manager is reachable; still pending approval");
+                return Ok(self.keep_pending(asked).await);
+            }
+            (Err(IssueError::Transient(why) | IssueError::Rejected(why)), _) => {
+                self.note(String::new());
+                return Err(why);
+            }
+        };
+        if issued.waits {
+            let managers = issued.manager_addrs.iter();
+            let pending = PendingJoin {
+                token: token.secret().id(),
+                key,
+                node: issued.node_id,
+                cluster: token.cluster(),
+                role: token.role(),
+                managers: managers.filter_map(|addr| addr.parse().ok()).collect(),
+            };
+            return Ok(self.keep_pending(pending).await);
+        }
+
+        let trust = trust(&issued, &token)?;
+        let chain = CertificateChain::from_der(issued.chain_der)?;
+        let credentials = Credentials::new(key, chain, trust)?;
+        let identity = credentials.identity();
+        let managers: Vec<SocketAddr> =
+            issued.manager_addrs.iter().filter_map(|addr| addr.parse().ok()).collect();
+        let file = NodeFile {
+            raft_id: (issued.raft_id > 0).then_some(issued.raft_id),
+            managers: if managers.is_empty() { vec![remote] } else { managers },
+            ..NodeFile::of(advertise.0, data_addr)
+        };
+        if (identity.role == Role::Manager) != file.raft_id.is_some() {
+            bail!(
+                "the manager at {remote} assigned an unexpected role: update weft on both nodes \
+                 to the same release"
+            );
+        }
+        self.lock_with(&issued.unlock_key)?;
+        self.keystore.store(&credentials)?;
+        let live = LiveCredentials::new(credentials)?;
+        let manager = self.start_manager(&file, live.clone()).await?;
+        file.store(&self.config.paths.node_file())?;
+        *running = Some(self.start(file, live, manager).await?);
+        self.note(String::new());
+        Ok(wire::JoinResponse {
+            node_id: identity.node.to_string(),
+            cluster_id: identity.cluster.to_string(),
+            role: wire::NodeRole::from(identity.role).into(),
+            waits: false,
+            again: false,
+        })
+    }
+
+    /// Remembers the request of a node that is pending approval; the client polls.
+    async fn keep_pending(&self, pending: PendingJoin) -> wire::JoinResponse {
+        self.note(format!(
+            "pending approval: run \"weft node accept {}\" on a manager",
+            pending.node
+        ));
+        let answer = wire::JoinResponse {
+            node_id: pending.node.clone(),
+            cluster_id: pending.cluster.to_string(),
+            role: wire::NodeRole::from(pending.role).into(),
+            waits: true,
+            again: false,
+        };
+        *self.pending_join.lock().await = Some(pending);
+        answer
+    }
+}
+
+/// Returns the roots to trust, from a manager whose certificate matches the root in the token.
+pub(super) fn trust(
+    issued: &wire::IssueResponse,
+    token: &JoinToken,
+) -> anyhow::Result<TrustBundle> {
+    if let Some(policy) = issued.certificates.clone() {
+        return Ok(Policy::read(policy)?.trust);
+    }
+    let chain = CertificateChain::from_der(issued.chain_der.clone())?;
+    Ok(RootCert::pinned(&chain, token.root())?.into())
+}
+
+/// Requests a certificate from one manager, whose certificate must match the root in the token.
+pub(super) async fn ask_one(
+    remote: SocketAddr,
+    token: &JoinToken,
+    issue: &wire::IssueRequest,
+) -> anyhow::Result<wire::IssueResponse> {
+    match ask(remote, token, issue, None).await {
+        Ok((_, issued)) => Ok(issued),
+        Err(IssueError::Transient(why) | IssueError::Rejected(why)) => Err(why),
+    }
+}
+
+/// Join request that is pending approval. Managers know it by its key, so retries use the same one;
+/// kept in memory only.
+pub(super) struct PendingJoin {
+    token: JoinTokenId,
+    key: PrivateKey,
+    node: String,
+    cluster: ClusterId,
+    role: Role,
+    managers: Vec<SocketAddr>,
+}
+
+/// Failure to get a certificate.
+enum IssueError {
+    /// A retry may succeed.
+    Transient(anyhow::Error),
+    /// The manager rejected the request.
+    Rejected(anyhow::Error),
+}
+
+/// Requests a certificate from a manager; a pending request also tries the other known managers.
+async fn ask(
+    first: SocketAddr,
+    token: &JoinToken,
+    issue: &wire::IssueRequest,
+    asked: Option<&PendingJoin>,
+) -> Result<(SocketAddr, wire::IssueResponse), IssueError> {
+    let others = asked.map(|asked| asked.managers.as_slice());
+    let others = others.unwrap_or_default().iter().copied();
+    let mut last = None;
+    for remote in [first].into_iter().chain(others.filter(|addr| *addr != first)) {
+        let mut ca = CaClient::new(enrol_channel(remote, token.root()));
+        match timeout(TIMEOUT, ca.issue(issue.clone())).await {
+            Ok(Ok(answer)) => return Ok((remote, answer.into_inner())),
+            Ok(Err(status)) if !is_transient(&status) => {
+                return Err(IssueError::Rejected(join_error(remote, &status)));
+            }
+            Ok(Err(status)) => last = last.or(Some(join_error(remote, &status))),
+            Err(_) => {
+                last = last.or_else(|| {
+                    Some(anyhow!(
+                        "the manager at {remote} does not answer: check that it is running, and \
+                         that no firewall blocks port {}",
+                        remote.port()
+                    ))
+                });
+            }
+        }
+    }
+    let last = last.unwrap_or_else(|| anyhow!("no manager is known"));
+    Err(IssueError::Transient(last))
+}
+
+/// Reports whether a retry may succeed.
+fn is_transient(status: &Status) -> bool {
+    let code = status.code();
+    weft_pki::explain(status).is_some()
+        || [Code::Unavailable, Code::DeadlineExceeded, Code::ResourceExhausted].contains(&code)
+}
+
+/// Resolves `HOST`, `HOST:PORT`, `IP` or `IP:PORT`; the port defaults to 2377.
+async fn resolve(text: &str) -> anyhow::Result<SocketAddr> {
+    if let Ok(AdvertiseAddr(addr)) = AdvertiseAddr::parse(text) {
+        return Ok(addr);
+    }
+    let with_port =
+        if text.contains(':') { text.to_owned() } else { format!("{text}:{CONTROL_PORT}") };
+    let mut addrs = lookup_host(&with_port).await.with_context(|| {
+        format!(
+            "cannot resolve {text:?}: expected the IP address or host name of a manager, e.g. \
+             192.0.2.1:{CONTROL_PORT}"
+        )
+    })?;
+    addrs.next().ok_or_else(|| anyhow!("{text} has no address"))
+}
+
+/// Converts a manager's error status for the user who joins.
+fn join_error(remote: SocketAddr, status: &Status) -> anyhow::Error {
+    match weft_pki::explain(status) {
+        Some(why) => anyhow!("cannot join through {remote}: {why}"),
+        None if status.code() == Code::Unavailable => {
+            anyhow!("cannot join through {remote}: {}", status.message())
+        }
+        None => anyhow!("{}", status.message()),
+    }
+}

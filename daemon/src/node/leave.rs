@@ -1,0 +1,90 @@
+//! Removes this node from its cluster (`weft cluster leave`).
+
+use crate::node::state::{NodeHandle, Running};
+use anyhow::{Context, bail};
+use std::time::Duration;
+use tokio::time::timeout;
+use tonic::Code;
+use weft_pki::{Expect, channel};
+use weft_proto::wire;
+use weft_proto::wire::membership_client::MembershipClient;
+
+/// Timeout per manager.
+const TIMEOUT: Duration = Duration::from_secs(12);
+
+impl NodeHandle {
+    /// Tells the managers, stops the node's tasks, removes its networks and deletes the cluster's
+    /// state. With `force` also if no manager answers, or if this is the last one.
+    pub(crate) async fn leave(&self, request: wire::LeaveRequest) -> anyhow::Result<String> {
+        let mut running = self.running.lock().await;
+        if self.leave_locked(request.force).await? {
+            return Ok(String::new());
+        }
+        let Some(node) = running.as_ref() else { bail!("this node is not part of a cluster") };
+        let note = match depart(node, request.force).await {
+            Ok(note) => note,
+            Err(why) if !request.force => return Err(why),
+            Err(why) => {
+                tracing::warn!(
+                    why = format!("{why:#}"),
+                    "leaving the cluster without the agreement of the managers"
+                );
+                String::new()
+            }
+        };
+        let Some(node) = running.take() else { bail!("this node is not part of a cluster") };
+        self.control().refuse(|| "this node is leaving its cluster".to_owned());
+        let problems = node.worker.clear().await;
+        node.stop().await;
+        self.config.paths.forget(&self.vault)?;
+        self.mark_left();
+        if problems.is_empty() {
+            return Ok(note);
+        }
+        bail!(
+            "this node left the cluster, but not everything could be removed: {}",
+            problems.join("; ")
+        )
+    }
+}
+
+/// Asks the managers to remove this node; returns the remaining quorum. `force`: its volumes do not matter.
+async fn depart(node: &Running, force: bool) -> anyhow::Result<String> {
+    let own = node.file.advertise_addr;
+    let others: Vec<_> = node
+        .worker
+        .managers()
+        .into_iter()
+        .filter(|addr| !(node.is_manager() && *addr == own))
+        .collect();
+    if node.is_manager() && others.is_empty() {
+        bail!(
+            "this is the last manager: if it leaves, the cluster and everything in it is deleted; \
+             use --force to do so"
+        );
+    }
+    let mut last = anyhow::anyhow!("no manager is known");
+    for addr in others {
+        let to = channel(addr, node.credentials.clone(), Expect::any_manager());
+        let mut membership = MembershipClient::new(to);
+        match timeout(TIMEOUT, membership.depart(wire::DepartRequest { force })).await {
+            Ok(Ok(answer)) => {
+                let note = answer.into_inner().note;
+                return Ok(if node.is_manager() { note } else { String::new() });
+            }
+            // Other managers would refuse too.
+            Ok(Err(status)) if status.code() == Code::FailedPrecondition => {
+                bail!("{}; use --force to leave anyway", status.message())
+            }
+            Ok(Err(status)) => {
+                let why = weft_pki::explain(&status).unwrap_or_else(|| status.message().to_owned());
+                last = anyhow::anyhow!("{addr}: {why}");
+            }
+            Err(_) => last = anyhow::anyhow!("{addr} does not answer"),
+        }
+    }
+    Err(last).context(
+        "no manager confirmed that this node leaves; use --force to leave anyway, and remove the \
+         node with \"weft node rm\" on a manager if it is still listed there",
+    )
+}

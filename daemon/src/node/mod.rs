@@ -1,0 +1,156 @@
+//! Runs the daemon: one per machine, whether it is a worker, a manager, or not part of a cluster
+//! yet.
+
+mod address;
+mod agent_key;
+mod docker_port;
+mod docker_socket;
+mod force_new_cluster;
+mod images;
+mod init;
+mod join;
+mod leave;
+mod local;
+mod moved;
+mod node_file;
+mod open_files;
+mod paths;
+mod reattest;
+mod restore;
+mod role;
+mod role_change;
+mod router_metrics;
+mod service_manager;
+mod socket;
+mod state;
+mod unlock;
+mod update_addr;
+mod worker;
+
+pub(crate) use docker_port::DockerPort;
+pub(crate) use node_file::NodeFile;
+pub(crate) use paths::Paths;
+pub(crate) use service_manager::ServiceManager;
+
+use crate::node::local::LocalService;
+use crate::node::state::NodeHandle;
+use anyhow::Context;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use weft_proto::object::VipBackend;
+use weft_proto::spec::GenericResources;
+use weft_proto::time::SystemClock;
+use weft_runtime::engine::{EngineChoice, ImageLimits};
+use weft_worker::network::encryption::{WireguardChoice, probe};
+
+/// Configuration of the daemon.
+#[derive(Clone, Debug)]
+pub(crate) struct DaemonConfig {
+    /// State and runtime directories.
+    pub(crate) paths: Paths,
+    /// Host name to report; the machine's own unless given.
+    pub(crate) hostname: String,
+    /// Generic resources of the node.
+    pub(crate) generic: GenericResources,
+    /// Parent cgroup of the tasks: daemons that share a machine need different ones.
+    pub(crate) cgroup_parent: String,
+    /// New advertised address, if it has changed since the node joined.
+    pub(crate) advertise_addr: Option<String>,
+    /// Listen address of the health checks; `None` if they are off.
+    pub(crate) health_addr: Option<std::net::SocketAddr>,
+    /// Listen address of the metrics, which may be the same; `None` if they are off.
+    pub(crate) metrics_addr: Option<std::net::SocketAddr>,
+    /// Load balancer for virtual IPs.
+    pub(crate) vip_backend: VipBackend,
+    /// WireGuard implementation to use.
+    pub(crate) wireguard: WireguardChoice,
+    /// What started the daemon.
+    pub(crate) service_manager: ServiceManager,
+    /// Container engine to use.
+    pub(crate) container_engine: EngineChoice,
+    /// When images that nothing needs are removed.
+    pub(crate) image_limits: ImageLimits,
+    /// TLS port of Docker's API; `None` if it is off.
+    pub(crate) docker_port: Option<DockerPort>,
+}
+
+/// Grace period for open requests when the daemon stops.
+const SOCKET_GRACE_PERIOD: Duration = Duration::from_secs(1);
+
+/// Time for a manager to reach a majority before the daemon counts as started all the same: the
+/// others may be down, or waiting for this one.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs until SIGTERM or SIGINT. Tasks keep running, and the next daemon adopts them, unless the
+/// whole machine stops or Weft is removed from it.
+pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
+    // This process holds keys: no core dump, and no access to its memory except by root. The
+    // setting is not inherited by programs that it starts.
+    nix::sys::prctl::set_dumpable(false).context("cannot disable core dumps")?;
+    open_files::raise_limit().context("cannot raise the limit of open files")?;
+    config.paths.prepare()?;
+    config.paths = config.paths.resolved()?;
+    let _lock = config.paths.lock().await?;
+    // Managers schedule by the node's capabilities, so they are determined first.
+    let encrypts = probe(config.wireguard, &config.paths.run_dir).await;
+    match &encrypts {
+        Ok(kind) => tracing::info!(with = kind.as_str(), "this node can encrypt"),
+        Err(why) => tracing::warn!(%why, "encrypted networks are unavailable on this node"),
+    }
+    let stop = CancellationToken::new();
+    let (fatal, mut fatal_seen) = mpsc::channel(1);
+    let node = Arc::new(NodeHandle::new(config.clone(), Arc::new(SystemClock), fatal, encrypts));
+    tracing::info!(
+        version = env!("CARGO_PKG_VERSION"),
+        state = %config.paths.state_dir.display(),
+        socket = %config.paths.socket().display(),
+        hostname = config.hostname,
+        vip_backend = %config.vip_backend,
+        "weft daemon starts"
+    );
+    node.resume().await.context("cannot resume this node's place in its cluster")?;
+    // Sockets appear only when the node has resumed its state. Whoever finds the last one finds both.
+    let docker = docker_socket::serve(&config, Arc::new(SystemClock), stop.clone());
+    let socket = socket::serve(
+        &config.paths,
+        LocalService::new(node.clone()),
+        node.control(),
+        stop.clone(),
+    )?;
+    let roles = tokio::spawn(role::follow(node.clone(), stop.clone()));
+    let addresses = tokio::spawn(moved::follow(node.clone(), stop.clone()));
+    tracing::info!("ready");
+
+    let mut terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
+    let (answering, service_manager) = (node.clone(), config.service_manager.clone());
+    tokio::spawn(async move {
+        drop(tokio::time::timeout(ANSWER_TIMEOUT, answering.answers()).await);
+        service_manager.ready();
+    });
+    let failure = tokio::select! {
+        _ = terminate.recv() => None,
+        _ = interrupt.recv() => None,
+        failure = fatal_seen.recv() => failure,
+    };
+    if config.paths.take_end_of_tasks() || config.service_manager.machine_stops().await {
+        tracing::info!("the machine stops, or weft is removed: ending the tasks");
+        config.service_manager.stop_after(node.end_tasks()).await;
+    } else {
+        tracing::info!("stopping; tasks go on running");
+    }
+    stop.cancel();
+    drop((roles.await, addresses.await));
+    node.stop().await;
+    // Clients that follow logs must not delay the shutdown.
+    let sockets = futures::future::join(socket, docker);
+    drop(tokio::time::timeout(SOCKET_GRACE_PERIOD, sockets).await);
+    match failure {
+        // The state on disk is unknown: only a restart can tell.
+        Some(why) => anyhow::bail!("{why}"),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,175 @@
+//! Follows the address of this machine: when a node's data path address is gone, it takes the one that
+//! replaced it on the same link. A manager that has no other address for control moves with it, and
+//! finds its peers by theirs, which learn the new one from it.
+
+use crate::node::address::{AdvertiseAddr, own_links};
+use crate::node::node_file::NodeFile;
+use crate::node::state::NodeHandle;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use weft_proto::wire;
+
+/// Interval of the checks.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Number of equal checks before this node moves: a renewed lease or a restarted network service
+/// takes an address away for a moment.
+const CHECKS: u32 = 3;
+
+/// What this machine's addresses mean for the node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Finding {
+    /// The data path address is there, on the link that is on record.
+    InPlace,
+    /// It is there, on this link.
+    On(String),
+    /// This address has replaced it.
+    Moved(IpAddr),
+    /// It is gone, and nothing replaces it.
+    Gone,
+}
+
+/// Compares the machine's addresses, each with its link, with the node file. `route` is the address
+/// that this machine calls its managers from, and only read if the data path address is gone.
+fn judge(
+    file: &NodeFile,
+    own: &[(String, IpAddr)],
+    route: impl FnOnce() -> Option<IpAddr>,
+) -> Finding {
+    if let Some((link, _)) = own.iter().find(|(_, addr)| *addr == file.data_addr) {
+        return match &file.data_link {
+            Some(known) if known == link => Finding::InPlace,
+            Some(_) | None => Finding::On(link.clone()),
+        };
+    }
+    // Another link may lead through a network that was not meant to carry the tasks' packets.
+    let here = own.iter().filter(|(link, addr)| {
+        Some(link) == file.data_link.as_ref() && addr.is_ipv4() == file.data_addr.is_ipv4()
+    });
+    // A machine gives itself one like 169.254.7.7 while DHCP does not answer.
+    let given = |addr: &IpAddr| !matches!(addr, IpAddr::V4(addr) if addr.is_link_local());
+    let here: Vec<IpAddr> = here.map(|(_, addr)| *addr).filter(given).collect();
+    match (here.as_slice(), route()) {
+        (some, Some(route)) if some.contains(&route) => Finding::Moved(route),
+        ([only], _) => Finding::Moved(*only),
+        (_, _) => Finding::Gone,
+    }
+}
+
+/// Follows this machine's addresses until `stop`.
+pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
+    let work = async {
+        let (mut last, mut seen) = (Finding::InPlace, 0);
+        loop {
+            let found = node.find_address().await;
+            seen = if found == last { seen + 1 } else { 1 };
+            if let Finding::Moved(addr) = &found
+                && seen >= CHECKS
+            {
+                node.take_address(*addr).await;
+                seen = 0;
+            }
+            last = found;
+            sleep(CHECK_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = stop.cancelled() => {}
+        () = work => {}
+    }
+}
+
+impl NodeHandle {
+    /// Compares this machine's addresses with the node file, and puts the link on record.
+    async fn find_address(&self) -> Finding {
+        let running = self.running.lock().await;
+        let node = running.as_ref();
+        let node = node.map(|node| (node.file.clone(), node.worker.clone()));
+        drop(running);
+        let (Some((file, worker)), Ok(own)) = (node, own_links()) else {
+            return Finding::InPlace;
+        };
+        let route = || {
+            let managers = worker.managers().into_iter();
+            managers
+                .filter(|manager| manager.is_ipv4() == file.data_addr.is_ipv4())
+                .find_map(|manager| AdvertiseAddr::for_route_to(manager).ok())
+                .map(|addr| addr.0.ip())
+        };
+        let found = judge(&file, &own, route);
+        if let Finding::On(link) = &found
+            && let Some(node) = self.running.lock().await.as_mut()
+        {
+            node.file.data_link = Some(link.clone());
+            if let Err(why) = node.file.store(&self.config.paths.node_file()) {
+                tracing::warn!(why = format!("{why:#}"), "cannot note this node's link");
+            }
+        }
+        found
+    }
+
+    /// Makes `addr` this node's address, as `weft cluster update-addr` does.
+    async fn take_address(&self, addr: IpAddr) {
+        let file = self.running.lock().await.as_ref().map(|node| node.file.clone());
+        let Some(file) = file else {
+            return;
+        };
+        tracing::warn!(was = %file.data_addr, now = %addr, "this machine has another address; this node moves there");
+        let request = if file.data_addr == file.advertise_addr.ip() {
+            wire::UpdateAddressRequest {
+                advertise_addr: SocketAddr::new(addr, file.advertise_addr.port()).to_string(),
+                ..wire::UpdateAddressRequest::default()
+            }
+        } else {
+            wire::UpdateAddressRequest {
+                data_path_addr: addr.to_string(),
+                ..wire::UpdateAddressRequest::default()
+            }
+        };
+        if let Err(why) = self.update_address(&request).await {
+            tracing::warn!(why = format!("{why:#}"), "this node cannot move");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ip(text: &str) -> IpAddr {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn a_node_takes_the_address_that_replaced_its_own_on_the_same_link() {
+        let file = |link: Option<&str>| NodeFile {
+            data_link: link.map(str::to_owned),
+            ..NodeFile::of("192.0.2.4:2377".parse().unwrap(), ip("192.0.2.4"))
+        };
+        let judged = |link, own: &[(&str, &str)], route: Option<&str>| {
+            let own = own.iter().map(|(link, addr)| ((*link).to_owned(), ip(addr)));
+            judge(&file(link), &own.collect::<Vec<_>>(), || route.map(ip))
+        };
+        let (eth0, other) = (Some("eth0"), ("eth1", "198.51.100.4"));
+        let same = ("eth0", "192.0.2.4");
+        assert_eq!(judged(eth0, &[other, same], None), Finding::InPlace);
+        assert_eq!(judged(None, &[same], None), Finding::On("eth0".to_owned()));
+
+        let (new, v6) = (("eth0", "192.0.2.44"), ("eth0", "2001:db8::4"));
+        let moved = Finding::Moved(ip("192.0.2.44"));
+        assert_eq!(judged(eth0, &[other, v6, new], None), moved);
+        let route = Some("198.51.100.4");
+        assert_eq!(judged(eth0, &[other, v6], route), Finding::Gone, "another wire");
+        assert_eq!(judged(None, &[new], Some("192.0.2.44")), Finding::Gone);
+
+        let own_choice = ("eth0", "169.254.7.7");
+        assert_eq!(judged(eth0, &[own_choice], None), Finding::Gone);
+        assert_eq!(judged(eth0, &[own_choice, new], None), moved);
+
+        let several = [("eth0", "192.0.2.43"), new];
+        assert_eq!(judged(eth0, &several, None), Finding::Gone, "which one?");
+        assert_eq!(judged(eth0, &several, Some("192.0.2.44")), moved);
+    }
+}

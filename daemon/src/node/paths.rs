@@ -1,0 +1,273 @@
+//! Defines the directories and files of a daemon.
+
+use crate::node::agent_key::AgentKey;
+use anyhow::{Context, bail};
+use nix::errno::Errno;
+use nix::fcntl::{Flock, FlockArg};
+use std::fs::{DirBuilder, File};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use weft_manager::run::Vault;
+use weft_proto::defaults;
+
+/// How long to wait for the lock of a daemon that is exiting.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Directories of a daemon.
+#[derive(Clone, Debug)]
+pub(crate) struct Paths {
+    /// Persistent state: identity, log, assignments, tasks.
+    pub(crate) state_dir: PathBuf,
+    /// Runtime state: socket, network namespaces.
+    pub(crate) run_dir: PathBuf,
+}
+
+impl Paths {
+    /// Creates both directories, accessible to the owner only: they hold keys and sockets.
+    pub(crate) fn prepare(&self) -> anyhow::Result<()> {
+        for dir in [&self.state_dir, &self.run_dir] {
+            let mut builder = DirBuilder::new();
+            builder.recursive(true).mode(0o700);
+            builder.create(dir).with_context(|| {
+                format!(
+                    "cannot create {}: run the daemon as root, or choose other directories with \
+                     --state-dir and --run-dir",
+                    dir.display()
+                )
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns the paths without symbolic links in the state directory's: tasks mount volumes by it
+    /// from a root in which a link leads elsewhere.
+    pub(crate) fn resolved(self) -> anyhow::Result<Self> {
+        let state_dir = self.state_dir.canonicalize();
+        let state_dir =
+            state_dir.with_context(|| format!("cannot look up {}", self.state_dir.display()))?;
+        Ok(Self { state_dir, ..self })
+    }
+
+    /// Socket on which the HTTP router answers with its metrics.
+    pub(crate) fn router_metrics(&self) -> PathBuf {
+        self.run_dir.join("metrics.sock")
+    }
+
+    /// Locks the state directory against other daemons. A daemon that was just killed may hold the
+    /// lock until its writes have finished.
+    pub(crate) async fn lock(&self) -> anyhow::Result<Flock<File>> {
+        let path = self.state_dir.join("daemon.lock");
+        let deadline = Instant::now() + LOCK_TIMEOUT;
+        loop {
+            let file = File::create(&path).with_context(|| format!("create {}", path.display()))?;
+            match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
+                Ok(lock) => return Ok(lock),
+                Err((_, Errno::EWOULDBLOCK)) if Instant::now() < deadline => {
+                    sleep(LOCK_TIMEOUT / 50).await;
+                }
+                Err((_, errno)) => bail!(
+                    "another daemon uses {} ({errno}): stop it first, or choose another \
+                     --state-dir",
+                    self.state_dir.display()
+                ),
+            }
+        }
+    }
+
+    pub(crate) fn socket(&self) -> PathBuf {
+        self.run_dir.join(defaults::SOCKET_NAME)
+    }
+
+    /// Socket of Docker's API.
+    pub(crate) fn docker_socket(&self) -> PathBuf {
+        self.run_dir.join(defaults::DOCKER_SOCKET_NAME)
+    }
+
+    pub(crate) fn identity(&self) -> PathBuf {
+        self.state_dir.join("identity")
+    }
+
+    pub(crate) fn log(&self) -> PathBuf {
+        self.state_dir.join("raft")
+    }
+
+    /// New log, built to replace the present one.
+    pub(crate) fn new_log(&self) -> PathBuf {
+        self.state_dir.join("raft.new")
+    }
+
+    /// Working copy of the log, which a recovery may modify.
+    pub(crate) fn spare_log(&self) -> PathBuf {
+        self.state_dir.join("raft.work")
+    }
+
+    /// Log that a recovery replaced, or that a removed manager had.
+    pub(crate) fn old_log(&self) -> PathBuf {
+        self.state_dir.join("raft.old")
+    }
+
+    pub(crate) fn node_file(&self) -> PathBuf {
+        self.state_dir.join("node.json")
+    }
+
+    /// Deletes the state of the cluster that this node left.
+    pub(crate) fn forget(&self, vault: &Vault) -> anyhow::Result<()> {
+        remove_file(&self.node_file())?;
+        for dir in [self.log(), self.new_log(), self.spare_log(), self.identity()] {
+            remove_dir(&dir)?;
+        }
+        // Last: a log without its key would be rejected, while a key without a log is reused.
+        AgentKey::new(&self.state_dir, &self.run_dir)
+            .destroy()
+            .context("cannot remove the key of the saved assignments")?;
+        vault.destroy().context("cannot remove the keys of the Raft log")
+    }
+
+    /// Reports, once, whether the tasks shall end with the daemon: the package says so with a file
+    /// before it is removed, since nobody would adopt them.
+    pub(crate) fn take_end_of_tasks(&self) -> bool {
+        std::fs::remove_file(self.run_dir.join("end-tasks")).is_ok()
+    }
+
+    /// Deletes what an unfinished recovery left beside the log.
+    pub(crate) fn sweep(&self) -> anyhow::Result<()> {
+        remove_dir(&self.new_log())?;
+        remove_dir(&self.spare_log())
+    }
+
+    /// Sets the log aside for good. It is not deleted, since it may hold the only copy of some
+    /// data.
+    pub(crate) fn retire_log(&self) -> anyhow::Result<()> {
+        if !self.log().exists() {
+            return Ok(());
+        }
+        remove_dir(&self.old_log())?;
+        rename(&self.log(), &self.old_log())
+    }
+
+    /// Replaces the log by the new one, and sets the old one aside. Idempotent after a crash at any
+    /// point.
+    pub(crate) fn switch_log(&self) -> anyhow::Result<()> {
+        if !self.new_log().exists() {
+            return Ok(());
+        }
+        self.retire_log()?;
+        rename(&self.new_log(), &self.log())
+    }
+}
+
+/// Removes a directory recursively, if it exists.
+pub(crate) fn remove_dir(dir: &Path) -> anyhow::Result<()> {
+    match std::fs::remove_dir_all(dir) {
+        Err(err) if err.kind() != std::io::ErrorKind::NotFound => {
+            Err(err).with_context(|| format!("remove {}", dir.display()))
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// Renames durably, with an fsync of the directory.
+fn rename(from: &Path, to: &Path) -> anyhow::Result<()> {
+    let parent = to.parent().unwrap_or(to);
+    std::fs::rename(from, to)
+        .and_then(|()| File::open(parent)?.sync_all())
+        .with_context(|| format!("rename {} to {}", from.display(), to.display()))
+}
+
+/// Copies a directory recursively.
+pub(crate) fn copy_dir(from: &Path, to: &Path) -> std::io::Result<()> {
+    std::fs::create_dir(to)?;
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy_dir(&entry.path(), &target)?;
+        } else {
+            std::fs::copy(entry.path(), target)?;
+        }
+    }
+    Ok(())
+}
+
+fn remove_file(path: &Path) -> anyhow::Result<()> {
+    match std::fs::remove_file(path) {
+        Err(err) if err.kind() != std::io::ErrorKind::NotFound => {
+            Err(err).with_context(|| format!("remove {}", path.display()))
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn paths(dir: &Path) -> Paths {
+        Paths { state_dir: dir.to_owned(), run_dir: dir.join("run") }
+    }
+
+    fn make(dir: &Path, word: &str) {
+        std::fs::create_dir_all(dir.join("in")).unwrap();
+        std::fs::write(dir.join("in/word"), word).unwrap();
+    }
+
+    fn word(dir: &Path) -> Option<String> {
+        std::fs::read_to_string(dir.join("in/word")).ok()
+    }
+
+    #[test]
+    fn a_new_log_takes_the_place_of_the_old_one_also_when_that_was_begun_before() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = paths(dir.path());
+        for begun in [false, true] {
+            make(&paths.log(), "one");
+            make(&paths.new_log(), "two");
+            if begun {
+                paths.retire_log().unwrap();
+            }
+            paths.switch_log().unwrap();
+            paths.switch_log().unwrap();
+            assert_eq!(word(&paths.log()).as_deref(), Some("two"));
+            assert_eq!(word(&paths.old_log()).as_deref(), Some("one"));
+            assert!(!paths.new_log().exists());
+        }
+    }
+
+    #[test]
+    fn a_removal_of_the_package_ends_tasks_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = paths(dir.path());
+        assert!(!paths.take_end_of_tasks());
+        std::fs::create_dir(&paths.run_dir).unwrap();
+        std::fs::write(paths.run_dir.join("end-tasks"), "").unwrap();
+        assert!(paths.take_end_of_tasks());
+        assert!(!paths.take_end_of_tasks());
+    }
+
+    #[test]
+    fn a_linked_state_directory_is_known_by_its_own_path() {
+        let dir = tempfile::tempdir().unwrap();
+        let (disk, link) = (dir.path().join("disk"), dir.path().join("weft"));
+        std::fs::create_dir(&disk).unwrap();
+        std::os::unix::fs::symlink(&disk, &link).unwrap();
+        let linked = paths(&link);
+        linked.prepare().unwrap();
+        let resolved = linked.resolved().unwrap();
+        assert_eq!(resolved.state_dir, disk.canonicalize().unwrap());
+        assert_eq!(resolved.run_dir, link.join("run"));
+    }
+
+    #[test]
+    fn a_copy_has_everything_and_a_sweep_takes_it_away() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = paths(dir.path());
+        make(&paths.log(), "one");
+        copy_dir(&paths.log(), &paths.spare_log()).unwrap();
+        assert_eq!(word(&paths.spare_log()).as_deref(), Some("one"));
+        paths.sweep().unwrap();
+        paths.sweep().unwrap();
+        assert!(paths.log().exists() && !paths.spare_log().exists());
+    }
+}

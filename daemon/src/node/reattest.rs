@@ -1,0 +1,126 @@
+//! Renews expired certificates: the node re-attests with a token, and keeps its identity, state and
+//! tasks.
+
+use crate::node::join::{ask_one, trust};
+use crate::node::state::{NodeHandle, Running};
+use anyhow::{Context, bail};
+use std::net::SocketAddr;
+use std::time::SystemTime;
+use weft_pki::{
+    CertificateChain, Credentials, JoinToken, Keystore, PrivateKey, certificate_request,
+};
+use weft_proto::{Role, wire};
+
+impl NodeHandle {
+    /// Reports whether this node's certificate has expired, so that managers reject it.
+    pub(super) fn has_expired(&self, node: &Running) -> bool {
+        self.clock.now() > node.credentials.current().not_after()
+    }
+
+    /// Instructions for the user about an expired certificate.
+    pub(super) fn expired_note(&self, node: &Running) -> Option<String> {
+        // A manager issues itself a new one as soon as it has the state.
+        if !self.has_expired(node) || node.is_manager() {
+            return None;
+        }
+        let managers = node.worker.managers();
+        let manager = managers.first().map_or("MANAGER:2377".to_owned(), SocketAddr::to_string);
+        let role = Role::Worker;
+        Some(format!(
+            "this node's certificate has expired, so managers reject this node; its tasks keep \
+             running. Renew the certificate with \"weft cluster join --token TOKEN {manager}\" on \
+             this node, with a token from \"weft cluster join-token {role}\" on a manager; or \
+             correct the clock if it is wrong"
+        ))
+    }
+
+    /// Requests a new certificate with a join token and proof of the node's identity.
+    pub(super) async fn reattest(
+        &self,
+        node: &Running,
+        token: &str,
+        remote: SocketAddr,
+    ) -> anyhow::Result<wire::JoinResponse> {
+        let pinned = JoinToken::parse(token)?;
+        let old = node.credentials.current();
+        let was = old.identity();
+        if pinned.cluster() != was.cluster {
+            bail!(
+                "this node is part of cluster {}, but the token is for cluster {}: leave the \
+                 cluster first to join another one (weft cluster leave --force)",
+                was.cluster.short(),
+                pinned.cluster().short()
+            );
+        }
+        let key = PrivateKey::generate()?;
+        let csr_der = certificate_request(&key)?;
+        let chain = old.chain().certificates().iter();
+        let proof = wire::NodeProof {
+            chain_der: chain.map(|der| der.to_vec()).collect(),
+            signature: old.prove(&csr_der)?,
+        };
+        let request = wire::IssueRequest {
+            token: token.to_owned(),
+            csr_der,
+            description: Some((&self.description()).into()),
+            data_addr: node.file.data_addr.to_string(),
+            advertise_addr: node.file.advertise_addr.to_string(),
+            proof: Some(proof),
+            availability: 0,
+        };
+        let issued = ask_one(remote, &pinned, &request).await?;
+        let trust = trust(&issued, &pinned)?;
+        let chain = CertificateChain::from_der(issued.chain_der)?;
+        let fresh = Credentials::new(key, chain, trust)?;
+        if fresh.identity().node != was.node {
+            bail!(
+                "the manager at {remote} cannot renew expired certificates: update weft there, or \
+                 use another manager"
+            );
+        }
+        let identity = fresh.identity();
+        Keystore::new(self.config.paths.identity()).store(&fresh)?;
+        node.credentials.swap(fresh)?;
+        tracing::info!(%identity, "renewed the expired certificate");
+        Ok(wire::JoinResponse {
+            node_id: identity.node.to_string(),
+            cluster_id: identity.cluster.to_string(),
+            role: wire::NodeRole::from(identity.role).into(),
+            again: true,
+            waits: false,
+        })
+    }
+
+    /// Issues a new certificate for this manager with the cluster's CA key, if its own has expired.
+    /// Otherwise managers that were all off for long could never form a quorum again.
+    pub(super) async fn renew_own_certificate(&self) -> anyhow::Result<()> {
+        let running = self.running.lock().await;
+        let Some((node, manager)) =
+            running.as_ref().and_then(|node| Some((node, node.manager.as_ref()?)))
+        else {
+            return Ok(());
+        };
+        let now = self.clock.now();
+        let current = node.credentials.current();
+        if is_valid(now, &current) {
+            return Ok(());
+        }
+        let fresh = manager.certify(now).context("cannot issue a certificate for this manager")?;
+        // None while its replica is empty, or does not list it as a manager.
+        let Some(fresh) = fresh else {
+            return Ok(());
+        };
+        Keystore::new(self.config.paths.identity()).store(&fresh)?;
+        node.credentials.swap(fresh)?;
+        tracing::warn!(
+            "this manager's certificate was no longer valid, and it issued itself a new one; if \
+             this is unexpected, check the clock of this machine"
+        );
+        Ok(())
+    }
+}
+
+/// Allows for clocks of other nodes that are slightly behind.
+fn is_valid(now: SystemTime, held: &Credentials) -> bool {
+    now <= held.not_after() && now + weft_pki::CLOCK_SKEW_ALLOWANCE >= held.not_before()
+}

@@ -1,0 +1,114 @@
+//! Restores a cluster from a backup (`weft cluster restore`).
+
+use crate::node::address::AdvertiseAddr;
+use crate::node::init::data_addr;
+use crate::node::node_file::NodeFile;
+use crate::node::state::NodeHandle;
+use anyhow::{Context, bail};
+use futures::StreamExt;
+use tonic::{Status, Streaming};
+use weft_manager::ca::certify;
+use weft_manager::recovery::{RecoveringNode, create_log, take_over};
+use weft_manager::request_context;
+use weft_manager::store::State;
+use weft_pki::LiveCredentials;
+use weft_proto::backup::Backup;
+use weft_proto::wire::restore_part::Part;
+use weft_proto::{NodeId, wire};
+
+/// Maximum size of a backup: far more than any state, and what a machine has room for.
+const MAX_BACKUP_BYTES: usize = 1 << 30;
+
+/// Receives the header and the file.
+pub(super) async fn receive(
+    mut parts: Streaming<wire::RestorePart>,
+) -> Result<(wire::RestoreHead, Vec<u8>), Status> {
+    let mut head = None;
+    let mut file = Vec::new();
+    while let Some(part) = parts.next().await {
+        match part?.part {
+            Some(Part::Head(first)) => head = Some(first),
+            Some(Part::Data(data)) => file.extend_from_slice(&data),
+            None => {}
+        }
+        if file.len() > MAX_BACKUP_BYTES {
+            return Err(Status::invalid_argument("invalid backup: it is larger than 1 GiB"));
+        }
+    }
+    let head = head.ok_or_else(|| Status::invalid_argument("the request has no head"))?;
+    Ok((head, file))
+}
+
+impl NodeHandle {
+    /// Creates a cluster of this node alone from a backup. The node file is written last: without
+    /// it, the next attempt removes the rest.
+    pub(super) async fn restore(
+        &self,
+        head: wire::RestoreHead,
+        file: Vec<u8>,
+    ) -> anyhow::Result<wire::RestoreResponse> {
+        let mut running = self.running.lock().await;
+        self.ensure_not_in_cluster(running.as_ref()).await?;
+        let backup = tokio::task::spawn_blocking(move || Backup::decode(&file)).await??;
+        let advertise = match head.advertise_addr.as_str() {
+            "" => AdvertiseAddr::detect()?,
+            given => AdvertiseAddr::parse_own(given)?,
+        };
+        let data_addr = data_addr(&head.data_path_addr, advertise)?;
+        let now = self.clock.now();
+        let founder = RecoveringNode {
+            node: NodeId::from_entropy(rand::random()),
+            description: self.description(),
+            data_addr,
+            advertise_addr: advertise.0,
+            at: now.into(),
+            id: rand::random(),
+        };
+        request_context::set_summary(format!(
+            "restored a backup of revision {}",
+            backup.snapshot.revision
+        ));
+        let taken = take_over(&State::from_snapshot(backup.snapshot.clone()), &founder)?;
+        let credentials = certify(&taken.cluster, founder.node, now)?;
+        let paths = &self.config.paths;
+        paths.forget(&self.vault).context("cannot remove the state of a failed attempt")?;
+        if let Some(key) = &taken.cluster.unlock_key {
+            self.lock_with(key.as_ref())?;
+        }
+        create_log(&taken, founder.node, advertise.0, &paths.log(), &self.vault).await?;
+        self.keystore.store(&credentials)?;
+        let file = NodeFile {
+            raft_id: Some(taken.raft_id),
+            standing: taken.snapshot.revision,
+            managers: vec![advertise.0],
+            ..NodeFile::of(advertise.0, data_addr)
+        };
+        let live = LiveCredentials::new(credentials)?;
+        let manager = self.start_manager(&file, live.clone()).await?;
+        file.store(&paths.node_file())?;
+        let node = self.start(file, live, manager).await?;
+        let ready = match &node.manager {
+            Some(manager) => manager.has_quorum().await,
+            None => false,
+        };
+        *running = Some(node);
+        if !ready {
+            bail!(
+                "the cluster was restored, but its manager does not respond yet: check the daemon \
+                 log"
+            );
+        }
+        let mut fenced: Vec<String> =
+            taken.fenced.iter().map(|node| node.description.hostname.clone()).collect();
+        fenced.sort();
+        Ok(wire::RestoreResponse {
+            node_id: founder.node.to_string(),
+            cluster_id: taken.cluster.id.to_string(),
+            addr: advertise.0.to_string(),
+            revision: backup.snapshot.revision,
+            taken_at_ms: backup.taken_at.as_millis(),
+            fenced,
+            workers: u32::try_from(taken.others).unwrap_or(u32::MAX),
+        })
+    }
+}

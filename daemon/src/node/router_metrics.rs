@@ -1,0 +1,79 @@
+//! Adds the metrics of this node's HTTP router, a process of its own, to those of the daemon.
+
+use crate::http_client::exchange;
+use anyhow::{Context, ensure};
+use futures::future::BoxFuture;
+use http::header::HOST;
+use http::{Request, StatusCode};
+use std::path::PathBuf;
+use tokio::net::UnixStream;
+use weft_proto::metrics::{Page, Source};
+
+/// Maximum size of the router's page in bytes: some thousand routes.
+const PAGE_MAX: usize = 16 << 20;
+
+/// Metrics of the HTTP router, which answers `GET /metrics` on a Unix socket.
+#[derive(Debug)]
+pub(super) struct RouterMetrics {
+    pub(super) socket: PathBuf,
+}
+
+impl Source for RouterMetrics {
+    fn page(&self) -> BoxFuture<'_, Page> {
+        Box::pin(async move {
+            // A node without a router has no socket.
+            if !self.socket.exists() {
+                return Page::default();
+            }
+            self.read().await.unwrap_or_else(|error| {
+                tracing::debug!(error = format!("{error:#}"), "cannot read the router's metrics");
+                Page::default()
+            })
+        })
+    }
+}
+
+impl RouterMetrics {
+    async fn read(&self) -> anyhow::Result<Page> {
+        let stream = UnixStream::connect(&self.socket).await?;
+        let request = Request::get("/metrics").header(HOST, "router");
+        let answer = exchange(stream, request.body(String::new())?, PAGE_MAX).await?;
+        ensure!(answer.status == StatusCode::OK, "it answered {}", answer.status);
+        let text = String::from_utf8(answer.body).context("the page is no text")?;
+        Ok(Page::written(text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::UnixListener;
+
+    /// Returns what is known of a router that answers with this status line.
+    async fn known(status: &str) -> String {
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("metrics.sock");
+        let listener = UnixListener::bind(&socket).unwrap();
+        let answer = format!("HTTP/1.1 {status}\r\nContent-Length: 7\r\n\r\nweft 1\n");
+        let router = tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = [0; 13];
+            stream.read_exact(&mut request).await.unwrap();
+            assert_eq!(&request, b"GET /metrics ");
+            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream
+        });
+        let page = RouterMetrics { socket }.page().await;
+        drop(router.await.unwrap());
+        page.into_text()
+    }
+
+    #[tokio::test]
+    async fn a_router_adds_its_page_and_one_that_cannot_adds_nothing() {
+        assert_eq!(known("200 OK").await, "weft 1\n");
+        assert_eq!(known("503 Service Unavailable").await, "");
+        let socket = PathBuf::from("/nonexistent/metrics.sock");
+        assert_eq!(RouterMetrics { socket }.page().await, Page::default());
+    }
+}

@@ -1,0 +1,132 @@
+//! Serves the daemon's Unix socket, to root only.
+
+use crate::node::paths::Paths;
+use anyhow::Context;
+use arc_swap::ArcSwapOption;
+use std::convert::Infallible;
+use std::fs;
+use std::fs::Permissions;
+use std::future::Future;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context as TaskContext, Poll};
+use tokio::net::UnixListener;
+use tokio_stream::wrappers::UnixListenerStream;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::metadata::MetadataValue;
+use tonic::server::NamedService;
+use tonic::service::Routes;
+use tonic::transport::Server;
+use tower::Service;
+use weft_docker::NOT_A_MANAGER;
+use weft_manager::authz::AuthorizeLayer;
+use weft_proto::wire::local_server::LocalServer;
+
+/// Routes calls about the cluster to the manager, or refuses them while this node is not one.
+#[derive(Debug, Default)]
+pub(crate) struct ControlSwitch {
+    routes: ArcSwapOption<Routes>,
+    refusal: ArcSwapOption<Refusal>,
+}
+
+impl ControlSwitch {
+    /// Routes calls to a manager.
+    pub(crate) fn connect(&self, routes: Routes) {
+        self.routes.store(Some(Arc::new(routes)));
+    }
+
+    /// Reports whether calls are routed to a manager.
+    pub(crate) fn is_connected(&self) -> bool {
+        self.routes.load().is_some()
+    }
+
+    /// Refuses calls; the reason is evaluated for each.
+    pub(crate) fn refuse(&self, why: impl Fn() -> String + Send + Sync + 'static) {
+        self.refusal.store(Some(Arc::new(Refusal(Box::new(why)))));
+        self.routes.store(None);
+    }
+}
+
+struct Refusal(Box<dyn Fn() -> String + Send + Sync>);
+
+impl std::fmt::Debug for Refusal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&(self.0)())
+    }
+}
+
+/// `Control` service that follows the switch.
+#[derive(Clone, Debug)]
+struct Control(Arc<ControlSwitch>);
+
+impl NamedService for Control {
+    const NAME: &'static str = "weft.v1.Control";
+}
+
+impl Service<http::Request<Body>> for Control {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut TaskContext<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        if let Some(routes) = self.0.routes.load_full() {
+            let mut routes = Routes::clone(&routes);
+            return Box::pin(async move { routes.call(request).await });
+        }
+        let why = self.0.refusal.load_full();
+        let why =
+            why.map_or_else(|| "this node is not part of a cluster".to_owned(), |why| (why.0)());
+        let mut refused = Status::failed_precondition(why);
+        let mark = MetadataValue::from_static("1");
+        refused.metadata_mut().insert(NOT_A_MANAGER, mark);
+        Box::pin(async move { Ok(refused.into_http()) })
+    }
+}
+
+/// Listens on a socket that only root can open. That of an earlier daemon is replaced: the lock on the
+/// state directory shows that it is gone.
+pub(super) fn listen(path: &Path) -> anyhow::Result<UnixListener> {
+    match fs::remove_file(path) {
+        Err(err) if err.kind() != std::io::ErrorKind::NotFound => {
+            return Err(err)
+                .with_context(|| format!("cannot remove the old socket {}", path.display()));
+        }
+        Ok(()) | Err(_) => {}
+    }
+    // The directory is accessible to its owner only, so nobody connects before the mode is set.
+    let listener =
+        UnixListener::bind(path).with_context(|| format!("cannot listen on {}", path.display()))?;
+    fs::set_permissions(path, Permissions::from_mode(0o600))
+        .with_context(|| format!("cannot restrict access to {}", path.display()))?;
+    Ok(listener)
+}
+
+/// Serves the socket until `stop`.
+pub(crate) fn serve(
+    paths: &Paths,
+    local: crate::node::local::LocalService,
+    control: Arc<ControlSwitch>,
+    stop: CancellationToken,
+) -> anyhow::Result<tokio::task::JoinHandle<()>> {
+    let listener = listen(&paths.socket())?;
+    let serving = Server::builder()
+        .layer(AuthorizeLayer::local())
+        .add_service(LocalServer::new(local))
+        .add_service(Control(control))
+        .serve_with_incoming_shutdown(UnixListenerStream::new(listener), async move {
+            stop.cancelled().await;
+        });
+    Ok(tokio::spawn(async move {
+        if let Err(err) = serving.await {
+            tracing::error!(%err, "the server of the control socket failed");
+        }
+    }))
+}
