@@ -182,8 +182,7 @@ impl From<Status> for RequestError {
 
 /// Reports whether a command failed because the caller may not do this.
 pub fn is_denied(error: &anyhow::Error) -> bool {
-    let refused = error.downcast_ref::<RequestError>();
-    refused.is_some_and(RequestError::is_denied)
+    error.downcast_ref::<RequestError>().is_some_and(RequestError::is_denied)
 }
 
 /// Messages that are generated on this side when a connection breaks.

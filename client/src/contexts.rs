@@ -167,8 +167,11 @@ impl Contexts {
 
     fn prepare(&self) -> Result<(), ContextError> {
         let dir = self.dir.join("contexts");
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir);
-        made.map_err(|source| ContextError::File { path: dir, source })
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&dir)
+            .map_err(|source| ContextError::File { path: dir, source })
     }
 }
 

@@ -138,8 +138,7 @@ fn plan_announcement(state: &State, id: NodeId, addr: SocketAddr) -> Result<Deci
     match (node.manager, node.spec.role) {
         (Some(manager), _) => new.manager = Some(ManagerStatus { addr, ..manager }),
         (None, Role::Manager) => {
-            let cluster = state.cluster();
-            let cluster = cluster.ok_or_else(|| Status::unavailable("no cluster yet"))?;
+            let cluster = state.cluster().ok_or_else(|| Status::unavailable("no cluster yet"))?;
             let mut cluster = Cluster::clone(cluster);
             let raft_id = cluster.next_raft_id;
             cluster.next_raft_id += 1;
@@ -180,8 +179,9 @@ fn standing(state: &State, id: NodeId) -> Result<wire::Standing, Status> {
 }
 
 fn caller<T>(request: &Request<T>) -> Result<NodeId, Status> {
-    let caller = peer_of(request.extensions()).and_then(|peer| peer.node);
-    let caller = caller.ok_or_else(|| Status::unauthenticated("no certificate"))?;
+    let caller = peer_of(request.extensions())
+        .and_then(|peer| peer.node)
+        .ok_or_else(|| Status::unauthenticated("no certificate"))?;
     Ok(caller.node)
 }
 

@@ -117,8 +117,8 @@ impl Peer for PeerService {
         let caller = weft_pki::peer_of(request.extensions()).and_then(|peer| peer.node);
         let heard = request.into_inner().heard;
         self.liveness.heard(&heard, now);
-        let advice = caller.map(|caller| self.balance.hear(caller.node, &heard, now));
-        let RebalancePlan { move_to, agents } = advice.unwrap_or_default();
+        let RebalancePlan { move_to, agents } =
+            caller.map(|caller| self.balance.hear(caller.node, &heard, now)).unwrap_or_default();
         let progress = self.liveness.progress(&self.proposer.local_view());
         let behind = progress.behind.into_iter();
         Ok(Response::new(wire::PresenceResponse {
@@ -148,8 +148,8 @@ impl Peer for PeerService {
         request: Request<wire::FollowLockRequest>,
     ) -> Result<Response<wire::FollowLockResponse>, Status> {
         let revision = request.into_inner().revision;
-        let locked_at = self.locked_at.clone();
-        let mut locked_at = locked_at.ok_or_else(|| Status::unimplemented("no keys are locked"))?;
+        let mut locked_at =
+            self.locked_at.clone().ok_or_else(|| Status::unimplemented("no keys are locked"))?;
         match locked_at.wait_for(|at| *at >= revision).await.is_ok() {
             true => Ok(Response::new(wire::FollowLockResponse {})),
             false => Err(Status::unavailable("this manager is stopping")),
@@ -211,8 +211,7 @@ impl Peer for PeerService {
 }
 
 fn read_trace(wire: wire::RelayTraceRequest) -> Result<(NodeId, wire::TraceRequest), ConvertError> {
-    let node = wire.node_id.parse();
-    let node = node.map_err(|_| ConvertError::at("node_id", "is no identifier"))?;
+    let node = wire.node_id.parse().map_err(|_| ConvertError::at("node_id", "is no identifier"))?;
     let question = wire.request;
     let question = question.ok_or_else(|| ConvertError::at("request", "is missing"))?;
     Ok((node, question))

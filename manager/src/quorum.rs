@@ -71,8 +71,11 @@ pub fn departing_managers(state: &State, members: &[ManagerMember]) -> BTreeSet<
         let node = id.parse().ok().and_then(|id| state.node(id));
         node.is_none_or(|node| node.spec.role == Role::Worker)
     };
-    let going = members.iter().filter(|member| goes(&member.node_id));
-    going.map(|member| member.node_id.clone()).collect()
+    members
+        .iter()
+        .filter(|member| goes(&member.node_id))
+        .map(|member| member.node_id.clone())
+        .collect()
 }
 
 /// Guards against two concurrent removals: the second one conflicts and is checked again.

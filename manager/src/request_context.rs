@@ -189,15 +189,15 @@ mod tests {
         assert_eq!(actor.origin, format!("socket of {host}"));
         assert_eq!(actor.call, "Control/CreateNetwork");
         assert_eq!(actor.summary, "created network net1");
-        let spawned = serve(context(), async {
+        let (own, propagated) = serve(context(), async {
             let stamped = || {
                 let (state, changes) = (state.clone(), changes.clone());
                 async move { current_actor(&state, node_id(1), &changes) }
             };
             let own = tokio::spawn(stamped()).await;
             (own, tokio::spawn(propagate(stamped())).await)
-        });
-        let (own, propagated) = spawned.await;
+        })
+        .await;
         assert_eq!(own.unwrap(), None, "a task of its own is no call");
         assert_eq!(propagated.unwrap(), Some(actor), "unless it is taken along");
     }
@@ -211,8 +211,7 @@ mod tests {
             role: weft_proto::object::UserRole::Operator,
             stack: None,
         });
-        let later = serve(Some(granted), async { ungranted("ended".to_owned()) });
-        let later = later.await;
+        let later = serve(Some(granted), async { ungranted("ended".to_owned()) }).await;
         assert!(later.is_some());
         let (actor, guard) =
             serve(later, async { (current_actor(&state, node_id(1), &[]), grant_guard()) }).await;
@@ -229,8 +228,8 @@ mod tests {
             set_summary("rotated the worker token");
             set_actor("ä".repeat(ACTOR_TEXT));
             current_actor(&state, node_id(1), &[]).unwrap()
-        });
-        let actor = actor.await;
+        })
+        .await;
         assert_eq!(actor.summary, "rotated the worker token");
         assert_eq!(actor.identity.len(), ACTOR_TEXT);
         assert_eq!(actor.origin, format!("socket of {}", node_id(1).short()));

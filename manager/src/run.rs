@@ -256,8 +256,8 @@ impl Manager {
         let (clock, entropy) = (config.clock.clone(), config.entropy.clone());
         let users = UserService::new(proposer.clone(), clock.clone(), entropy.clone());
         let tracing = ClusterTraces::new(traces.clone(), peers.clone());
-        let control = control.with_users(users).with_tracing(tracing);
-        let control = control.with_images(config.images.clone());
+        let control =
+            control.with_users(users).with_tracing(tracing).with_images(config.images.clone());
         let (followed, locked_at) = watch::channel(0);
         let control = control.with_locks(Arc::new(LockFollowers {
             raft: raft.clone(),
@@ -458,18 +458,24 @@ impl Manager {
     /// Returns the addresses of the other managers, as far as known here.
     pub fn others(&self) -> Vec<SocketAddr> {
         let status = self.raft.status().borrow().clone();
-        let others = status.members.values();
-        let others = others.filter(|member| member.raft_id != status.me.raft_id);
-        others.map(|member| member.addr).collect()
+        status
+            .members
+            .values()
+            .filter(|member| member.raft_id != status.me.raft_id)
+            .map(|member| member.addr)
+            .collect()
     }
 
     /// Returns the addresses of the other voting managers.
     fn voters(&self) -> Vec<SocketAddr> {
         let status = self.raft.status().borrow().clone();
-        let others = status.members.values();
-        let others = others.filter(|member| member.raft_id != status.me.raft_id);
-        let voting = others.filter(|member| status.voters.contains(&member.raft_id));
-        voting.map(|member| member.addr).collect()
+        status
+            .members
+            .values()
+            .filter(|member| member.raft_id != status.me.raft_id)
+            .filter(|member| status.voters.contains(&member.raft_id))
+            .map(|member| member.addr)
+            .collect()
     }
 
     /// Resolves with the reason if the manager cannot continue and the process must end.
@@ -502,8 +508,11 @@ impl Manager {
         if !status.is_leader {
             return;
         }
-        let voters = status.followers.iter().filter(|(id, _)| status.voters.contains(id));
-        let best = voters.max_by_key(|(_, follower)| (follower.matched, follower.last_ack));
+        let best = status
+            .followers
+            .iter()
+            .filter(|(id, _)| status.voters.contains(id))
+            .max_by_key(|(_, follower)| (follower.matched, follower.last_ack));
         if let Some((id, _)) = best
             && let Err(err) = self.raft.transfer_leader(*id).await
         {
@@ -570,11 +579,8 @@ async fn consensus(
     dialer: Arc<dyn Dialer>,
 ) -> Result<RaftNode, StartError> {
     let me = Member { raft_id: RaftId(config.raft_id), node_id: config.node, addr: config.addr };
-    let raft = raft_config(me, config.cluster, &config.dir, &config.vault);
-    let raft = raft.map_err(|source| StartError::Keys {
-        dir: config.dir.clone(),
-        node: config.node,
-        source,
+    let raft = raft_config(me, config.cluster, &config.dir, &config.vault).map_err(|source| {
+        StartError::Keys { dir: config.dir.clone(), node: config.node, source }
     })?;
     let machine = Arc::new(StoreMachine(store.clone()));
     RaftNode::start(raft, machine, dialer).await.map_err(|source| {

@@ -137,9 +137,10 @@ impl SessionRegistry {
         let now = Instant::now();
         let mut sessions = self.sessions.lock();
         let lately = |at: &Instant| now.saturating_duration_since(*at) < ASK_AGAIN;
-        let free = sessions.active.iter_mut();
-        let free =
-            free.filter(|(node, entry)| **node != own && !entry.asked.as_ref().is_some_and(lately));
+        let free = sessions
+            .active
+            .iter_mut()
+            .filter(|(node, entry)| **node != own && !entry.asked.as_ref().is_some_and(lately));
         for ((node, entry), addr) in free.zip(to) {
             tracing::info!(%node, to = addr, "this agent is asked to move");
             entry.request_move(vec![addr.clone()], within);
@@ -164,8 +165,7 @@ impl SessionRegistry {
     /// Queues a message for a node's agent, and returns the session that carries it.
     pub(crate) fn send(&self, node: NodeId, message: ToAgent) -> Result<Carrier, SendError> {
         let sessions = self.sessions.lock();
-        let entry = sessions.active.get(&node);
-        let entry = entry.ok_or(SendError::NotConnected)?;
+        let entry = sessions.active.get(&node).ok_or(SendError::NotConnected)?;
         match entry.messages.try_send(message) {
             Ok(()) => Ok(Carrier { session: entry.session, ended: entry.ended.clone() }),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(SendError::NotConnected),

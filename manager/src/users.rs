@@ -126,10 +126,8 @@ impl UserService {
         let csr = Some(request.csr_der.as_slice()).filter(|csr| !csr.is_empty());
         let now = self.clock.now();
         let decide = |state: &State| {
-            let rekeyed = |user: &User| {
-                let certified = csr.map(|csr| certificate::rekey(state, user, csr, now));
-                certified.transpose()
-            };
+            let rekeyed =
+                |user: &User| csr.map(|csr| certificate::rekey(state, user, csr, now)).transpose();
             change::update(state, &request.target, &change, rekeyed)
         };
         let done =
@@ -140,8 +138,10 @@ impl UserService {
             // The first response was lost: the key is the user's already.
             (None, Some(view)) => {
                 let user = change::find(&view, &request.target)?;
-                let again = csr.map(|csr| certificate::reissue(&view, &user, csr, now));
-                let chain = again.transpose()?.map(|(_, chain)| chain);
+                let chain = csr
+                    .map(|csr| certificate::reissue(&view, &user, csr, now))
+                    .transpose()?
+                    .map(|(_, chain)| chain);
                 ((User::clone(&user), chain), Some(view))
             }
             (None, None) => return Err(UserError::MadeAndGone.into()),

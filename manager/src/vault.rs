@@ -222,15 +222,15 @@ impl KeySeal for Vault {
             return Ok(None);
         }
         let keys = self.keys(false).map_err(io::Error::other)?;
-        let sealed = keys.identity.seal(IDENTITY, pem.as_bytes());
-        sealed.map(Some).map_err(io::Error::other)
+        keys.identity.seal(IDENTITY, pem.as_bytes()).map(Some).map_err(io::Error::other)
     }
 
     fn open(&self, sealed: &[u8]) -> io::Result<Zeroizing<String>> {
         let keys = self.keys(true).map_err(io::Error::other)?;
         let pem = keys.identity.open(IDENTITY, sealed);
-        let pem = String::from_utf8(pem.map_err(io::Error::other)?);
-        pem.map(Zeroizing::new).map_err(io::Error::other)
+        String::from_utf8(pem.map_err(io::Error::other)?)
+            .map(Zeroizing::new)
+            .map_err(io::Error::other)
     }
 }
 

@@ -47,9 +47,11 @@ impl Authority {
     pub fn of(cluster: &Cluster) -> Result<Self, AuthorityError> {
         let current = read(&cluster.root_certificate)?;
         let policy = policy(cluster);
-        let previous = cluster.previous_root.iter();
-        let previous = previous.map(|root| CertificateDer::from(root.cross.clone()));
-        let previous: Vec<_> = previous.collect();
+        let previous: Vec<_> = cluster
+            .previous_root
+            .iter()
+            .map(|root| CertificateDer::from(root.cross.clone()))
+            .collect();
         let Some(rotation) = &cluster.rotation else {
             return Ok(Self {
                 root: Root::from_parts(current.clone(), cluster.root_key.expose())?,

@@ -101,11 +101,13 @@ impl Credentials {
         // Without cross-signed certificates; if the issuing root is not trusted itself, the one
         // that was sent along counts.
         let issued = |root: &&RootCert| {
-            let alone = root.store();
-            alone.is_ok_and(|one| check_chain(leaf, &[], &one, at, algorithms).is_ok())
+            root.store().is_ok_and(|one| check_chain(leaf, &[], &one, at, algorithms).is_ok())
         };
-        let issuer = trust.roots().find(issued).map(RootCert::digest);
-        let issuer = issuer.unwrap_or_else(|| RootDigest::of(rest.first().unwrap_or(leaf)));
+        let issuer = trust
+            .roots()
+            .find(issued)
+            .map(RootCert::digest)
+            .unwrap_or_else(|| RootDigest::of(rest.first().unwrap_or(leaf)));
         let certified = CertifiedKey::from_der(chain.certificates().to_vec(), key.der(), &provider)
             .map_err(CredentialsError::KeyMismatch)?;
         Ok(Self {
@@ -268,8 +270,8 @@ impl InUse {
         previous: Option<RootCert>,
         clock: &Arc<dyn TimeProvider>,
     ) -> Result<Self, CredentialsError> {
-        let server = tls::server_config(&credentials, previous.as_ref(), clock.clone());
-        let server = server.map_err(CredentialsError::Tls)?;
+        let server = tls::server_config(&credentials, previous.as_ref(), clock.clone())
+            .map_err(CredentialsError::Tls)?;
         Ok(Self { credentials, previous, server })
     }
 }

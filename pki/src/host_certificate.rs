@@ -98,8 +98,8 @@ mod tests {
         assert!(Holder::from_certificate(leaf).is_err());
 
         let roots = Arc::new(root.cert().store().unwrap());
-        let verifier = WebPkiServerVerifier::builder_with_provider(roots, tls::provider());
-        let verifier = verifier.build().unwrap();
+        let verifier =
+            WebPkiServerVerifier::builder_with_provider(roots, tls::provider()).build().unwrap();
         let verifies = |name: &'static str| {
             let name = ServerName::try_from(name).unwrap();
             let now = timestamp::unix_time(now);

@@ -205,8 +205,7 @@ pub fn requested_key_bits(request: &[u8]) -> Option<u128> {
     context.update(b"weft requested key 1\0");
     context.update(&key.subject_public_key.data);
     let digest = context.finish();
-    let first = digest.as_ref().iter().take(16);
-    Some(first.fold(0, |bits, byte| bits << 8 | u128::from(*byte)))
+    Some(digest.as_ref().iter().take(16).fold(0, |bits, byte| bits << 8 | u128::from(*byte)))
 }
 
 fn requested_key(request: &[u8]) -> Result<rcgen::PublicKey, IssueError> {

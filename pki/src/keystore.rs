@@ -160,13 +160,15 @@ impl Keystore {
     pub fn identity(&self) -> Result<NodeIdentity, KeystoreError> {
         let dir = self.dir.join(CURRENT);
         let chain = self.chain()?;
-        let leaf = chain.certificates().first();
-        let named =
-            leaf.ok_or(IdentityError::NotACertificate).and_then(NodeIdentity::from_certificate);
-        named.map_err(|source| KeystoreError::Mismatch {
-            dir,
-            source: CredentialsError::Identity(source),
-        })
+        chain
+            .certificates()
+            .first()
+            .ok_or(IdentityError::NotACertificate)
+            .and_then(NodeIdentity::from_certificate)
+            .map_err(|source| KeystoreError::Mismatch {
+                dir,
+                source: CredentialsError::Identity(source),
+            })
     }
 
     /// Stores the identity again if the encryption of its key does not match the current seal.
@@ -229,8 +231,11 @@ impl Keystore {
         credentials: &Credentials,
     ) -> Result<(&'static str, Zeroizing<Vec<u8>>), KeystoreError> {
         let pem = credentials.key().to_pem();
-        let sealed = self.seal.as_ref().map(|seal| seal.seal(&pem)).transpose();
-        let sealed = sealed
+        let sealed = self
+            .seal
+            .as_ref()
+            .map(|seal| seal.seal(&pem))
+            .transpose()
             .map_err(|source| KeystoreError::Write { path: self.dir.join(SEALED), source })?;
         Ok(match sealed.flatten() {
             Some(sealed) => (SEALED, Zeroizing::new(sealed)),
@@ -239,11 +244,12 @@ impl Keystore {
     }
 
     fn open(&self, path: &Path) -> Result<Zeroizing<String>, KeystoreError> {
-        let opened = fs::read(path).and_then(|sealed| match &self.seal {
-            Some(seal) => seal.open(&sealed),
-            None => Err(io::Error::other("it is sealed")),
-        });
-        opened.map_err(|source| KeystoreError::Read { path: path.to_owned(), source })
+        fs::read(path)
+            .and_then(|sealed| match &self.seal {
+                Some(seal) => seal.open(&sealed),
+                None => Err(io::Error::other("it is sealed")),
+            })
+            .map_err(|source| KeystoreError::Read { path: path.to_owned(), source })
     }
 
     fn write(&self, credentials: &Credentials) -> Result<(), KeystoreError> {

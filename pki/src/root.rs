@@ -139,8 +139,7 @@ impl RootCert {
     /// Extracts the root from the chain that a joining node received, if it has exactly the digest
     /// that the join token pins.
     pub fn pinned(chain: &CertificateChain, digest: RootDigest) -> Result<Self, RootError> {
-        let mut after_leaf = chain.certificates().iter().skip(1);
-        let pinned = after_leaf.find(|one| RootDigest::of(one) == digest);
+        let pinned = chain.certificates().iter().skip(1).find(|one| RootDigest::of(one) == digest);
         Self::from_der(pinned.ok_or(RootError::NotPinned)?.clone())
     }
 

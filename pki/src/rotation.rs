@@ -195,8 +195,10 @@ pub fn pending_nodes<'a>(
             RotationStage::Spreading | RotationStage::Issuing | RotationStage::Returning => None,
         }
     };
-    let nodes = nodes.into_iter();
-    nodes.filter_map(|node| missing(node).map(|reason| PendingNode { node, reason })).collect()
+    nodes
+        .into_iter()
+        .filter_map(|node| missing(node).map(|reason| PendingNode { node, reason }))
+        .collect()
 }
 
 /// Advances the rotation to its next stage, if every node is ready for it.
@@ -266,8 +268,7 @@ pub fn cross_sign(
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params.use_authority_key_identifier_extension = true;
     let issuer = old.issuer().map_err(IssueError::Sign)?;
-    let signed = params.signed_by(new.key().pair(), &issuer);
-    Ok(signed.map_err(IssueError::Sign)?.der().clone())
+    Ok(params.signed_by(new.key().pair(), &issuer).map_err(IssueError::Sign)?.der().clone())
 }
 
 /// Returns the subject of a certificate; `None` if it cannot be reproduced byte for byte.
@@ -323,11 +324,11 @@ fn verify_new_root(
     let key = PrivateKey::generate()?;
     let nobody = NodeIdentity { cluster, role: Role::Worker, node: NodeId::from_entropy(0) };
     let request = certificate_request(&key)?;
-    let chain = issue(new, &request, &nobody, now, CLOCK_SKEW_ALLOWANCE)?;
-    let chain = chain.followed_by(&[cross.clone(), old.cert().der().clone()]);
+    let chain = issue(new, &request, &nobody, now, CLOCK_SKEW_ALLOWANCE)?
+        .followed_by(&[cross.clone(), old.cert().der().clone()]);
     for root in [new, old] {
-        let tried = Credentials::new(key.clone(), chain.clone(), root.cert().clone());
-        tried.map_err(RotationError::Unusable)?;
+        Credentials::new(key.clone(), chain.clone(), root.cert().clone())
+            .map_err(RotationError::Unusable)?;
     }
     Ok(())
 }

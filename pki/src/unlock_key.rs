@@ -109,8 +109,7 @@ impl UnlockKey {
         if have != CHARS {
             return Err(ParseUnlockKeyError::Length { have });
         }
-        let body = base32::decode(body).map(Zeroizing::new);
-        let body = body.ok_or(ParseUnlockKeyError::Checksum)?;
+        let body = base32::decode(body).map(Zeroizing::new).ok_or(ParseUnlockKeyError::Checksum)?;
         let (key, sum) = body.split_at_checked(KEY_BYTES).ok_or(ParseUnlockKeyError::Checksum)?;
         if sum != checksum(key) {
             return Err(ParseUnlockKeyError::Checksum);

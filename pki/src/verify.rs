@@ -29,8 +29,7 @@ pub(crate) fn check_chain(
 
 /// Checks that a client's certificate names a node or user of this cluster.
 fn check_cluster(leaf: &CertificateDer<'_>, cluster: ClusterId) -> Result<(), PeerCertError> {
-    let found = Holder::from_certificate(leaf).map_err(PeerCertError::Identity)?;
-    let found = found.cluster();
+    let found = Holder::from_certificate(leaf).map_err(PeerCertError::Identity)?.cluster();
     if found == cluster {
         return Ok(());
     }
@@ -201,9 +200,10 @@ impl ClientCertVerifier for ClientVerifier {
         rest: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        let verified = self.chain.verify_client_cert(leaf, rest, now);
-        let verified =
-            verified.or_else(|refusal| self.verify_user(leaf, rest, now).ok_or(refusal))?;
+        let verified = self
+            .chain
+            .verify_client_cert(leaf, rest, now)
+            .or_else(|refusal| self.verify_user(leaf, rest, now).ok_or(refusal))?;
         check_cluster(leaf, self.cluster).map_err(PeerCertError::into_tls)?;
         Ok(verified)
     }

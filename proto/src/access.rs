@@ -70,8 +70,9 @@ pub struct ExecOrder {
 impl ExecOrder {
     /// Returns the names of the variables, without their values.
     pub fn variables(&self) -> impl Iterator<Item = &str> {
-        let all = self.environment.iter();
-        all.map(|variable| variable.split_once('=').map_or(&**variable, |(name, _)| name))
+        self.environment
+            .iter()
+            .map(|variable| variable.split_once('=').map_or(&**variable, |(name, _)| name))
     }
 }
 

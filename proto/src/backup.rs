@@ -95,14 +95,17 @@ impl Backup {
     /// # Errors
     /// The file is not a complete, undamaged backup in this format.
     pub fn decode(bytes: &[u8]) -> Result<Backup, BackupError> {
-        let rest = bytes.strip_prefix(MAGIC).ok_or_else(|| {
-            if MAGIC.starts_with(bytes) {
-                short(bytes, MAGIC.len() + 1)
-            } else {
-                BackupError::Foreign
-            }
-        })?;
-        let (version, rest) = rest.split_first().ok_or_else(|| short(bytes, MAGIC.len() + 1))?;
+        let (version, rest) = bytes
+            .strip_prefix(MAGIC)
+            .ok_or_else(|| {
+                if MAGIC.starts_with(bytes) {
+                    short(bytes, MAGIC.len() + 1)
+                } else {
+                    BackupError::Foreign
+                }
+            })?
+            .split_first()
+            .ok_or_else(|| short(bytes, MAGIC.len() + 1))?;
         if *version != VERSION {
             return Err(BackupError::Version { found: *version });
         }

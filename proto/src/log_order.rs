@@ -64,10 +64,12 @@ impl Stream for InOrder {
             return Poll::Ready(None);
         }
         let next = |log: &Log| log.next.as_ref().map(|(since, line)| (line.at_ms, *since));
-        let known = logs.iter().enumerate();
-        let known =
-            known.filter_map(|(index, log)| next(log).map(|(at, since)| (at, index, since)));
-        let Some((_, first, since)) = known.min() else {
+        let Some((_, first, since)) = logs
+            .iter()
+            .enumerate()
+            .filter_map(|(index, log)| next(log).map(|(at, since)| (at, index, since)))
+            .min()
+        else {
             return Poll::Pending;
         };
         let is_awaited = |log: &Log| log.next.is_none() && !log.silent;
@@ -78,8 +80,7 @@ impl Stream for InOrder {
             if timer.as_mut().poll(context).is_pending() {
                 return Poll::Pending;
             }
-            let awaited = logs.iter_mut().filter(|log| is_awaited(log));
-            awaited.for_each(|log| log.silent = true);
+            logs.iter_mut().filter(|log| is_awaited(log)).for_each(|log| log.silent = true);
         }
         let line = logs.get_mut(first).and_then(|log| log.next.take());
         Poll::Ready(line.map(|(_, line)| line))

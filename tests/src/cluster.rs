@@ -238,8 +238,7 @@ impl Cluster {
         self.wait(&format!("{count} voting managers"), || {
             // A demoted manager answers too, but without the cluster's state.
             let voters = |manager: &Host| {
-                let info = manager.weft_json(&["cluster", "info", "--format", "json"]);
-                let info = info.ok()?;
+                let info = manager.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
                 let members = info.pointer("/cluster/members")?.as_array()?;
                 Some(members.iter().filter(|m| m["voter"] == true).count())
             };
@@ -370,8 +369,10 @@ impl Cluster {
             let status = fs::read_to_string(dir.join("status")).unwrap_or_default();
             let first = |line: &str| line.starts_with("NSpid:") && line.ends_with("\t1");
             if status.lines().any(first) {
-                let pid = dir.file_name().and_then(|name| name.to_str()?.parse().ok());
-                let pid = pid.context("a process without a number")?;
+                let pid = dir
+                    .file_name()
+                    .and_then(|name| name.to_str()?.parse().ok())
+                    .context("a process without a number")?;
                 return Ok(kill(Pid::from_raw(pid), Signal::SIGKILL)?);
             }
         }

@@ -37,8 +37,7 @@ pub(crate) fn use_engine(node: &Host, engine: &Docker) -> anyhow::Result<()> {
         true => ["--stop-grace-period", "1s"].as_slice(),
         false => &["--init"],
     };
-    let weft = weft_binary()?;
-    let weft = weft.parent().context("weft is in no directory")?.display().to_string();
+    let weft = weft_binary()?.parent().context("weft is in no directory")?.display().to_string();
     let mut create_options = ["--image", IMAGE, "--pull", "never"].map(str::to_owned).to_vec();
     create_options.extend(ends.iter().map(|word| (*word).to_owned()));
     for (source, target) in DIRS.into_iter().chain([(weft.as_str(), WEFT)]) {

@@ -60,10 +60,11 @@ impl DebianImage<'_> {
 /// There is none.
 pub fn postgres_dirs() -> anyhow::Result<(PathBuf, PathBuf)> {
     let missing = "postgresql is missing: run deploy/install-deps.sh";
-    let versions = fs::read_dir(POSTGRES).context(missing)?;
-    let versions = versions.filter_map(|found| found.ok()?.file_name().into_string().ok());
-    let newest = versions.max_by_key(|version| version.parse::<u32>().ok());
-    let newest = newest.context(missing)?;
+    let newest = fs::read_dir(POSTGRES)
+        .context(missing)?
+        .filter_map(|found| found.ok()?.file_name().into_string().ok())
+        .max_by_key(|version| version.parse::<u32>().ok())
+        .context(missing)?;
     let shared = Path::new("/usr/share/postgresql").join(&newest);
     Ok((Path::new(POSTGRES).join(newest), shared))
 }
@@ -72,9 +73,10 @@ pub fn postgres_dirs() -> anyhow::Result<(PathBuf, PathBuf)> {
 fn libraries(program: &str) -> anyhow::Result<Vec<String>> {
     let output = Command::new("ldd").arg(program).output()?;
     let text = String::from_utf8(output.stdout)?;
-    let paths = text.lines().filter_map(|line| {
-        let mut words = line.split_whitespace();
-        words.find(|word| word.starts_with('/')).map(str::to_owned)
-    });
-    Ok(paths.collect())
+    Ok(text
+        .lines()
+        .filter_map(|line| {
+            line.split_whitespace().find(|word| word.starts_with('/')).map(str::to_owned)
+        })
+        .collect())
 }

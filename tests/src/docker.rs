@@ -123,7 +123,7 @@ impl Docker {
         let (dir, archive) = (self.dir.join(name), self.dir.join(format!("{name}.tar")));
         fs::create_dir_all(&dir)?;
         image.pack(&dir, &archive)?;
-        let changes = { image.changes.iter() }.flat_map(|change| ["--change", *change]);
+        let changes = image.changes.iter().flat_map(|change| ["--change", *change]);
         let archive = archive.display().to_string();
         let words = ["import"].into_iter().chain(changes);
         let words: Vec<&str> = words.chain([archive.as_str(), name]).collect();
@@ -156,8 +156,7 @@ impl Docker {
         let name = program.file_name().context("a program has a name")?;
         let listed = self.host.sh(&["ldd", &text])?;
         ensure!(listed.success(), "{text}: {}", listed.said());
-        let libraries = listed.stdout.split_whitespace();
-        let libraries = libraries.filter(|word| word.starts_with('/'));
+        let libraries = listed.stdout.split_whitespace().filter(|word| word.starts_with('/'));
         let inside = |path: &str| PathBuf::from(path.trim_start_matches('/'));
         let copies = libraries.map(|path| (Path::new(path), inside(path)));
         let root = self.dir.join("image");
@@ -194,8 +193,11 @@ impl Docker {
         let packed = self.host.sh(&["tar", "-C", &root, "-cf", &archive, "."])?;
         ensure!(packed.success(), "{}", packed.said());
         let changes = changes.iter().flat_map(|change| ["--change", *change]);
-        let words = ["import"].into_iter().chain(changes);
-        let words = words.chain([archive.as_str(), name]).collect::<Vec<_>>();
+        let words = ["import"]
+            .into_iter()
+            .chain(changes)
+            .chain([archive.as_str(), name])
+            .collect::<Vec<_>>();
         self.run(&words).map(drop)
     }
 

@@ -247,8 +247,7 @@ impl AgentLoop {
             }
             for piece in step.upserts {
                 if let Assignment::Tunnel(tunnel) = piece {
-                    let keys = tunnel.keys.values();
-                    let keys = keys.map(|key| (tunnel.node, *key.expose()));
+                    let keys = tunnel.keys.values().map(|key| (tunnel.node, *key.expose()));
                     state.received.extend(keys);
                     state.peers.insert(tunnel.node, tunnel);
                 } else if let Assignment::Epochs(epochs) = piece {
@@ -262,14 +261,16 @@ impl AgentLoop {
             state.epochs.newest
         };
         say(up, Up::KeysHeld(wire::KeysHeld { epoch: newest })).await?;
-        let tasks = running.iter().map(|id| wire::TaskReport {
-            task_id: id.to_string(),
-            status: Some(wire::TaskStatus {
-                state: TaskState::Running.number(),
-                ..wire::TaskStatus::default()
-            }),
-        });
-        let tasks: Vec<_> = tasks.collect();
+        let tasks: Vec<_> = running
+            .iter()
+            .map(|id| wire::TaskReport {
+                task_id: id.to_string(),
+                status: Some(wire::TaskStatus {
+                    state: TaskState::Running.number(),
+                    ..wire::TaskStatus::default()
+                }),
+            })
+            .collect();
         if !tasks.is_empty() {
             let report = wire::StatusReport { tasks, ..wire::StatusReport::default() };
             say(up, Up::Status(report)).await?;

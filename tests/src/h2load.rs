@@ -12,7 +12,7 @@ pub struct RequestCounts {
 impl RequestCounts {
     /// Finds the counts in the output of h2load.
     pub fn parse(said: &str) -> Option<RequestCounts> {
-        let line = { said.lines() }.find_map(|line| line.strip_prefix("requests: "))?;
+        let line = said.lines().find_map(|line| line.strip_prefix("requests: "))?;
         let count = |what: &str| {
             let part = line.split(", ").find_map(|part| part.strip_suffix(what))?;
             part.trim().parse().ok()

@@ -15,10 +15,11 @@ pub struct HttpAnswer {
 impl HttpAnswer {
     /// The value of a header, whose name is in lower case.
     pub fn header(&self, name: &str) -> Option<&str> {
-        let lines = self.text.lines();
-        let mut pairs = lines.filter_map(|line| line.split_once(": "));
-        let found = pairs.find(|(key, _)| key.eq_ignore_ascii_case(name));
-        found.map(|(_, value)| value.trim())
+        self.text
+            .lines()
+            .filter_map(|line| line.split_once(": "))
+            .find(|(key, _)| key.eq_ignore_ascii_case(name))
+            .map(|(_, value)| value.trim())
     }
 }
 
@@ -39,8 +40,7 @@ pub fn http_request(
     let output = from.sh(&words)?;
     let at = node.name();
     ensure!(output.success(), "{url} at {at}: {}", output.stderr);
-    let status = output.stdout.split_whitespace().nth(1);
-    let status = status.and_then(|code| code.parse().ok());
+    let status = output.stdout.split_whitespace().nth(1).and_then(|code| code.parse().ok());
     Ok(HttpAnswer {
         status: status.with_context(|| format!("{url} at {at}: {:?}", output.stdout))?,
         text: output.stdout,

@@ -106,8 +106,7 @@ impl Load {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = Report::default();
         for client in self.clients {
-            let one = client.join();
-            let one = one.map_err(|_| anyhow::anyhow!("a client panicked"))??;
+            let one = client.join().map_err(|_| anyhow::anyhow!("a client panicked"))??;
             all.answered += one.answered;
             all.failed.extend(one.failed);
             all.last_failed = all.last_failed.max(one.last_failed);
@@ -166,8 +165,8 @@ impl Client {
                 Ok(()) => return Ok(()),
             }
         }
-        let fresh = TcpStream::connect_timeout(&self.target, self.options.patience);
-        let fresh = fresh.map_err(|why| format!("connect: {why}"))?;
+        let fresh = TcpStream::connect_timeout(&self.target, self.options.patience)
+            .map_err(|why| format!("connect: {why}"))?;
         self.on(fresh).map_err(|trouble| match trouble {
             Trouble::Closed => "closed before an answer".to_owned(),
             Trouble::Other(why) => why,
@@ -181,8 +180,7 @@ impl Client {
         stream.set_nodelay(true).map_err(other)?;
         let connection = if keep { "keep-alive" } else { "close" };
         let request = format!("GET / HTTP/1.1\r\nHost: weft\r\nConnection: {connection}\r\n\r\n");
-        let sent = stream.write_all(request.as_bytes());
-        sent.map_err(|_| Trouble::Closed)?;
+        stream.write_all(request.as_bytes()).map_err(|_| Trouble::Closed)?;
         let answer = read_answer(&mut stream)?;
         if !answer.head.starts_with("HTTP/1.1 200") {
             return Err(Trouble::Other(format!("answered {:?}", answer.head)));
@@ -212,8 +210,11 @@ fn read_answer(stream: &mut TcpStream) -> Result<Answer, Trouble> {
     loop {
         if let Some(end) = seen.windows(4).position(|four| four == b"\r\n\r\n") {
             let head = String::from_utf8_lossy(&seen[..end]).to_ascii_lowercase();
-            let length = head.lines().find_map(|line| line.strip_prefix("content-length:"));
-            let length: usize = length.and_then(|text| text.trim().parse().ok()).unwrap_or(0);
+            let length: usize = head
+                .lines()
+                .find_map(|line| line.strip_prefix("content-length:"))
+                .and_then(|text| text.trim().parse().ok())
+                .unwrap_or(0);
             if seen.len() >= end + 4 + length {
                 return Ok(Answer {
                     last: head.contains("connection: close"),

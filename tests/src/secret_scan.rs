@@ -49,9 +49,11 @@ impl SecretPatterns {
 
     /// The names of the patterns that occur in these bytes.
     pub fn among(&self, bytes: &[u8]) -> BTreeSet<String> {
-        let named = self.named.iter();
-        let found = named.filter(|(_, needle)| memmem::find(bytes, needle).is_some());
-        found.map(|(name, _)| name.clone()).collect()
+        self.named
+            .iter()
+            .filter(|(_, needle)| memmem::find(bytes, needle).is_some())
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 }
 
@@ -138,9 +140,12 @@ pub fn resident(host: &Host) -> anyhow::Result<usize> {
         anyhow::bail!("{} has no daemon", host.name());
     };
     let rollup = fs::read_to_string(format!("/proc/{}/smaps_rollup", process.pid))?;
-    let line = rollup.lines().find_map(|line| line.strip_prefix("Pss:"));
-    let kib = line.and_then(|rest| rest.split_ascii_whitespace().next());
-    let kib: usize = kib.context("no PSS")?.parse()?;
+    let kib: usize = rollup
+        .lines()
+        .find_map(|line| line.strip_prefix("Pss:"))
+        .and_then(|rest| rest.split_ascii_whitespace().next())
+        .context("no PSS")?
+        .parse()?;
     Ok(kib << 10)
 }
 

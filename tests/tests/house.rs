@@ -441,16 +441,21 @@ fn mention_complaints(path: &Path, text: &str) -> Vec<String> {
     // Put together here, or this file would break its own rule.
     let outside =
         [["..", "shared"].join("/"), ["/work", "shared"].join("/"), ["/work", "wt"].join("/")];
-    let found = outside.iter().filter(|word| text.contains(word.as_str()));
-    found.map(|word| format!("{} mentions {word}", path.display())).collect()
+    outside
+        .iter()
+        .filter(|word| text.contains(word.as_str()))
+        .map(|word| format!("{} mentions {word}", path.display()))
+        .collect()
 }
 
 /// What a merge leaves where it could not decide, and somebody overlooked.
 fn marker_complaints(path: &Path, text: &str) -> Vec<String> {
     let markers = ["<".repeat(7), ">".repeat(7)];
     let left = |line: &&str| markers.iter().any(|marker| line.starts_with(marker));
-    let found = text.lines().filter(left);
-    found.map(|line| format!("{} has a conflict in it: {line}", path.display())).collect()
+    text.lines()
+        .filter(left)
+        .map(|line| format!("{} has a conflict in it: {line}", path.display()))
+        .collect()
 }
 
 // ---- the tree --------------------------------------------------------------------------------
@@ -463,8 +468,11 @@ fn root() -> PathBuf {
 fn members() -> Vec<PathBuf> {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
     let list = manifest.split("members = [").nth(1).unwrap().split(']').next().unwrap();
-    let names = list.split(',').map(|name| name.trim().trim_matches('"'));
-    names.filter(|name| !name.is_empty()).map(PathBuf::from).collect()
+    list.split(',')
+        .map(|name| name.trim().trim_matches('"'))
+        .filter(|name| !name.is_empty())
+        .map(PathBuf::from)
+        .collect()
 }
 
 fn package(manifest: &str) -> &str {

@@ -48,8 +48,8 @@ pub fn describe(hostname: String, version: &str) -> NodeDescription {
 
 /// Lists the node's present IPv4 addresses with their networks, without loopback.
 pub fn ipv4_nets() -> Vec<Ipv4Net> {
-    let addresses = getifaddrs().into_iter().flatten();
-    let mut found: Vec<_> = addresses.filter_map(|address| net(&address)).collect();
+    let mut found: Vec<_> =
+        getifaddrs().into_iter().flatten().filter_map(|address| net(&address)).collect();
     found.retain(|net| !net.addr().is_loopback());
     found.sort();
     found
@@ -70,13 +70,16 @@ pub fn ipv6_addrs() -> Vec<Ipv6Addr> {
 /// Parses global addresses from `/proc/net/if_inet6`. Skips those of the routing mesh, which do not
 /// lead to a node. Pure.
 fn global(listed: &str) -> Vec<Ipv6Addr> {
-    let lines = listed.lines().filter_map(|line| {
-        let mut fields = line.split_whitespace();
-        let bits = u128::from_str_radix(fields.next()?, 16).ok()?;
-        // Fields: interface index, prefix length, scope; scope 0 is global.
-        (fields.nth(2)? == "00").then_some(Ipv6Addr::from(bits))
-    });
-    let mut found: Vec<_> = lines.filter(|addr| !MESH.contains(addr)).collect();
+    let mut found: Vec<_> = listed
+        .lines()
+        .filter_map(|line| {
+            let mut fields = line.split_whitespace();
+            let bits = u128::from_str_radix(fields.next()?, 16).ok()?;
+            // Fields: interface index, prefix length, scope; scope 0 is global.
+            (fields.nth(2)? == "00").then_some(Ipv6Addr::from(bits))
+        })
+        .filter(|addr| !MESH.contains(addr))
+        .collect();
     found.sort();
     found
 }

@@ -115,8 +115,7 @@ impl Desired {
 
     /// Returns the blocks of addresses with tasks that HTTP requests go to: one for each node.
     fn http_slices(&self) -> BTreeSet<[u8; 3]> {
-        let backends = self.http_services.values();
-        let backends = backends.flat_map(|service| &service.backends);
+        let backends = self.http_services.values().flat_map(|service| &service.backends);
         let slice = |[a, b, c, _]: [u8; 4]| [a, b, c];
         backends.map(|to| slice(to.addr.octets())).collect()
     }
@@ -180,21 +179,27 @@ impl Desired {
     /// Returns the cluster's login at the registry of an image, if a manager has sent one.
     pub fn registry_login(&self, image: &ImageRef) -> Option<&Data> {
         let name = image.login_secret()?;
-        let logins = { self.secrets_and_configs.values() }
-            .filter(|record| record.kind == SecretOrConfigKind::Secret && record.name == name);
-        logins.max_by_key(|record| record.version).map(|record| &record.data)
+        self.secrets_and_configs
+            .values()
+            .filter(|record| record.kind == SecretOrConfigKind::Secret && record.name == name)
+            .max_by_key(|record| record.version)
+            .map(|record| &record.data)
     }
 
     /// Lists the container-side ports of a task that are published, or that HTTP routes lead to.
     pub fn targets(&self, task: &Task) -> BTreeSet<(Protocol, u16)> {
-        let published = self.published.values();
-        let published = published.filter(|port| port.service_name == task.service_name);
-        let published = published.filter_map(|port| Some((port.protocol, port.target?)));
-        let own = task.spec.host_ports.iter();
-        let own = own.map(|port| (port.protocol, port.target));
-        let routed = self.http_services.get(&task.service);
-        let routed = routed.into_iter().flat_map(|service| routed_ports(service));
-        let routed = routed.map(|port| (Protocol::Tcp, port));
+        let published = self
+            .published
+            .values()
+            .filter(|port| port.service_name == task.service_name)
+            .filter_map(|port| Some((port.protocol, port.target?)));
+        let own = task.spec.host_ports.iter().map(|port| (port.protocol, port.target));
+        let routed = self
+            .http_services
+            .get(&task.service)
+            .into_iter()
+            .flat_map(|service| routed_ports(service))
+            .map(|port| (Protocol::Tcp, port));
         published.chain(own).chain(routed).collect()
     }
 
@@ -262,11 +267,15 @@ pub(crate) fn compare<K: Ord, V: Clone + PartialEq>(
     now: &BTreeMap<K, V>,
     assignment: impl Fn(V) -> Assignment,
 ) {
-    let changed = now.iter().filter(|(key, value)| earlier.get(key) != Some(value));
-    let changed = changed.map(|(_, value)| assignment(value.clone()));
+    let changed = now
+        .iter()
+        .filter(|(key, value)| earlier.get(key) != Some(value))
+        .map(|(_, value)| assignment(value.clone()));
     delta.upserts.extend(changed);
-    let gone = earlier.iter().filter(|(key, _)| !now.contains_key(key));
-    let gone = gone.map(|(_, value)| assignment(value.clone()).key());
+    let gone = earlier
+        .iter()
+        .filter(|(key, _)| !now.contains_key(key))
+        .map(|(_, value)| assignment(value.clone()).key());
     delta.removals.extend(gone);
 }
 

@@ -77,8 +77,7 @@ impl CliContext {
 
     /// Contexts of this user.
     pub(crate) fn contexts(&self) -> Result<Contexts, ContextError> {
-        let dir = self.config_dir.clone();
-        dir.map(Contexts::new).ok_or(ContextError::NoDirectory)
+        self.config_dir.clone().map(Contexts::new).ok_or(ContextError::NoDirectory)
     }
 
     /// Returns the context in use: the named one, or the current one unless a socket was named.
@@ -98,14 +97,12 @@ impl CliContext {
 
     /// Names of the contexts; none if they cannot be read.
     fn context_names(&self) -> Vec<Name> {
-        let contexts = self.contexts().and_then(|contexts| contexts.names());
-        contexts.unwrap_or_default()
+        self.contexts().and_then(|contexts| contexts.names()).unwrap_or_default()
     }
 
     /// Socket of this machine's daemon.
     pub fn socket(&self) -> PathBuf {
-        let socket = self.connection.socket.clone();
-        socket.unwrap_or_else(weft_client::default_socket)
+        self.connection.socket.clone().unwrap_or_else(weft_client::default_socket)
     }
 
     pub(crate) async fn connect(&self) -> anyhow::Result<Client> {

@@ -20,8 +20,7 @@ pub(crate) async fn until_current<T>(
 }
 
 fn is_outdated(error: &anyhow::Error) -> bool {
-    let refused = error.downcast_ref::<RequestError>();
-    refused.is_some_and(RequestError::is_outdated)
+    error.downcast_ref::<RequestError>().is_some_and(RequestError::is_outdated)
 }
 
 #[cfg(test)]
@@ -38,8 +37,9 @@ mod tests {
                 true => Ok(()),
                 false => Err(RequestError::from(with("it was changed")).into()),
             }
-        });
-        let done = done.await.is_ok();
+        })
+        .await
+        .is_ok();
         (attempts, done)
     }
 

@@ -66,7 +66,7 @@ mod tests {
 
     async fn tried(failures: &[(&str, Status)]) -> (Vec<String>, String) {
         let mut done = Vec::new();
-        let result = each(["a", "b", "c", "d"], async |target| {
+        let error = each(["a", "b", "c", "d"], async |target| {
             match failures.iter().find(|(failing, _)| *failing == target) {
                 Some((_, status)) => Err(RequestError::from(status.clone()).into()),
                 None => {
@@ -74,8 +74,9 @@ mod tests {
                     Ok(())
                 }
             }
-        });
-        let error = result.await.err();
+        })
+        .await
+        .err();
         (done, error.map_or_else(String::new, |error| error.to_string()))
     }
 

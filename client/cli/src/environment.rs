@@ -18,8 +18,7 @@ pub(crate) fn login_files() -> Vec<PathBuf> {
     let docker = dir("DOCKER_CONFIG").or_else(|| Some(dir("HOME")?.join(".docker")));
     let podman = dir("REGISTRY_AUTH_FILE")
         .or_else(|| Some(dir("XDG_RUNTIME_DIR")?.join("containers/auth.json")));
-    let docker = docker.map(|dir| dir.join("config.json"));
-    docker.into_iter().chain(podman).collect()
+    docker.map(|dir| dir.join("config.json")).into_iter().chain(podman).collect()
 }
 
 /// Reads an environment variable, for `--env NAME`; `None` if it is not UTF-8.

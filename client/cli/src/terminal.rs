@@ -31,9 +31,9 @@ const USUAL: TerminalSize = TerminalSize { rows: 24, columns: 80 };
 
 /// Returns the size of the terminal that shows standard output.
 pub(crate) fn size() -> TerminalSize {
-    let found = tcgetwinsize(io::stdout()).or_else(|_| tcgetwinsize(io::stdin()));
-    let found = found.map(|size| TerminalSize { rows: size.ws_row, columns: size.ws_col });
+    let found = tcgetwinsize(io::stdout())
+        .or_else(|_| tcgetwinsize(io::stdin()))
+        .map(|size| TerminalSize { rows: size.ws_row, columns: size.ws_col });
     // Serial lines do not know theirs.
-    let known = found.ok().filter(|size| size.rows > 0 && size.columns > 0);
-    known.unwrap_or(USUAL)
+    found.ok().filter(|size| size.rows > 0 && size.columns > 0).unwrap_or(USUAL)
 }

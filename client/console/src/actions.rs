@@ -31,8 +31,7 @@ async fn scale(
     let mut control = person.cluster.control().await?;
     let request = wire::ListServicesRequest { target, read: STALE };
     let found = control.list_services(request).await?.into_inner().services;
-    let service = found.into_iter().find_map(|found| found.service);
-    let service = service.unwrap_or_default();
+    let service = found.into_iter().find_map(|found| found.service).unwrap_or_default();
     let mut spec = service.spec.unwrap_or_default();
     match (&mut spec.replicated, &mut spec.replicated_job) {
         (Some(mode), _) => mode.replicas = scale.replicas,

@@ -224,8 +224,13 @@ fn see(object: wire::Object) -> Option<Seen> {
             seen(user.name, vec![("role", role), ("stack", user.stack)])
         }
         Kind::Secret(object) | Kind::Config(object) => {
-            let version = object.versions.iter().map(|version| version.number).max();
-            let version = version.unwrap_or_default().to_string();
+            let version = object
+                .versions
+                .iter()
+                .map(|version| version.number)
+                .max()
+                .unwrap_or_default()
+                .to_string();
             seen(object.spec.unwrap_or_default().name, vec![("version", version)])
         }
         Kind::Cluster(_) | Kind::KeyRing(_) | Kind::JoinToken(_) => return None,
@@ -267,8 +272,10 @@ fn task_text(task: &wire::Task) -> (String, bool) {
 fn service_facts(service: wire::Service) -> Facts {
     let spec = service.spec.unwrap_or_default();
     let task = spec.task.unwrap_or_default();
-    let replicas = spec.replicated.map(|mode| mode.replicas);
-    let replicas = replicas.or(spec.replicated_job.map(|mode| mode.completions));
+    let replicas = spec
+        .replicated
+        .map(|mode| mode.replicas)
+        .or(spec.replicated_job.map(|mode| mode.completions));
     let update = service.update.unwrap_or_default();
     let update = match (update.state().as_str_name(), update.message.as_str()) {
         ("STATE_UNSPECIFIED", _) => String::new(),

@@ -51,8 +51,7 @@ struct Backend {
 
 async fn explain(person: Person, Json(way): Json<Way>) -> Result<Json<Explained>> {
     let request = wire::ExplainRequest { task: way.task, name: way.name, port: way.port };
-    let answer = person.cluster.control().await?.explain(request).await?;
-    let answer = answer.into_inner();
+    let answer = person.cluster.control().await?.explain(request).await?.into_inner();
     let findings = answer.findings.into_iter().map(|finding| Finding {
         grade: match finding.grade() {
             Grade::Ok => "good",

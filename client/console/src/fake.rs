@@ -50,8 +50,11 @@ impl FakeCluster {
     /// The requests of a method so far.
     pub(crate) fn asked<T: Message + Default>(&self, method: &str) -> Vec<T> {
         let asked = self.asked.lock().unwrap();
-        let requests = asked.iter().filter(|(asked, _)| asked == method);
-        requests.map(|(_, request)| T::decode(&**request).unwrap()).collect()
+        asked
+            .iter()
+            .filter(|(asked, _)| asked == method)
+            .map(|(_, request)| T::decode(&**request).unwrap())
+            .collect()
     }
 
     /// Connects a person to it.
@@ -65,8 +68,7 @@ impl FakeCluster {
                     let (near, far) = tokio::io::duplex(1 << 16);
                     let fake = fake.clone();
                     let calls = Router::new().fallback(move |request| fake.clone().serve(request));
-                    let mut server = Server::builder();
-                    let server = server.add_routes(Routes::from(calls));
+                    let server = Server::builder().add_routes(Routes::from(calls));
                     let one = tokio_stream::once(Ok::<_, std::io::Error>(far));
                     tokio::spawn(server.serve_with_incoming(one));
                     async { Ok::<_, std::io::Error>(TokioIo::new(near)) }

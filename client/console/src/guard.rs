@@ -67,10 +67,12 @@ impl Site {
 
     /// Finds the secret in the cookies of a request.
     pub(crate) fn secret<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
-        let cookies = headers.get_all(header::COOKIE).iter();
-        let cookies = cookies.filter_map(|line| line.to_str().ok());
-        let mut pairs = cookies.flat_map(|line| line.split("; "));
-        pairs.find_map(|pair| pair.strip_prefix(self.cookie.as_str())?.strip_prefix('='))
+        headers
+            .get_all(header::COOKIE)
+            .iter()
+            .filter_map(|line| line.to_str().ok())
+            .flat_map(|line| line.split("; "))
+            .find_map(|pair| pair.strip_prefix(self.cookie.as_str())?.strip_prefix('='))
     }
 }
 

@@ -238,7 +238,6 @@ impl Feed {
     async fn send(&mut self, message: Message<'_>) -> Result<(), Interrupted> {
         let at = self.clock.timestamp().as_millis();
         let line = json::line(&Message { at, ..message });
-        let sent = self.page.send(line).await;
-        sent.map_err(|_| Interrupted::PageClosed)
+        self.page.send(line).await.map_err(|_| Interrupted::PageClosed)
     }
 }

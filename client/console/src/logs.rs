@@ -64,8 +64,14 @@ async fn logs(person: Person, Query(query): Query<LogsQuery>) -> Result<Response
         tail: query.tail,
         ..wire::ServiceLogsRequest::default()
     };
-    let lines = person.cluster.control().await?.service_logs(request).await?;
-    let lines = lines.into_inner().ready_chunks(PORTION);
+    let lines = person
+        .cluster
+        .control()
+        .await?
+        .service_logs(request)
+        .await?
+        .into_inner()
+        .ready_chunks(PORTION);
     let lines = lines.map(|lines| {
         let lines = lines.into_iter().map(|line| json::line(&Line::from(line)));
         Bytes::from(lines.collect::<Vec<_>>().concat())

@@ -52,8 +52,11 @@ impl Managers {
         let answers = |member: &&wire::ManagerMember| {
             member.reachable || member.node_id == listed.leader_node_id
         };
-        let leader = listed.nodes.iter().find(|node| node.id == listed.leader_node_id);
-        let leader = leader.and_then(|node| Some(node.description.as_ref()?.hostname.clone()));
+        let leader = listed
+            .nodes
+            .iter()
+            .find(|node| node.id == listed.leader_node_id)
+            .and_then(|node| Some(node.description.as_ref()?.hostname.clone()));
         Managers {
             known: true,
             answered: shown.hostname,
@@ -84,12 +87,16 @@ impl Overview {
         for task in &tasks {
             of_service.entry(&task.service).or_default().push(task);
         }
-        let services = lists.services.services.iter().map(|listing| {
-            let id = listing.service.as_ref().map_or("", |service| &service.id);
-            let own = of_service.get(id).map_or(&[][..], Vec::as_slice);
-            ServiceRow::new(listing, own, now)
-        });
-        let mut services: Vec<ServiceRow> = services.collect();
+        let mut services: Vec<ServiceRow> = lists
+            .services
+            .services
+            .iter()
+            .map(|listing| {
+                let id = listing.service.as_ref().map_or("", |service| &service.id);
+                let own = of_service.get(id).map_or(&[][..], Vec::as_slice);
+                ServiceRow::new(listing, own, now)
+            })
+            .collect();
         services.sort_by(|a, b| a.name.cmp(&b.name));
         let mut networks: Vec<NetworkRow> =
             lists.networks.networks.iter().map(NetworkRow::new).collect();
@@ -116,21 +123,26 @@ impl Overview {
 fn nodes(lists: &Lists) -> Vec<NodeRow> {
     let listed = lists.nodes.as_ref();
     let waiting = listed.map(|listed| &listed.waiting).into_iter().flatten();
-    let known = lists.known_nodes().iter();
-    known
+    lists
+        .known_nodes()
+        .iter()
         .map(|node| NodeRow::new(node, listed))
         .chain(waiting.filter_map(NodeRow::waiting))
         .collect()
 }
 
 fn tasks(lists: &Lists, nodes: &[NodeRow], now: Timestamp) -> Vec<TaskRow> {
-    let down = nodes.iter().filter(|node| node.state == "down");
-    let down: BTreeSet<&str> = down.map(|node| node.id.as_str()).collect();
-    let services = lists.services.services.iter().filter_map(|listing| {
-        let service = listing.service.as_ref()?;
-        Some((service.id.as_str(), service.spec.as_ref()?.task.as_ref()?))
-    });
-    let specs: BTreeMap<&str, &wire::TaskSpec> = services.collect();
+    let down: BTreeSet<&str> =
+        nodes.iter().filter(|node| node.state == "down").map(|node| node.id.as_str()).collect();
+    let specs: BTreeMap<&str, &wire::TaskSpec> = lists
+        .services
+        .services
+        .iter()
+        .filter_map(|listing| {
+            let service = listing.service.as_ref()?;
+            Some((service.id.as_str(), service.spec.as_ref()?.task.as_ref()?))
+        })
+        .collect();
     let place = |task: &wire::Task| (task.service_id.clone(), task.slot);
     let tasks = &lists.tasks.tasks;
     let is_wanted = |task: &&wire::Task| {

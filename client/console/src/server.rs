@@ -131,8 +131,9 @@ impl FromRequestParts<Console> for Person {
     async fn from_request_parts(parts: &mut Parts, console: &Console) -> Result<Self> {
         let now = console.now();
         let secret = console.0.site.secret(&parts.headers);
-        let session = secret.and_then(|secret| console.sign_ins().find(secret, now));
-        let session = session.ok_or_else(ApiError::signed_out)?;
+        let session = secret
+            .and_then(|secret| console.sign_ins().find(secret, now))
+            .ok_or_else(ApiError::signed_out)?;
         Ok(Person { left: session.until.since(now), cluster: session.person, ended: session.ended })
     }
 }

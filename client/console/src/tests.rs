@@ -73,8 +73,10 @@ impl Browser {
     async fn live(&self) -> impl StreamExt<Item = Value> + Unpin {
         let answer = self.get("/api/live").await;
         assert_eq!(answer.status(), StatusCode::OK);
-        let lines = answer.into_body().into_data_stream();
-        lines.map(|line| serde_json::from_slice(&line.unwrap()).unwrap())
+        answer
+            .into_body()
+            .into_data_stream()
+            .map(|line| serde_json::from_slice(&line.unwrap()).unwrap())
     }
 }
 
@@ -115,8 +117,9 @@ async fn every_answer_keeps_other_pages_out() {
     let foreign = Request::post("/api/sign-out")
         .header("host", ADDRESS)
         .header("origin", "http://weft.invalid")
-        .header("cookie", &browser.cookie);
-    let foreign = foreign.body(Body::empty()).unwrap();
+        .header("cookie", &browser.cookie)
+        .body(Body::empty())
+        .unwrap();
     let refused = browser.routes.clone().oneshot(foreign).await.unwrap();
     assert_eq!(refused.status(), StatusCode::FORBIDDEN);
     assert_eq!(browser.get("/api/live").await.status(), StatusCode::OK);

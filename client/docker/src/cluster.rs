@@ -84,8 +84,7 @@ impl Cluster {
 /// Describes a remote manager by what it says of all nodes.
 fn remote_info(nodes: wire::ListNodesResponse) -> wire::InfoResponse {
     let id = nodes.self_node_id;
-    let own = nodes.nodes.into_iter().find(|node| node.id == id);
-    let own = own.unwrap_or_default();
+    let own = nodes.nodes.into_iter().find(|node| node.id == id).unwrap_or_default();
     wire::InfoResponse {
         state: "manager".to_owned(),
         node_id: id,

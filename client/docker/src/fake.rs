@@ -78,8 +78,12 @@ impl FakeCluster {
     /// The requests of a method so far.
     pub(crate) fn asked<T: Message + Default>(&self, method: &str) -> Vec<T> {
         let table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let requests = table.asked.iter().filter(|(asked, _)| asked == method);
-        requests.map(|(_, request)| T::decode(request.as_slice()).unwrap()).collect()
+        table
+            .asked
+            .iter()
+            .filter(|(asked, _)| asked == method)
+            .map(|(_, request)| T::decode(request.as_slice()).unwrap())
+            .collect()
     }
 
     /// How often a method was called.
@@ -109,8 +113,7 @@ impl FakeCluster {
             let (near, far) = tokio::io::duplex(1 << 16);
             let fake = fake.clone();
             let calls = Router::new().fallback(move |request| serve(fake.clone(), request));
-            let mut server = Server::builder();
-            let server = server.add_routes(Routes::from(calls));
+            let server = Server::builder().add_routes(Routes::from(calls));
             let one = tokio_stream::once(Ok::<_, std::io::Error>(far));
             tokio::spawn(server.serve_with_incoming(one));
             async { Ok::<_, std::io::Error>(TokioIo::new(near)) }

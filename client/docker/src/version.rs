@@ -38,26 +38,27 @@ impl FromStr for ApiVersion {
     type Err = ApiError;
 
     fn from_str(text: &str) -> Result<Self> {
-        let parts = text.split_once('.');
-        let parsed = parts.and_then(|(major, minor)| {
-            Some(ApiVersion { major: major.parse().ok()?, minor: minor.parse().ok()? })
-        });
-        parsed.ok_or_else(|| {
-            ApiError::invalid(format!(
-                "invalid API version {text:?}: expected one like {}",
-                Self::NEWEST
-            ))
-        })
+        text.split_once('.')
+            .and_then(|(major, minor)| {
+                Some(ApiVersion { major: major.parse().ok()?, minor: minor.parse().ok()? })
+            })
+            .ok_or_else(|| {
+                ApiError::invalid(format!(
+                    "invalid API version {text:?}: expected one like {}",
+                    Self::NEWEST
+                ))
+            })
     }
 }
 
 /// Takes the version off the path of a request; `None` if it has none.
 pub(crate) fn take(uri: &mut Uri) -> Result<Option<ApiVersion>> {
     let path = uri.path_and_query().map_or("/", PathAndQuery::as_str);
-    let versioned = path
+    let Some((version, rest)) = path
         .strip_prefix("/v")
-        .filter(|rest| rest.starts_with(|first: char| first.is_ascii_digit()));
-    let Some((version, rest)) = versioned.and_then(|path| path.split_once('/')) else {
+        .filter(|rest| rest.starts_with(|first: char| first.is_ascii_digit()))
+        .and_then(|path| path.split_once('/'))
+    else {
         return Ok(None);
     };
     let version: ApiVersion = version.parse()?;

@@ -27,12 +27,11 @@ pub(crate) fn read(
     }
     let entries: Vec<(&str, Field<'_>, bool)> = match field {
         Some(field) if matches!(field.node.content, Content::Map(_)) => {
-            let entries = field.fields_of_names().into_iter();
-            entries.map(|entry| (entry.name, entry, true)).collect()
+            field.fields_of_names().into_iter().map(|entry| (entry.name, entry, true)).collect()
         }
-        Some(field) => { field.items().into_iter() }
-            .filter_map(|item| Some((item.text()?, item, false)))
-            .collect(),
+        Some(field) => {
+            field.items().into_iter().filter_map(|item| Some((item.text()?, item, false))).collect()
+        }
         None => Vec::new(),
     };
     let mut attached: Vec<wire::NetworkAttachment> = Vec::new();

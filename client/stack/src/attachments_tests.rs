@@ -7,14 +7,13 @@ fn services_are_found_by_their_short_name() {
          db: {image: a, networks: {front: {aliases: [pg, db], ipv4_address: 10.9.0.5}, back: null}}\n  \
          lone: {image: a}\n\
          networks: {front: null, back: {}, out: {external: true, name: proxy}, unused: {}}",
-    );
-    let stack = stack.unwrap();
+    ).unwrap();
     let attached = |service: usize| {
         let task = stack.services[service].spec.task.clone().unwrap();
-        let networks = task.networks.into_iter();
-        let networks =
-            networks.map(|n| format!("{} {} {}", n.network_id, n.aliases.join(","), n.address));
-        networks.collect::<Vec<_>>()
+        task.networks
+            .into_iter()
+            .map(|n| format!("{} {} {}", n.network_id, n.aliases.join(","), n.address))
+            .collect::<Vec<_>>()
     };
     assert_eq!(attached(0), ["shop_front web ", "proxy web "]);
     assert_eq!(attached(1), ["shop_front db,pg 10.9.0.5", "shop_back db "]);

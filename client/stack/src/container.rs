@@ -71,12 +71,13 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
 /// Reads `pids_limit`, of which -1 means no limit.
 fn pids(fields: &mut Fields<'_>) -> u32 {
     let field = fields.get("pids_limit").filter(|field| field.node.text() != Some("-1"));
-    { field }.and_then(|field| field.parse(amount::count)).unwrap_or_default()
+    field.and_then(|field| field.parse(amount::count)).unwrap_or_default()
 }
 
 fn ulimits(field: Field<'_>) -> Vec<wire::Ulimit> {
-    let limits = field.fields_of_names().into_iter();
-    limits
+    field
+        .fields_of_names()
+        .into_iter()
         .map(|limit| {
             let (soft, hard) = match limit.node.content {
                 Content::Map(_) => {
@@ -125,17 +126,18 @@ fn extra_hosts(field: Field<'_>) -> Vec<wire::ExtraHost> {
         Some((name.trim().to_owned(), addr.trim().to_owned()))
     };
     let pairs: Vec<_> = match &field.node.content {
-        Content::Map(_) => { field.fields_of_names().into_iter() }
+        Content::Map(_) => field
+            .fields_of_names()
+            .into_iter()
             .flat_map(|entry| {
-                let addresses = entry.one_or_more().into_iter();
-                addresses.map(move |addr| {
+                entry.one_or_more().into_iter().map(move |addr| {
                     let text = addr.text().unwrap_or_default().to_owned();
                     (addr, Some((entry.name.to_owned(), text)))
                 })
             })
             .collect(),
         Content::Null | Content::Text { .. } | Content::List(_) => {
-            { field.items().into_iter() }.map(|item| (item, item.text().and_then(pair))).collect()
+            field.items().into_iter().map(|item| (item, item.text().and_then(pair))).collect()
         }
     };
     let mut hosts = Vec::new();
@@ -177,14 +179,15 @@ fn container_labels(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<wire::Lab
     let mut found = Vec::new();
     for file in fields.get("label_file").map(Field::one_or_more).unwrap_or_default() {
         let Some(path) = file.text() else { continue };
-        let read = scope.values.read(path).map_err(|error| error.to_string());
-        let text = read.and_then(|bytes| {
+        let text = scope.values.read(path).map_err(|error| error.to_string()).and_then(|bytes| {
             crate::source::decode(&bytes).map_err(|error| error.reason.to_owned())
         });
         match text {
             Ok(text) => {
-                let lines = text.lines().map(str::trim);
-                let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+                let lines = text
+                    .lines()
+                    .map(str::trim)
+                    .filter(|line| !line.is_empty() && !line.starts_with('#'));
                 found.extend(lines.map(|line| {
                     let (key, value) = line.split_once('=').unwrap_or((line, ""));
                     labels::label(key, value)

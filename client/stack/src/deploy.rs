@@ -171,9 +171,10 @@ fn update(field: Field<'_>, default: &weft_proto::spec::UpdateConfig) -> wire::U
 fn thousandths(text: &str) -> Result<u32, &'static str> {
     // Billionths, as for CPUs: exact.
     let ratio = amount::nano_cpus(text).map_err(|_| "expected a ratio from 0 to 1, e.g. 0.3")?;
-    let thousandths = u32::try_from(ratio / 1_000_000).ok();
-    let ratio = thousandths.filter(|ratio| *ratio <= 1000);
-    ratio.ok_or("expected a ratio from 0 to 1, e.g. 0.3")
+    u32::try_from(ratio / 1_000_000)
+        .ok()
+        .filter(|ratio| *ratio <= 1000)
+        .ok_or("expected a ratio from 0 to 1, e.g. 0.3")
 }
 
 type Both = (Option<wire::Resources>, Option<wire::Resources>);

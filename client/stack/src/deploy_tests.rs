@@ -50,8 +50,9 @@ fn updates_are_as_written_with_docker_s_defaults() {
     let rollback = spec(
         "{rollback_config: {parallelism: 3, failure_action: continue, monitor: 60s, \
          max_failure_ratio: 0.3, order: start-first}}",
-    );
-    let rollback = rollback.rollback.unwrap();
+    )
+    .rollback
+    .unwrap();
     assert_eq!((rollback.parallelism, rollback.monitor_ms), (3, Some(60_000)));
     assert_eq!(rollback.max_failure_thousandths, 300);
     assert_eq!(rollback.order(), wire::UpdateOrder::StartFirst);
@@ -65,8 +66,9 @@ fn resources_and_placement_are_kept() {
          memory: 20M, generic_resources: [{discrete_resource_spec: {kind: gpu, value: 2}}]}}, \
          placement: {constraints: [node.role == manager, 'node.labels.a.b==c'], \
          max_replicas_per_node: 5, preferences: [{spread: node.labels.az}]}}",
-    );
-    let task = task.task.unwrap();
+    )
+    .task
+    .unwrap();
     let limits = task.limits.unwrap();
     assert_eq!((limits.nano_cpus, limits.memory_bytes), (500_000_000, 50 << 20));
     assert_eq!(task.options.unwrap().pids_limit, 7);

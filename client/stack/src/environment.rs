@@ -36,8 +36,7 @@ fn put(env: &mut Environment, name: &str, value: String) {
 }
 
 fn get(env: &Environment, name: &str) -> Option<String> {
-    let found = env.iter().find(|(known, _)| known == name);
-    found.map(|(_, value)| value.clone())
+    env.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone())
 }
 
 /// Adds the variables of one file.
@@ -80,8 +79,7 @@ fn file(file: Field<'_>, scope: &Scope<'_>, env: &mut Environment) {
             for entry in entries {
                 // Lines may refer to earlier ones, also to those of other files.
                 let here = |name: &str| {
-                    let given = scope.values.get(&field.node.place, name);
-                    given.or_else(|| get(env, name))
+                    scope.values.get(&field.node.place, name).or_else(|| get(env, name))
                 };
                 if let Some(value) = entry.value(here) {
                     put(env, &entry.name, value);

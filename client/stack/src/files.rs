@@ -35,8 +35,11 @@ pub(crate) fn read(
     stack: &str,
     values: Values<'_>,
 ) -> Files {
-    let files = field.fields_of_names().into_iter();
-    files.map(|entry| (entry.name.to_owned(), file(entry, kind, stack, values))).collect()
+    field
+        .fields_of_names()
+        .into_iter()
+        .map(|entry| (entry.name.to_owned(), file(entry, kind, stack, values)))
+        .collect()
 }
 
 fn file(entry: Field<'_>, kind: SecretOrConfigKind, stack: &str, values: Values<'_>) -> File {
@@ -138,8 +141,7 @@ pub(crate) fn references(
     kind: SecretOrConfigKind,
     declared: &Files,
 ) -> Vec<wire::FileReference> {
-    let items = field.items().into_iter();
-    items.filter_map(|item| reference(item, kind, declared)).collect()
+    field.items().into_iter().filter_map(|item| reference(item, kind, declared)).collect()
 }
 
 fn reference(

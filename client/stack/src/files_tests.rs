@@ -8,8 +8,8 @@ fn data_comes_from_files_variables_and_the_file_itself() {
          secrets: {a: {file: ./pw.txt}, b: {environment: TOKEN}, c: {external: true}, \
          d: {file: pw.txt, name: own, labels: {x: y}}}\n\
          configs: {e: {content: \"port ${PORT:-80}\\n\", template_driver: golang}}",
-    );
-    let stack = stack.unwrap();
+    )
+    .unwrap();
     let files = stack.files.iter().map(|file| {
         let data =
             file.data.as_ref().map(|data| String::from_utf8_lossy(data.bytes()).into_owned());
@@ -36,8 +36,8 @@ fn services_find_them_under_their_name_in_the_file() {
          mode: 0440}], configs: [site]}}\n\
          secrets: {pw: {file: pw.txt}, out: {external: true, name: other}}\n\
          configs: {site: {file: pw.txt}}",
-    );
-    let stack = stack.unwrap();
+    )
+    .unwrap();
     let task = stack.services[0].spec.task.as_ref().unwrap();
     let files = task.files.iter().map(|file| {
         let owner = (file.uid, file.gid, file.mode);

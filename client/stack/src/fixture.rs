@@ -46,21 +46,20 @@ pub(crate) const SOURCES: Sources<'static> = Sources { environment: &environment
 
 /// Reads files as `1.yml`, `2.yml`, ... in folder `/srv`.
 pub(crate) fn project(texts: &[&str]) -> Result<Project, String> {
-    let files = texts.iter().enumerate();
-    let files: Vec<SourceFile> = files
+    let files: Vec<SourceFile> = texts
+        .iter()
+        .enumerate()
         .map(|(index, text)| SourceFile {
             name: format!("{}.yml", index + 1),
             bytes: text.as_bytes().to_vec(),
         })
         .collect();
-    let project = Project::read(&files, Path::new("/srv"), SOURCES, false);
-    project.map_err(|error| error.to_string())
+    Project::read(&files, Path::new("/srv"), SOURCES, false).map_err(|error| error.to_string())
 }
 
 /// Reads stack `shop` out of one file.
 pub(crate) fn stack(text: &str) -> Result<Stack, String> {
-    let stack = project(&[text])?.stack("shop", &[], SOURCES);
-    stack.map_err(|error| error.to_string())
+    project(&[text])?.stack("shop", &[], SOURCES).map_err(|error| error.to_string())
 }
 
 /// Reads the only service of a stack, given its keys beside `image`.

@@ -6,8 +6,11 @@ use weft_proto::wire;
 
 /// Reads pairs of a map or of a list `KEY=VALUE`.
 pub(crate) fn read(field: Field<'_>) -> Vec<wire::Label> {
-    let pairs = field.pairs(&['=']).into_iter();
-    pairs.map(|pair| label(pair.name, pair.value.unwrap_or_default())).collect()
+    field
+        .pairs(&['='])
+        .into_iter()
+        .map(|pair| label(pair.name, pair.value.unwrap_or_default()))
+        .collect()
 }
 
 pub(crate) fn label(key: &str, value: &str) -> wire::Label {

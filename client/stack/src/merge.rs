@@ -49,8 +49,7 @@ fn rule(path: &[&str]) -> Rule {
 
 /// Identity of a secret or config in a service: the file that the task finds.
 fn file(node: &Node) -> Option<String> {
-    let target = node.get("target").or_else(|| node.get("source"));
-    target.unwrap_or(node).text().map(str::to_owned)
+    node.get("target").or_else(|| node.get("source")).unwrap_or(node).text().map(str::to_owned)
 }
 
 fn has_other_driver(earlier: &Node, later: &Node) -> bool {

@@ -48,13 +48,13 @@ fn volumes_are_read_in_every_form() {
         assert_eq!(seen, (kind, source, target, read_only), "{yaml}");
     }
     let nfs =
-        mounts("[{type: volume, source: nfs, target: /d, volume: {nocopy: true, subpath: a}}]");
-    let nfs = nfs.unwrap().remove(0);
+        mounts("[{type: volume, source: nfs, target: /d, volume: {nocopy: true, subpath: a}}]")
+            .unwrap()
+            .remove(0);
     assert_eq!((nfs.driver.as_str(), nfs.no_copy, nfs.subpath.as_str()), ("nfs", true, "a"));
     let bind = mounts(
         "[{type: bind, source: /x, target: /d, bind: {create_host_path: true, propagation: rshared}}]",
-    );
-    let bind = bind.unwrap().remove(0);
+    ).unwrap().remove(0);
     assert_eq!((bind.create_source, bind.propagation.as_str()), (true, "rshared"));
 }
 

@@ -47,15 +47,17 @@ impl Network {
             ("subnet", !new.subnet.is_empty() && old.subnet != new.subnet),
             ("ip_range", old.ip_range != new.ip_range),
         ];
-        let differs = differs.into_iter().filter(|(_, differs)| *differs);
-        differs.map(|(name, _)| name).collect()
+        differs.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
     }
 }
 
 /// Reads `networks` at the top level.
 pub(crate) fn read(field: Field<'_>, stack: &str) -> Networks {
-    let networks = field.fields_of_names().into_iter();
-    networks.map(|entry| (entry.name.to_owned(), network(entry, stack))).collect()
+    field
+        .fields_of_names()
+        .into_iter()
+        .map(|entry| (entry.name.to_owned(), network(entry, stack)))
+        .collect()
 }
 
 /// The network that services without networks share.

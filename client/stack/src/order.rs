@@ -9,8 +9,10 @@ pub(crate) fn sort(mut services: Vec<Service>, report: &Report) -> Vec<Service> 
     let mut sorted: Vec<Service> = Vec::with_capacity(services.len());
     while !services.is_empty() {
         let waits = |service: &Service| {
-            let mut after = service.after.iter();
-            after.any(|dependency| services.iter().any(|other| other.name == dependency.service))
+            service
+                .after
+                .iter()
+                .any(|dependency| services.iter().any(|other| other.name == dependency.service))
         };
         let free = services.iter().position(|service| !waits(service));
         let next = services.remove(free.unwrap_or_default());
@@ -43,7 +45,8 @@ mod tests {
         let service = |(name, after): &(&str, &[&str])| Service {
             name: (*name).to_owned(),
             spec: wire::ServiceSpec::default(),
-            after: { after.iter() }
+            after: after
+                .iter()
                 .map(|name| Dependency {
                     service: (*name).to_owned(),
                     condition: Condition::Started,

@@ -85,8 +85,10 @@ fn long(item: Field<'_>) -> Vec<Published> {
     // For people, and for proxies of other platforms.
     fields.skip(&["name", "app_protocol"]);
     let target = fields.get("target").and_then(|field| field.parse(range));
-    let published = fields.get("published").filter(|field| field.node.text() != Some(""));
-    let published = published.and_then(|field| field.parse(range));
+    let published = fields
+        .get("published")
+        .filter(|field| field.node.text() != Some(""))
+        .and_then(|field| field.parse(range));
     let protocol = fields.get("protocol").and_then(|field| field.parse(protocol));
     let address = fields.get("host_ip").and_then(|field| field.parse(address));
     let host = fields.get("mode").and_then(|field| {
@@ -104,15 +106,15 @@ fn long(item: Field<'_>) -> Vec<Published> {
     let Some(target) = target else {
         return Vec::new();
     };
-    let ports = pair(target, published, |port| Published {
+    pair(target, published, |port| Published {
         port: wire::Port {
             protocol: protocol.unwrap_or(wire::Protocol::Tcp.into()),
             address: address.clone().unwrap_or_default(),
             ..port
         },
         host: host.unwrap_or_default(),
-    });
-    ports.unwrap_or_else(|error| {
+    })
+    .unwrap_or_else(|error| {
         item.refuse(format!("invalid ports: {error}"));
         Vec::new()
     })
@@ -183,14 +185,16 @@ mod tests {
     fn ports(yaml: &str) -> Result<Vec<String>, String> {
         let report = Report::default();
         let ports = read(Field::new("ports", &tree(yaml), &report));
-        let shown = ports.iter().map(|Published { port, host }| {
-            let (protocol, host) =
-                (port.protocol().as_str_name(), if *host { " host" } else { "" });
-            let protocol = protocol.trim_start_matches("PROTOCOL_").to_lowercase();
-            let address = &port.address;
-            format!("{address} {}:{}/{protocol}{host}", port.published, port.target)
-        });
-        let shown = shown.collect();
+        let shown = ports
+            .iter()
+            .map(|Published { port, host }| {
+                let (protocol, host) =
+                    (port.protocol().as_str_name(), if *host { " host" } else { "" });
+                let protocol = protocol.trim_start_matches("PROTOCOL_").to_lowercase();
+                let address = &port.address;
+                format!("{address} {}:{}/{protocol}{host}", port.published, port.target)
+            })
+            .collect();
         report.finish(shown).map(|(ports, _)| ports).map_err(|error| error.to_string())
     }
 

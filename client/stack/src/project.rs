@@ -62,8 +62,10 @@ impl Project {
         let report = Report::default();
         let first = files.first().map(|file| file.name.as_str());
         let mut loader = Loader::new(sources, &report, folder, first.unwrap_or_default());
-        let trees = loader.all(files, verbatim).into_iter();
-        let tree = trees.reduce(|earlier, later| merge(earlier, later, &report));
+        let tree = loader
+            .all(files, verbatim)
+            .into_iter()
+            .reduce(|earlier, later| merge(earlier, later, &report));
         let Loaded { relative, defaults, unset } = loader.finish();
         let unset: Vec<String> = unset.into_iter().collect();
         if !unset.is_empty() {

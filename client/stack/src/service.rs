@@ -29,9 +29,12 @@ pub struct Service {
 impl Service {
     /// Checks whether a constraint binds it to one node.
     pub fn is_bound_to_a_node(&self) -> bool {
-        let constraints = self.spec.task.iter().flat_map(|task| &task.constraints);
-        let mut constraints = constraints.map(String::as_str);
-        constraints.any(|text| text.starts_with("node.hostname==") || text.starts_with("node.id=="))
+        self.spec
+            .task
+            .iter()
+            .flat_map(|task| &task.constraints)
+            .map(String::as_str)
+            .any(|text| text.starts_with("node.hostname==") || text.starts_with("node.id=="))
     }
 }
 
@@ -122,8 +125,7 @@ fn image<'a>(entry: Field<'a>, fields: &mut Fields<'a>) -> Option<&'a str> {
                     .to_owned(),
             );
         }
-        let text = image.text()?;
-        let text = text.trim();
+        let text = image.text()?.trim();
         if text.is_empty() {
             image.refuse(format!("service {} has an empty image: name one", entry.name));
         }

@@ -66,8 +66,7 @@ impl Project {
         let volumes = fields.get("volumes").map(|field| volumes::read(field, name));
         let mut files = |key, kind| {
             let field = fields.get(key);
-            let files = field.map(|field| files::read(field, kind, name, values));
-            files.unwrap_or_default()
+            field.map(|field| files::read(field, kind, name, values)).unwrap_or_default()
         };
         let secrets = files("secrets", SecretOrConfigKind::Secret);
         let configs = files("configs", SecretOrConfigKind::Config);
@@ -91,7 +90,7 @@ impl Project {
             secrets,
             configs,
         };
-        let names = { scope.services.iter() }.map(|service| format!("{name}_{service}")).collect();
+        let names = scope.services.iter().map(|service| format!("{name}_{service}")).collect();
         let default = || networks::default(&self.tree, name, &report);
         scope.networks.entry(DEFAULT.to_owned()).or_insert_with(default);
         let services = entries.into_iter().filter_map(|entry| service::read(entry, &scope));
@@ -117,33 +116,37 @@ impl Project {
 }
 
 fn used_networks(scope: Scope<'_>, services: &[Service]) -> Vec<Network> {
-    let tasks = services.iter().filter_map(|service| service.spec.task.as_ref());
-    let used = tasks.flat_map(|task| task.networks.iter().map(|network| &network.network_id));
-    let used: BTreeSet<&String> = used.collect();
-    let networks = scope.networks.into_values();
-    networks.filter(|network| used.contains(&network.spec.name)).collect()
+    let used: BTreeSet<&String> = services
+        .iter()
+        .filter_map(|service| service.spec.task.as_ref())
+        .flat_map(|task| task.networks.iter().map(|network| &network.network_id))
+        .collect();
+    scope.networks.into_values().filter(|network| used.contains(&network.spec.name)).collect()
 }
 
 fn used_volumes(scope: &Scope<'_>, services: &[Service]) -> Vec<Volume> {
-    let tasks = services.iter().filter_map(|service| service.spec.task.as_ref());
-    let used = tasks.flat_map(|task| &task.mounts);
-    let used = used.filter(|mount| mount.kind() == wire::mount::Kind::Volume);
-    let used: BTreeSet<&String> = used.map(|mount| &mount.source).collect();
-    let volumes = scope.volumes.values();
-    volumes.filter(|volume| used.contains(&volume.spec.name)).cloned().collect()
+    let used: BTreeSet<&String> = services
+        .iter()
+        .filter_map(|service| service.spec.task.as_ref())
+        .flat_map(|task| &task.mounts)
+        .filter(|mount| mount.kind() == wire::mount::Kind::Volume)
+        .map(|mount| &mount.source)
+        .collect();
+    scope.volumes.values().filter(|volume| used.contains(&volume.spec.name)).cloned().collect()
 }
 
 /// All files of the stack itself, and those of others that a service needs.
 fn used_files(scope: &Scope<'_>, services: &[Service]) -> Vec<File> {
-    let tasks = services.iter().filter_map(|service| service.spec.task.as_ref());
-    let used = tasks.flat_map(|task| task.files.iter().map(|file| (file.kind, &file.material_id)));
-    let used: BTreeSet<(i32, &String)> = used.collect();
+    let used: BTreeSet<(i32, &String)> = services
+        .iter()
+        .filter_map(|service| service.spec.task.as_ref())
+        .flat_map(|task| task.files.iter().map(|file| (file.kind, &file.material_id)))
+        .collect();
     let needed = |file: &&File| {
         let kind = weft_proto::wire::MaterialKind::from(file.kind).into();
         file.data.is_some() || used.contains(&(kind, &file.spec.name))
     };
-    let files = scope.secrets.values().chain(scope.configs.values());
-    files.filter(needed).cloned().collect()
+    scope.secrets.values().chain(scope.configs.values()).filter(needed).cloned().collect()
 }
 
 /// Relative directories of services that are not bound to one node.

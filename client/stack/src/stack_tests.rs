@@ -39,8 +39,7 @@ fn services_with_a_profile_stay_out_unless_it_is_wanted() {
         let stack = project.stack("shop", &profiles, SOURCES).unwrap();
         assert_eq!(stack.hints.len(), 0);
         assert!(stack.has("shop_web") && stack.has("shop_debug") && !stack.has("debug"));
-        let names = stack.services.into_iter().map(|service| service.name);
-        names.collect::<Vec<_>>()
+        stack.services.into_iter().map(|service| service.name).collect::<Vec<_>>()
     };
     assert_eq!(names(&[]), ["web"]);
     assert_eq!(names(&["dev"]), ["debug", "web"]);
@@ -53,8 +52,7 @@ fn dependencies_say_what_to_wait_for_and_are_never_an_error() {
         "services:\n  web: {image: a, depends_on: {db: {condition: service_healthy, restart: true}, \
          init: {condition: service_completed_successfully}}}\n  db: {image: a}\n  \
          init: {image: a, depends_on: [db, gone]}\n",
-    );
-    let stack = stack.unwrap();
+    ).unwrap();
     let order: Vec<&str> = stack.services.iter().map(|service| service.name.as_str()).collect();
     assert_eq!(order, ["db", "init", "web"]);
     let conditions = stack.services[2].after.iter().map(|dependency| dependency.condition);

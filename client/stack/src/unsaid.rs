@@ -30,8 +30,8 @@ pub fn keep_unsaid(mut spec: wire::ServiceSpec, old: &ServiceSpec) -> wire::Serv
     for port in &mut task.host_ports {
         keep_address(port, &before.host_ports);
     }
-    let published = spec.ports.iter().chain(&task.host_ports);
-    let published: BTreeSet<u32> = published.map(|port| port.target).collect();
+    let published: BTreeSet<u32> =
+        spec.ports.iter().chain(&task.host_ports).map(|port| port.target).collect();
     task.proxy_protocol = before.proxy_protocol;
     task.proxy_protocol.retain(|port| published.contains(port));
     spec

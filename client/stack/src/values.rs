@@ -28,8 +28,8 @@ impl fmt::Debug for Values<'_> {
 impl Values<'_> {
     /// Value of a variable that is asked for at `place`.
     pub(crate) fn get(&self, place: &Place, name: &str) -> Option<String> {
-        let given = (self.sources.environment)(name);
-        given.or_else(|| self.defaults.get(&place.file)?.get(name).cloned())
+        (self.sources.environment)(name)
+            .or_else(|| self.defaults.get(&place.file)?.get(name).cloned())
     }
 
     /// Reads a file of this machine.

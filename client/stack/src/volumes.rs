@@ -33,31 +33,33 @@ impl Volume {
             other => other.to_owned(),
         };
         let options = |spec: &wire::VolumeSpec| -> BTreeMap<String, String> {
-            let options = spec.options.iter().cloned();
-            options.map(|option| (option.key, option.value)).collect()
+            spec.options.iter().cloned().map(|option| (option.key, option.value)).collect()
         };
         let differs = [
             ("driver", driver(&old) != driver(&self.spec)),
             ("driver_opts", options(&old) != options(&self.spec)),
         ];
-        let differs = differs.into_iter().filter(|(_, differs)| *differs);
-        differs.map(|(name, _)| name).collect()
+        differs.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
     }
 }
 
 /// Reads `volumes` at the top level.
 pub(crate) fn read(field: Field<'_>, stack: &str) -> Volumes {
-    let volumes = field.fields_of_names().into_iter();
-    volumes.map(|entry| (entry.name.to_owned(), volume(entry, stack))).collect()
+    field
+        .fields_of_names()
+        .into_iter()
+        .map(|entry| (entry.name.to_owned(), volume(entry, stack)))
+        .collect()
 }
 
 fn volume(entry: Field<'_>, stack: &str) -> Volume {
     let mut fields = entry.fields();
     let name = named(&mut fields, stack, entry.name);
-    let driver = fields.get("driver").and_then(Field::text);
-    let driver = driver.map(|name| match name.eq_ignore_ascii_case("local") {
-        true => "local",
-        false => name,
+    let driver = fields.get("driver").and_then(Field::text).map(|name| {
+        match name.eq_ignore_ascii_case("local") {
+            true => "local",
+            false => name,
+        }
     });
     let options = fields.get("driver_opts").map(labels::read);
     let labels = fields.get("labels").map(labels::read).unwrap_or_default();

@@ -16,8 +16,8 @@ fn content(_: &Path) -> io::Result<Vec<u8>> {
 }
 
 fn merged(files: &[SourceFile]) -> Result<(Project, Stack), String> {
-    let project = Project::read(files, Path::new("/srv"), SOURCES, false);
-    let project = project.map_err(|error| error.to_string())?;
+    let project = Project::read(files, Path::new("/srv"), SOURCES, false)
+        .map_err(|error| error.to_string())?;
     let stack = project.stack("demo", &[], SOURCES);
     Ok((project, stack.map_err(|error| error.to_string())?))
 }
@@ -96,14 +96,17 @@ const REFUSED: [(&str, &str); 2] =
 /// Stack files of the project.
 fn all() -> BTreeMap<String, PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/files");
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let paths = entries.map(|entry| entry.path());
-    let stacks = paths.filter(|path| path.extension().is_some_and(|kind| kind == "yml"));
-    let named = stacks.map(|path| {
-        let name = path.file_stem().unwrap_or_default().to_string_lossy();
-        (name.into_owned(), path)
-    });
-    named.collect()
+    fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| path.extension().is_some_and(|kind| kind == "yml"))
+        .map(|path| {
+            let name = path.file_stem().unwrap_or_default().to_string_lossy();
+            (name.into_owned(), path)
+        })
+        .collect()
 }
 
 #[test]

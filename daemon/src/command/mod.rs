@@ -125,9 +125,12 @@ mod tests {
     fn texts(command: &clap::Command) -> Vec<String> {
         let own = [command.get_about(), command.get_after_help()];
         let flags = command.get_arguments().map(clap::Arg::get_help);
-        let own = own.into_iter().chain(flags).flatten();
-        let own = own.map(ToString::to_string);
-        own.chain(command.get_subcommands().flat_map(texts)).collect()
+        own.into_iter()
+            .chain(flags)
+            .flatten()
+            .map(ToString::to_string)
+            .chain(command.get_subcommands().flat_map(texts))
+            .collect()
     }
 
     #[test]

@@ -53,8 +53,7 @@ pub(super) fn judge(found: Result<Validity, String>, now: Timestamp) -> Finding 
 
 pub(super) fn observe(paths: &Paths) -> Result<Validity, String> {
     // Without its key, which is sealed on a manager with autolock.
-    let chain = Keystore::new(paths.identity()).chain();
-    let chain = chain.map_err(|error| error.to_string())?;
+    let chain = Keystore::new(paths.identity()).chain().map_err(|error| error.to_string())?;
     let validity = chain.validity().ok_or("it has no validity period")?;
     Ok(Validity { from: validity.0.into(), until: validity.1.into() })
 }

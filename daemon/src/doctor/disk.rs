@@ -90,8 +90,7 @@ fn space(free: &io::Result<u64>) -> Finding {
 
 /// Measures in the directory, or in its nearest existing ancestor.
 pub(super) fn observe(state_dir: &Path) -> Disk {
-    let there = state_dir.ancestors().find(|dir| dir.is_dir());
-    let dir = there.unwrap_or(Path::new("/"));
+    let dir = state_dir.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("/"));
     let free = statvfs(dir).map_err(io::Error::from);
     Disk {
         syncs: measure(dir),

@@ -38,8 +38,7 @@ pub(super) fn judge(found: &Result<Firewalls, String>) -> Finding {
             return Finding::warning(about, format!("cannot read the firewall rules: {why}"), "");
         }
     };
-    let mut chains = found.chains.iter();
-    let drops = chains.find(|one| !one.knows_us && one.forwarding.drops_by_default());
+    let drops = found.chains.iter().find(|one| !one.knows_us && one.forwarding.drops_by_default());
     if let Some(ForeignChain { forwarding, .. }) = drops {
         let ForwardChain { table, chain, .. } = forwarding;
         let remedy = match table.name.as_str() {

@@ -90,8 +90,8 @@ fn groups(groups: &Result<CgroupSupport, String>) -> Finding {
         Ok(groups) => groups,
         Err(why) => return Finding::problem("cgroups", format!("tasks cannot run: {why}"), ""),
     };
-    let lacks = NEEDED.into_iter().filter(|name| !groups.controllers.contains(*name));
-    let lacks: Vec<&str> = lacks.collect();
+    let lacks: Vec<&str> =
+        NEEDED.into_iter().filter(|name| !groups.controllers.contains(*name)).collect();
     let version = groups.version;
     if lacks.is_empty() {
         let says = format!("cgroup v{version} with {}", NEEDED.join(", "));
@@ -164,8 +164,7 @@ async fn vxlan(netns: &Netns) -> Result<(), String> {
         mtu: 1450,
         mac: None,
     };
-    let made = netlink.ensure_vxlan(&spec, &netlink).await;
-    made.map(|_| ()).map_err(error_chain)
+    netlink.ensure_vxlan(&spec, &netlink).await.map(|_| ()).map_err(error_chain)
 }
 
 fn nftables(netns: &Netns) -> Result<(), String> {
@@ -185,8 +184,8 @@ fn cgroups() -> Result<CgroupSupport, String> {
                 .collect(),
         },
         Cgroups::V2(_) => {
-            let controllers = fs::read_to_string("/sys/fs/cgroup/cgroup.controllers");
-            let controllers = controllers.unwrap_or_default();
+            let controllers =
+                fs::read_to_string("/sys/fs/cgroup/cgroup.controllers").unwrap_or_default();
             CgroupSupport {
                 version: 2,
                 controllers: controllers.split_whitespace().map(str::to_owned).collect(),

@@ -34,11 +34,13 @@ pub(super) struct ManagerProbe {
 }
 
 pub(super) fn judge(answers: &[ManagerProbe]) -> Vec<Finding> {
-    let silent = answers.iter().filter_map(|one| {
-        let why = one.skew.as_ref().err()?;
-        Some(format!("{} ({why})", one.addr))
-    });
-    let silent: Vec<String> = silent.collect();
+    let silent: Vec<String> = answers
+        .iter()
+        .filter_map(|one| {
+            let why = one.skew.as_ref().err()?;
+            Some(format!("{} ({why})", one.addr))
+        })
+        .collect();
     let all = answers.len();
     let remedy = "check that their daemons are running, and that 2377/tcp is open from here to \
                   there";

@@ -60,9 +60,10 @@ impl NodeFacts {
 
 /// State directory that the daemon reports; the default without a daemon, or with an older one.
 fn reported_state_dir(info: Option<&wire::InfoResponse>) -> PathBuf {
-    let told = info.map(|info| info.state_dir.as_str());
-    let told = told.filter(|dir| !dir.is_empty());
-    told.unwrap_or(defaults::STATE_DIR).into()
+    info.map(|info| info.state_dir.as_str())
+        .filter(|dir| !dir.is_empty())
+        .unwrap_or(defaults::STATE_DIR)
+        .into()
 }
 
 /// Runs all checks, in the order of their dependencies.
@@ -81,8 +82,8 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
         found.push(certificate::judge(certificate::observe(paths), facts.now));
         // A daemon that has just started knows none yet.
         let known = info.map(|info| addresses(&info.manager_addrs));
-        let known = known.filter(|known| !known.is_empty());
-        let managers = known.unwrap_or_else(|| file.managers.clone());
+        let managers =
+            known.filter(|known| !known.is_empty()).unwrap_or_else(|| file.managers.clone());
         let answers = managers::ask(paths, &managers).await;
         found.extend(managers::judge(&answers));
         let mut others: BTreeSet<IpAddr> = managers.iter().map(SocketAddr::ip).collect();
@@ -102,10 +103,12 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
 }
 
 async fn info(client: &Client) -> Result<wire::InfoResponse, String> {
-    let answer = client.local().info(wire::InfoRequest {}).await;
-    let answer =
-        answer.map_err(|status| format!("the daemon does not answer: {}", status.message()));
-    Ok(answer?.into_inner())
+    Ok(client
+        .local()
+        .info(wire::InfoRequest {})
+        .await
+        .map_err(|status| format!("the daemon does not answer: {}", status.message()))?
+        .into_inner())
 }
 
 fn addresses(texts: &[String]) -> Vec<SocketAddr> {

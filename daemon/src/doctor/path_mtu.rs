@@ -47,8 +47,7 @@ pub(super) struct PathMtus {
 /// Returns no finding if nothing is known.
 pub(super) fn judge(path_mtu: &PathMtus) -> Option<Finding> {
     let link = path_mtu.link;
-    let known = path_mtu.paths.iter().chain(&path_mtu.answered);
-    let narrowest = known.min_by_key(|(_, path)| **path);
+    let narrowest = path_mtu.paths.iter().chain(&path_mtu.answered).min_by_key(|(_, path)| **path);
     if let Some((to, path)) = narrowest.filter(|(_, path)| **path < link) {
         return Some(Finding::warning(
             "packets",
@@ -104,13 +103,16 @@ async fn ask(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
     let Ok(Ok(socket)) = socket else {
         return BTreeMap::new();
     };
-    let others = others.iter().filter_map(|to| match to {
-        IpAddr::V4(to) => Some(*to),
-        IpAddr::V6(_) => None,
-    });
-    let others: Vec<Ipv4Addr> = others.take(MAX_NODES).collect();
-    let sizes = COMMON_MTUS.into_iter().filter(|size| *size < link).chain([link]);
-    let sizes: Vec<u16> = sizes.collect();
+    let others: Vec<Ipv4Addr> = others
+        .iter()
+        .filter_map(|to| match to {
+            IpAddr::V4(to) => Some(*to),
+            IpAddr::V6(_) => None,
+        })
+        .take(MAX_NODES)
+        .collect();
+    let sizes: Vec<u16> =
+        COMMON_MTUS.into_iter().filter(|size| *size < link).chain([link]).collect();
     let mut largest: BTreeMap<Ipv4Addr, u16> = BTreeMap::new();
     for _ in 0..ATTEMPTS {
         let open =
@@ -134,17 +136,19 @@ async fn ask(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
             sleep(POLL_INTERVAL).await;
         }
     }
-    let answered = largest.into_iter();
-    answered.map(|(to, size)| (IpAddr::V4(to), u32::from(size))).collect()
+    largest.into_iter().map(|(to, size)| (IpAddr::V4(to), u32::from(size))).collect()
 }
 
 /// Data path addresses of the other nodes; none if no manager answers on the socket.
 pub(super) async fn nodes(client: &Client) -> Vec<IpAddr> {
     let read = Some(wire::ReadOptions { stale: true, min_revision: 0 });
     let answer = client.control().list_nodes(wire::ListNodesRequest { read }).await;
-    let nodes = answer.map(|answer| answer.into_inner().nodes);
-    let nodes = nodes.unwrap_or_default().into_iter();
-    nodes.filter_map(|node| node.data_addr.parse().ok()).collect()
+    answer
+        .map(|answer| answer.into_inner().nodes)
+        .unwrap_or_default()
+        .into_iter()
+        .filter_map(|node| node.data_addr.parse().ok())
+        .collect()
 }
 
 #[cfg(test)]

@@ -135,16 +135,19 @@ fn name(process: &Path) -> String {
 /// Inodes of the sockets that listen on a port, from a table of `/proc/net`. Pure.
 fn listening(table: &str, port: u16, tcp: bool) -> Vec<u64> {
     const LISTEN: &str = "0A";
-    let rows = table.lines().skip(1).filter_map(|line| {
-        let mut words = line.split_whitespace();
-        let local = words.nth(1)?;
-        let state = words.nth(1)?;
-        let inode = words.nth(5)?.parse().ok()?;
-        let (_, number) = local.rsplit_once(':')?;
-        let number = u16::from_str_radix(number, 16).ok()?;
-        (number == port && (!tcp || state == LISTEN)).then_some(inode)
-    });
-    rows.collect()
+    table
+        .lines()
+        .skip(1)
+        .filter_map(|line| {
+            let mut words = line.split_whitespace();
+            let local = words.nth(1)?;
+            let state = words.nth(1)?;
+            let inode = words.nth(5)?.parse().ok()?;
+            let (_, number) = local.rsplit_once(':')?;
+            let number = u16::from_str_radix(number, 16).ok()?;
+            (number == port && (!tcp || state == LISTEN)).then_some(inode)
+        })
+        .collect()
 }
 
 #[cfg(test)]

@@ -45,8 +45,7 @@ pub(super) fn judge(QuorumFacts { margin, led }: QuorumFacts) -> Finding {
 pub(super) async fn observe(client: &Client) -> Option<QuorumFacts> {
     let read = Some(wire::ReadOptions { stale: true, min_revision: 0 });
     let request = wire::GetClusterRequest { read };
-    let cluster = client.control().get_cluster(request).await.ok()?;
-    let cluster = cluster.into_inner();
+    let cluster = client.control().get_cluster(request).await.ok()?.into_inner();
     Some(QuorumFacts {
         margin: Margin::of(&cluster.members),
         led: !cluster.leader_node_id.is_empty(),

@@ -30,8 +30,8 @@ impl Challenge {
             bail!("the registry wants a login of an unknown kind, {scheme}");
         }
         let mut fields = fields_of(fields);
-        let realm = fields.remove("realm");
-        let realm = realm.context("the registry does not say where it gives tokens")?;
+        let realm =
+            fields.remove("realm").context("the registry does not say where it gives tokens")?;
         let mut query = String::new();
         for name in ["service", "scope"] {
             if let Some(value) = fields.get(name) {
@@ -86,8 +86,7 @@ pub(super) fn bearer(answer: &[u8]) -> anyhow::Result<HeaderValue> {
         access_token: Option<String>,
     }
     let given: Given = serde_json::from_slice(answer)?;
-    let token = given.token.or(given.access_token);
-    let token = token.context("the registry gives no token")?;
+    let token = given.token.or(given.access_token).context("the registry gives no token")?;
     secret(format!("Bearer {token}"))
 }
 

@@ -75,18 +75,16 @@ pub(crate) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Resu
     if !answer.status.is_success() {
         bail!("the registry answers with {}", answer.status);
     }
-    let digest = answer.headers.get(DIGEST);
-    let digest = digest.context("the registry tells no digest")?.to_str()?;
+    let digest = answer.headers.get(DIGEST).context("the registry tells no digest")?.to_str()?;
     let manifest: Manifest = serde_json::from_slice(&answer.body).unwrap_or_default();
     let platforms = match &manifest.config {
         // What is not known is no reason to refuse nodes.
         Some(config) => {
             let url = format!("{place}/blobs/{}", config.digest).parse()?;
             let found = get(&url, &headers).await.ok();
-            let found = found.and_then(|found| serde_json::from_slice(&found.body).ok());
-            found.into_iter().collect()
+            found.and_then(|found| serde_json::from_slice(&found.body).ok()).into_iter().collect()
         }
-        None => { manifest.manifests.into_iter() }.filter_map(|listed| listed.platform).collect(),
+        None => manifest.manifests.into_iter().filter_map(|listed| listed.platform).collect(),
     };
     Ok(FoundImage { digest: digest.parse()?, processors: processors(platforms) })
 }
@@ -96,8 +94,7 @@ pub(crate) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Resu
 fn place(image: &ImageRef) -> String {
     let registry = image.registry();
     let path = image.repository();
-    let path = path.strip_prefix(registry).unwrap_or(path);
-    let path = path.trim_start_matches('/');
+    let path = path.strip_prefix(registry).unwrap_or(path).trim_start_matches('/');
     let (hub, hub_host) = DOCKER_HUB;
     match registry {
         _ if registry == hub && !path.contains('/') => {
@@ -115,11 +112,13 @@ async fn authorize(
     refusal: &Answer,
     login: Option<&Data>,
 ) -> anyhow::Result<HeaderValue> {
-    let asked = refusal.headers.get(WWW_AUTHENTICATE);
-    let asked = asked.context("the registry wants a login, and does not say how")?;
+    let asked = refusal
+        .headers
+        .get(WWW_AUTHENTICATE)
+        .context("the registry wants a login, and does not say how")?;
     let login: Option<Login> = login.and_then(|login| serde_json::from_slice(login.bytes()).ok());
-    let basic = login.map(|login| challenge::basic(&login.username, &login.password));
-    let basic = basic.transpose()?;
+    let basic =
+        login.map(|login| challenge::basic(&login.username, &login.password)).transpose()?;
     match Challenge::parse(asked.to_str()?)? {
         Challenge::Basic => basic.context("the registry wants a login"),
         Challenge::Bearer(url) => {
@@ -137,8 +136,11 @@ async fn authorize(
 
 fn processors(platforms: Vec<Platform>) -> Vec<String> {
     // Signatures and the like are listed for unknown systems.
-    let linux = platforms.into_iter().filter(|platform| platform.os == "linux");
-    let mut names: Vec<_> = linux.map(|platform| platform.architecture).collect();
+    let mut names: Vec<_> = platforms
+        .into_iter()
+        .filter(|platform| platform.os == "linux")
+        .map(|platform| platform.architecture)
+        .collect();
     names.sort();
     names.dedup();
     names

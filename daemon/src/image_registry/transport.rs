@@ -58,8 +58,12 @@ pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer
         if !answer.status.is_redirection() {
             return Ok(answer);
         }
-        let to = answer.headers.get(LOCATION);
-        let to: Uri = to.context("a redirect without a target")?.to_str()?.parse()?;
+        let to: Uri = answer
+            .headers
+            .get(LOCATION)
+            .context("a redirect without a target")?
+            .to_str()?
+            .parse()?;
         let authority = to.authority().unwrap_or(&first);
         check_lead(first.as_str(), authority.as_str())?;
         if *authority != first {
@@ -97,12 +101,13 @@ async fn fetch(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer> {
 /// Trusts the authorities of this machine, and those of this registry.
 fn tls(registry: &str) -> anyhow::Result<ClientConfig> {
     let mut roots = RootCertStore::empty();
-    let own = OF_REGISTRIES.iter().flat_map(|dir| {
-        let entries = std::fs::read_dir(format!("{dir}/{registry}"));
-        let paths = entries.into_iter().flatten().flatten();
-        paths.map(|entry| entry.path())
-    });
-    let own = own.filter(|path| path.extension().is_some_and(|kind| kind == "crt"));
+    let own = OF_REGISTRIES
+        .iter()
+        .flat_map(|dir| {
+            let entries = std::fs::read_dir(format!("{dir}/{registry}"));
+            entries.into_iter().flatten().flatten().map(|entry| entry.path())
+        })
+        .filter(|path| path.extension().is_some_and(|kind| kind == "crt"));
     for path in TRUSTED.iter().map(Into::into).chain(own) {
         let text = std::fs::read(path).unwrap_or_default();
         let certificates = CertificateDer::pem_slice_iter(&text).flatten();

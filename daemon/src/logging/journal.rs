@@ -13,8 +13,8 @@ use tracing_subscriber::registry::LookupSpan;
 /// Reports whether standard error leads to the journal. `stream` is the variable `JOURNAL_STREAM`,
 /// which programs also inherit whose output goes elsewhere.
 pub(super) fn is_connected(stream: Option<&str>) -> bool {
-    let stderr = std::io::stderr().as_fd().try_clone_to_owned();
-    let stderr = stderr.and_then(|file| File::from(file).metadata());
+    let stderr =
+        std::io::stderr().as_fd().try_clone_to_owned().and_then(|file| File::from(file).metadata());
     let here = stderr.map(|stderr| format!("{}:{}", stderr.dev(), stderr.ino()));
     here.is_ok_and(|here| stream == Some(here.as_str()))
 }

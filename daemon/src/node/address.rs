@@ -57,9 +57,11 @@ impl AdvertiseAddr {
     }
 
     fn choose(links: &[(String, IpAddr)]) -> anyhow::Result<AdvertiseAddr> {
-        let outside =
-            links.iter().filter(|(link, addr)| !addr.is_loopback() && !leads_to_containers(link));
-        let own: Vec<IpAddr> = outside.map(|(_, addr)| *addr).collect();
+        let own: Vec<IpAddr> = links
+            .iter()
+            .filter(|(link, addr)| !addr.is_loopback() && !leads_to_containers(link))
+            .map(|(_, addr)| *addr)
+            .collect();
         let of_ipv4: Vec<IpAddr> = own.iter().copied().filter(IpAddr::is_ipv4).collect();
         match (of_ipv4.as_slice(), own.as_slice()) {
             ([only], _) | ([], [only]) => Ok(AdvertiseAddr(SocketAddr::new(*only, CONTROL_PORT))),
@@ -112,8 +114,7 @@ fn leads_to_containers(link: &str) -> bool {
 fn of_link(text: &str, links: &[(String, IpAddr)]) -> anyhow::Result<Option<String>> {
     let (name, port) = text.rsplit_once(':').unwrap_or((text, ""));
     let of = |name: &str| {
-        let addrs = links.iter().filter(|(link, _)| link == name);
-        addrs.map(|(_, addr)| *addr).collect::<Vec<_>>()
+        links.iter().filter(|(link, _)| link == name).map(|(_, addr)| *addr).collect::<Vec<_>>()
     };
     let addrs = of(name);
     let of_ipv4: Vec<IpAddr> = addrs.iter().copied().filter(IpAddr::is_ipv4).collect();

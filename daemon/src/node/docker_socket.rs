@@ -29,8 +29,7 @@ pub(super) fn serve(
     tokio::spawn(async move {
         let served = match listener {
             Ok(listener) => {
-                let serving = weft_docker::serve(listener, cluster, stop);
-                serving.await.map_err(anyhow::Error::from)
+                weft_docker::serve(listener, cluster, stop).await.map_err(anyhow::Error::from)
             }
             Err(err) => Err(err),
         };

@@ -189,8 +189,7 @@ async fn ask(
     issue: &wire::IssueRequest,
     asked: Option<&PendingJoin>,
 ) -> Result<(SocketAddr, wire::IssueResponse), IssueError> {
-    let others = asked.map(|asked| asked.managers.as_slice());
-    let others = others.unwrap_or_default().iter().copied();
+    let others = asked.map(|asked| asked.managers.as_slice()).unwrap_or_default().iter().copied();
     let mut last = None;
     for remote in [first].into_iter().chain(others.filter(|addr| *addr != first)) {
         let mut ca = CaClient::new(enrol_channel(remote, token.root()));

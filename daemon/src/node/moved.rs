@@ -92,8 +92,9 @@ impl NodeHandle {
             return Finding::InPlace;
         };
         let route = || {
-            let managers = worker.managers().into_iter();
-            managers
+            worker
+                .managers()
+                .into_iter()
                 .filter(|manager| manager.is_ipv4() == file.data_addr.is_ipv4())
                 .find_map(|manager| AdvertiseAddr::for_route_to(manager).ok())
                 .map(|addr| addr.0.ip())

@@ -44,9 +44,10 @@ impl Paths {
     /// Returns the paths without symbolic links in the state directory's: tasks mount volumes by it
     /// from a root in which a link leads elsewhere.
     pub(crate) fn resolved(self) -> anyhow::Result<Self> {
-        let state_dir = self.state_dir.canonicalize();
-        let state_dir =
-            state_dir.with_context(|| format!("cannot look up {}", self.state_dir.display()))?;
+        let state_dir = self
+            .state_dir
+            .canonicalize()
+            .with_context(|| format!("cannot look up {}", self.state_dir.display()))?;
         Ok(Self { state_dir, ..self })
     }
 

@@ -210,8 +210,8 @@ impl NodeHandle {
                     return Ok(());
                 }
                 Ok(Err(status)) => {
-                    let why = weft_pki::explain(&status);
-                    let why = why.unwrap_or_else(|| status.message().to_owned());
+                    let why =
+                        weft_pki::explain(&status).unwrap_or_else(|| status.message().to_owned());
                     last = anyhow!("{addr}: {why}");
                 }
                 Err(_) => last = anyhow!("{addr} does not answer"),

@@ -189,8 +189,7 @@ impl NodeHandle {
             (self.keystore.clone(), self.agent_key.clone(), self.vault.clone());
         spawn_blocking(move || {
             agent_key.settle(&*vault)?;
-            let resealed = keystore.reseal();
-            resealed.map(drop).context("cannot store this node's private key")
+            keystore.reseal().map(drop).context("cannot store this node's private key")
         })
         .await?
     }

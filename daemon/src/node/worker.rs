@@ -150,8 +150,7 @@ impl NodeHandle {
             repairs: repairs.subscribe(),
             ipv4_only: ipv4_only.subscribe(),
             containers: support(engine.as_ref()),
-            images: { engine.as_ref() }
-                .map_or_else(ImageLink::default, |engine| engine.image_link()),
+            images: engine.as_ref().map_or_else(ImageLink::default, |engine| engine.image_link()),
             resolvers,
             program: own_program(),
             health_addr: self.config.health_addr,
@@ -226,8 +225,7 @@ impl Worker {
     /// Ports for data path traffic in the cluster, once known.
     pub(crate) fn data_ports(&self) -> Option<DataPorts> {
         let saved = self.db.load().ok().flatten()?;
-        let mut peers = saved.peers.values();
-        peers.next().map(|peer| peer.data_ports)
+        saved.peers.values().next().map(|peer| peer.data_ports)
     }
 
     /// Waits until the worker fails, and returns the reason.

@@ -22,8 +22,8 @@ impl Server {
         let mut memory = self.state()?;
         memory.version += 1;
         let version = memory.version;
-        let found = memory.services.iter_mut().find(|s| is(s, target));
-        let service = found.ok_or_else(|| no_service(target))?;
+        let service =
+            memory.services.iter_mut().find(|s| is(s, target)).ok_or_else(|| no_service(target))?;
         service.stopped = stop;
         service.meta = Some(meta(version));
         Ok(service.clone())
@@ -182,8 +182,11 @@ impl Control for Server {
         let mut memory = self.state()?;
         memory.version += 1;
         let version = memory.version;
-        let found = memory.services.iter_mut().find(|s| is(s, &request.target));
-        let service = found.ok_or_else(|| no_service(&request.target))?;
+        let service = memory
+            .services
+            .iter_mut()
+            .find(|s| is(s, &request.target))
+            .ok_or_else(|| no_service(&request.target))?;
         assert_eq!(service.meta.as_ref().unwrap().version, request.version);
         service.spec = request.spec;
         service.meta = Some(meta(version));
@@ -230,8 +233,10 @@ impl Control for Server {
     ) -> Answer<wire::ListServicesResponse> {
         let target = request.into_inner().target;
         let memory = self.state()?;
-        let meant = memory.services.iter().filter(|s| target.is_empty() || is(s, &target));
-        let services: Vec<_> = meant
+        let services: Vec<_> = memory
+            .services
+            .iter()
+            .filter(|s| target.is_empty() || is(s, &target))
             .map(|service| {
                 let replicated = service.spec.as_ref().unwrap().replicated;
                 // Those of a job complete at once.

@@ -20,8 +20,11 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// When /proc cannot be read.
 pub fn hierarchies() -> io::Result<Vec<PathBuf>> {
-    let cgroups = mounts::all()?.into_iter().filter(|m| m.kind == "cgroup" || m.kind == "cgroup2");
-    Ok(cgroups.map(|mount| mount.point).collect())
+    Ok(mounts::all()?
+        .into_iter()
+        .filter(|m| m.kind == "cgroup" || m.kind == "cgroup2")
+        .map(|mount| mount.point)
+        .collect())
 }
 
 /// The topmost cgroups of rig `tag`: those called `weft-<tag>` or `weft-<tag>-...`.
@@ -48,11 +51,11 @@ pub fn is_of(name: &str, tag: &str) -> bool {
 /// When a cgroup is still in use after a few seconds.
 pub fn remove(tree: &Path) -> io::Result<()> {
     let mut last = Ok(());
-    let gone = poll::until(BUSY_TIMEOUT, || {
+    poll::until(BUSY_TIMEOUT, || {
         last = remove_once(tree);
         last.is_ok().then_some(())
-    });
-    gone.map_or(last, Ok)
+    })
+    .map_or(last, Ok)
 }
 
 /// Removes the trees that the product created around `paths` (within their hierarchies), as far as
@@ -109,8 +112,11 @@ fn children(dir: &Path) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(dir) else {
         return Vec::new();
     };
-    let dirs = entries.flatten().filter(|e| e.file_type().is_ok_and(|kind| kind.is_dir()));
-    dirs.map(|entry| entry.path()).collect()
+    entries
+        .flatten()
+        .filter(|e| e.file_type().is_ok_and(|kind| kind.is_dir()))
+        .map(|entry| entry.path())
+        .collect()
 }
 
 #[cfg(test)]

@@ -138,8 +138,7 @@ pub fn ready_nodes(answer: &Value) -> usize {
 
 /// Checks whether the output of `node ls` has this node as ready.
 pub fn has_ready_node(answer: &Value, hostname: &str) -> bool {
-    let mut rows = rows(answer).iter();
-    rows.any(|node| word(node, &["hostname"]) == hostname && is_ready(node))
+    rows(answer).iter().any(|node| word(node, &["hostname"]) == hostname && is_ready(node))
 }
 
 fn is_ready(node: &Value) -> bool {
@@ -158,8 +157,7 @@ pub fn rows(answer: &Value) -> &[Value] {
     if let Some(rows) = answer.as_array() {
         return rows;
     }
-    let inner = answer.as_object().and_then(|o| o.values().find_map(Value::as_array));
-    inner.map_or(&[], Vec::as_slice)
+    answer.as_object().and_then(|o| o.values().find_map(Value::as_array)).map_or(&[], Vec::as_slice)
 }
 
 /// The first of `keys` that is a string in `row`; empty when none is.

@@ -120,7 +120,7 @@ impl Host {
     /// both with the end of its log.
     pub fn wait_ready(&self, ceiling: Duration) -> Result<(), RigError> {
         let socket = self.socket();
-        let ready = poll::until(ceiling, || {
+        poll::until(ceiling, || {
             if self.listens(&socket) {
                 return Some(Ok(()));
             }
@@ -128,8 +128,8 @@ impl Host {
                 DaemonState::Running(_) => None,
                 DaemonState::Absent | DaemonState::Ended(_) => Some(Err(self.ended())),
             }
-        });
-        ready.unwrap_or_else(|| {
+        })
+        .unwrap_or_else(|| {
             Err(RigError::TimedOut {
                 what: format!("the daemon of {} answers on {}", self.name(), socket.display()),
                 ceiling,

@@ -54,9 +54,8 @@ impl Netns {
             std::fs::create_dir_all(parent).map_err(fail)?;
         }
         File::create_new(name).map_err(fail)?;
-        let bound =
-            nix::mount::mount(Some(&self.path), name, None::<&str>, MsFlags::MS_BIND, None::<&str>);
-        bound.map_err(|errno| fail(io::Error::from(errno)))
+        nix::mount::mount(Some(&self.path), name, None::<&str>, MsFlags::MS_BIND, None::<&str>)
+            .map_err(|errno| fail(io::Error::from(errno)))
     }
 
     /// The kernel's number of the namespace, as in `/proc/PID/ns/net`; equal numbers mean the

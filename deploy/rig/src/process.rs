@@ -144,10 +144,11 @@ pub fn select(all: &[ProcessInfo], owner: &Owner, myself: i32) -> Vec<ProcessInf
 /// # Errors
 /// When /proc cannot be read.
 pub fn scan() -> io::Result<Vec<ProcessInfo>> {
-    let pids = fs::read_dir("/proc")?
+    Ok(fs::read_dir("/proc")?
         .flatten()
-        .filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    Ok(pids.filter_map(look).collect())
+        .filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok())
+        .filter_map(look)
+        .collect())
 }
 
 /// The living processes of `owner`.
@@ -216,8 +217,11 @@ fn look(pid: i32) -> Option<ProcessInfo> {
     let netns = fs::metadata(dir.join("ns/net")).ok().map(|meta| meta.ino());
     let strings = |file: &str| -> Vec<String> {
         let bytes = fs::read(dir.join(file)).unwrap_or_default();
-        let parts = bytes.split(|&byte| byte == 0).filter(|part| !part.is_empty());
-        parts.map(|part| String::from_utf8_lossy(part).into_owned()).collect()
+        bytes
+            .split(|&byte| byte == 0)
+            .filter(|part| !part.is_empty())
+            .map(|part| String::from_utf8_lossy(part).into_owned())
+            .collect()
     };
     let marker = strings("environ")
         .iter()

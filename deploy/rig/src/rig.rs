@@ -209,8 +209,12 @@ impl Rig {
     /// The ends of all daemons' logs.
     pub fn log_tails(&self) -> String {
         let hosts = self.hosts();
-        let started = hosts.iter().filter(|host| !host.log().is_empty());
-        started.map(Host::log_tail).collect::<Vec<_>>().join("\n")
+        hosts
+            .iter()
+            .filter(|host| !host.log().is_empty())
+            .map(Host::log_tail)
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 
     /// Removes the rig with everything in it and checks that nothing is left.

@@ -25,9 +25,12 @@ fn find_record(dir: &Path, id: &str, depth: usize) -> Option<PathBuf> {
     if depth == 0 {
         return None;
     }
-    let entries = fs::read_dir(dir).ok()?.flatten();
-    let dirs = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    dirs.into_iter().find_map(|entry| find_record(&entry.path(), id, depth - 1))
+    fs::read_dir(dir)
+        .ok()?
+        .flatten()
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+        .into_iter()
+        .find_map(|entry| find_record(&entry.path(), id, depth - 1))
 }
 
 #[cfg(test)]

@@ -142,8 +142,10 @@ pub(crate) fn aliases(layout: &Layout) -> Vec<PathBuf> {
     };
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let prefix = prefix.to_string_lossy();
-    let ours = entries.filter(|e| e.file_name().to_string_lossy().starts_with(&*prefix));
-    ours.map(|entry| entry.path()).collect()
+    entries
+        .filter(|e| e.file_name().to_string_lossy().starts_with(&*prefix))
+        .map(|entry| entry.path())
+        .collect()
 }
 
 fn file(op: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RigError {

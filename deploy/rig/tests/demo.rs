@@ -74,8 +74,9 @@ fn a_failing_step_names_itself_quotes_the_daemons_and_removes_everything() {
     let _guard = Guard(layout.clone());
     let temp = tempfile::tempdir().unwrap();
     let broken = temp.path().join("weft");
-    let script = fs::read_to_string(fake()).unwrap();
-    let script = script.replace("echo initialised", "{ echo 'disk is full' >&2; exit 1; }");
+    let script = fs::read_to_string(fake())
+        .unwrap()
+        .replace("echo initialised", "{ echo 'disk is full' >&2; exit 1; }");
     fs::write(&broken, script).unwrap();
     fs::set_permissions(&broken, fs::Permissions::from_mode(0o755)).unwrap();
 

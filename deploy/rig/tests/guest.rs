@@ -73,8 +73,7 @@ fn a_guest_comes_back_from_a_power_failure_with_what_its_disk_held() {
 fn a_guest_is_cut_off_healed_and_slowed_down() {
     let (rig, guest) = guest("cable");
     let client = rig.client().unwrap();
-    let listener = client.netns().run(|| TcpListener::bind((client.addr(), 0)));
-    let listener = listener.unwrap().unwrap();
+    let listener = client.netns().run(|| TcpListener::bind((client.addr(), 0))).unwrap().unwrap();
     let port = listener.local_addr().unwrap().port();
     let connect = format!("exec 3<>/dev/tcp/{}/{port}", client.addr());
     let reaches = || {

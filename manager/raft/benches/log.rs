@@ -34,8 +34,11 @@ struct Subject {
 
 fn main() {
     // `cargo bench` adds flags for harnesses that know them.
-    let dir = std::env::args().skip(1).find(|arg| !arg.starts_with('-'));
-    let dir = dir.map_or_else(tempfile::tempdir, tempfile::tempdir_in).unwrap();
+    let dir = std::env::args()
+        .skip(1)
+        .find(|arg| !arg.starts_with('-'))
+        .map_or_else(tempfile::tempdir, tempfile::tempdir_in)
+        .unwrap();
     let keys = DataKeys::new(DataKey::new(1, [1; 32]), Vec::new());
     let subject =
         |name, sealing| Subject { name, sealing, alone: Vec::new(), together: Vec::new() };

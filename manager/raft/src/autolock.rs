@@ -36,8 +36,10 @@ impl UnlockKeyWrap {
         let secret = Prk::new_less_safe(HKDF_SHA256, unlock_key);
         let mut mark = [0; 4];
         let info = [MARK_PURPOSE];
-        let filled = secret.expand(&info, Bytes(mark.len())).and_then(|okm| okm.fill(&mut mark));
-        filled.map_err(|_| SealError::new("no mark could be derived"))?;
+        secret
+            .expand(&info, Bytes(mark.len()))
+            .and_then(|okm| okm.fill(&mut mark))
+            .map_err(|_| SealError::new("no mark could be derived"))?;
         let name = format!("{LOCKED}{:08x}", u32::from_be_bytes(mark));
         Ok(UnlockKeyWrap { secret, name })
     }

@@ -47,8 +47,7 @@ impl CheckQuorum {
             }
         };
         let first = since + self.pace.slowest_write() * WRITES;
-        let heard = status.quorum_acked.filter(|acked| *acked > since);
-        let heard = heard.unwrap_or(first);
+        let heard = status.quorum_acked.filter(|acked| *acked > since).unwrap_or(first);
         sends_after(now.saturating_duration_since(heard), status.lease)
     }
 }

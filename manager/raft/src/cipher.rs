@@ -134,9 +134,10 @@ impl Sealer for DataKeys {
 
     fn open(&self, context: &EncryptionContext, sealed: &[u8]) -> Result<Vec<u8>, SealError> {
         let id = key_of(sealed)?;
-        let key = self.all().find(|key| key.id == id);
-        let key =
-            key.ok_or_else(|| SealError::new(format!("it needs key {id}, which is not here")))?;
+        let key = self
+            .all()
+            .find(|key| key.id == id)
+            .ok_or_else(|| SealError::new(format!("it needs key {id}, which is not here")))?;
         key.open(&context.associated_data(), sealed)
     }
 }

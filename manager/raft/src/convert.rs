@@ -90,14 +90,14 @@ pub(crate) fn entry_from_wire(entry: wire::RaftEntry) -> Result<Entry, ConvertEr
 }
 
 pub(crate) fn marks_to_wire(marks: &Watermarks) -> Vec<wire::RaftMark> {
-    let marks =
-        marks.iter().map(|(member, index)| wire::RaftMark { raft_id: member.0, index: *index });
-    marks.collect()
+    marks
+        .iter()
+        .map(|(member, index)| wire::RaftMark { raft_id: member.0, index: *index })
+        .collect()
 }
 
 pub(crate) fn marks_from_wire(marks: &[wire::RaftMark]) -> Watermarks {
-    let marks = marks.iter();
-    marks.map(|mark| (RaftId(mark.raft_id), mark.index)).collect()
+    marks.iter().map(|mark| (RaftId(mark.raft_id), mark.index)).collect()
 }
 
 pub(crate) fn membership_to_wire(membership: &Membership) -> wire::RaftMembership {

@@ -98,8 +98,9 @@ impl State {
 /// Returns how long to wait after a vote that took so long to write, and was the last of so many
 /// `attempts`; `None` where the election timeout is long enough. Pure.
 fn pause(took: Duration, attempts: u32) -> Option<Duration> {
-    let doubled = attempts.checked_sub(FREE_ATTEMPTS + 1);
-    let vain = doubled.map_or(Duration::ZERO, |n| FIRST_PAUSE * 2_u32.pow(n.min(8)));
+    let vain = attempts
+        .checked_sub(FREE_ATTEMPTS + 1)
+        .map_or(Duration::ZERO, |n| FIRST_PAUSE * 2_u32.pow(n.min(8)));
     let pause = (took * WRITES).max(vain).min(LONGEST);
     (pause >= FIRST_PAUSE).then_some(pause)
 }

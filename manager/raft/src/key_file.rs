@@ -52,8 +52,9 @@ impl KeyWrap for PlainKeyWrap {
     }
 
     fn unwrap(&self, _: u32, wrapped: &[u8]) -> Result<Zeroizing<[u8; 32]>, SealError> {
-        let key = <[u8; 32]>::try_from(wrapped).map(Zeroizing::new);
-        key.map_err(|_| SealError::new("a key has 32 bytes"))
+        <[u8; 32]>::try_from(wrapped)
+            .map(Zeroizing::new)
+            .map_err(|_| SealError::new("a key has 32 bytes"))
     }
 }
 
@@ -185,8 +186,11 @@ impl KeySet {
             },
             None => &PlainKeyWrap,
         };
-        let parsed = parse(&text, way);
-        parsed.map(Some).map_err(|(line, source)| KeyFileError::Line { path, line, source })
+        parse(&text, way).map(Some).map_err(|(line, source)| KeyFileError::Line {
+            path,
+            line,
+            source,
+        })
     }
 
     /// Writes the file atomically and durably, readable by its owner only (mode 0600).
@@ -271,8 +275,8 @@ fn unhex(text: &str) -> Option<Zeroizing<Vec<u8>>> {
     if !text.is_ascii() || !text.len().is_multiple_of(2) {
         return None;
     }
-    let bytes = (0..text.len()).step_by(2);
-    bytes
+    (0..text.len())
+        .step_by(2)
         .map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok())
         .collect::<Option<Vec<u8>>>()
         .map(Zeroizing::new)
@@ -285,8 +289,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     fn bytes(keys: &KeySet) -> Vec<[u8; 32]> {
-        let data = keys.data.all().map(|k| *k.bytes());
-        data.chain([*keys.identity.bytes()]).collect()
+        keys.data.all().map(|k| *k.bytes()).chain([*keys.identity.bytes()]).collect()
     }
 
     fn set() -> KeySet {

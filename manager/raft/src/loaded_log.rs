@@ -37,8 +37,7 @@ impl LoadedLog {
     }
 
     pub(crate) fn last(&self) -> Option<LogId> {
-        let last = self.entries.last_key_value();
-        last.map(|(_, entry)| entry.log_id).or(self.purged)
+        self.entries.last_key_value().map(|(_, entry)| entry.log_id).or(self.purged)
     }
 
     fn first(&self) -> u64 {

@@ -41,8 +41,8 @@ impl BenchLog {
     pub fn open(dir: &Path, sealing: &Sealing) -> io::Result<BenchLog> {
         let disk: Arc<dyn Disk> = Arc::new(Directory::open(dir)?);
         let owner = wire::RaftIdentity { cluster: "probe".to_owned(), raft_id: 1 };
-        let opened = Wal::open(disk, &owner, sealing, Sizes::default(), Some([1; 16]));
-        let (wal, _) = opened.map_err(io::Error::other)?;
+        let (wal, _) = Wal::open(disk, &owner, sealing, Sizes::default(), Some([1; 16]))
+            .map_err(io::Error::other)?;
         let (writer, thread) = Writer::start(Box::new(wal), Fault::new())?;
         Ok(BenchLog { writer, thread, next: 0 })
     }

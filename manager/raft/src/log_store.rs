@@ -74,8 +74,7 @@ impl LogReader {
     /// Returns the vote and the last entry, in the log or in a snapshot.
     pub(crate) fn vote_and_last(&self) -> (Option<Vote>, Option<LogId>) {
         let memory = self.memory.read();
-        let last = memory.entries.last_key_value();
-        let last = last.map(|(_, entry)| entry.log_id).or(memory.purged);
+        let last = memory.entries.last_key_value().map(|(_, entry)| entry.log_id).or(memory.purged);
         (memory.vote, last)
     }
 
@@ -91,11 +90,15 @@ impl LogReader {
         let memory = self.memory.read();
         let (first, _) = memory.entries.first_key_value()?;
         let mut bytes = 0;
-        let surplus = memory.entries.iter().rev().find(|(_, entry)| {
-            bytes += weight(entry);
-            bytes > kept
-        });
-        let upto = surplus.map(|(index, _)| snapshot.min(*index));
+        let upto = memory
+            .entries
+            .iter()
+            .rev()
+            .find(|(_, entry)| {
+                bytes += weight(entry);
+                bytes > kept
+            })
+            .map(|(index, _)| snapshot.min(*index));
         upto.filter(|upto| upto >= first)
     }
 }
@@ -106,8 +109,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let memory = self.memory.read();
-        let entries = memory.entries.range(range);
-        Ok(entries.map(|(_, entry)| entry.clone()).collect())
+        Ok(memory.entries.range(range).map(|(_, entry)| entry.clone()).collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {

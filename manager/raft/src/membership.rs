@@ -130,8 +130,10 @@ impl RaftNode {
         let status = self.inner().status();
         let now = Instant::now();
         let matched = |id: &RaftId| status.followers.get(id).and_then(|known| known.matched);
-        let others = status.voters.iter().filter(|id| **id != status.me.raft_id);
-        others
+        status
+            .voters
+            .iter()
+            .filter(|id| **id != status.me.raft_id)
             .filter(|id| matched(id) >= Some(last) && check_eligible(&status, **id, now).is_ok())
             .max_by_key(|id| matched(id))
             .copied()

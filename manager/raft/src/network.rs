@@ -247,8 +247,7 @@ fn rpc_error(status: &Status) -> RpcError {
 /// Returns the first cause of a failed call: what is around it only says that a call failed.
 fn reason(status: &Status) -> String {
     let causes = std::iter::successors(status.source(), |error| (*error).source());
-    let first = causes.last().map(ToString::to_string);
-    first.unwrap_or_else(|| status.message().to_owned())
+    causes.last().map(ToString::to_string).unwrap_or_else(|| status.message().to_owned())
 }
 
 fn unreachable(reason: impl ToString) -> RpcError {

@@ -117,9 +117,8 @@ impl RaftNode {
         dialer: Arc<dyn Dialer>,
     ) -> Result<RaftNode, StartError> {
         let settings = config.clone();
-        let opened = spawn_blocking(move || open_dir(&settings)).await;
-        let opened = opened.map_err(|panic| StartError::Recover {
-            reason: format!("opening the directory panicked: {panic}"),
+        let opened = spawn_blocking(move || open_dir(&settings)).await.map_err(|panic| {
+            StartError::Recover { reason: format!("opening the directory panicked: {panic}") }
         })??;
         RaftNode::start_opened(config, opened, app, dialer).await
     }
@@ -148,9 +147,8 @@ impl RaftNode {
             writer.pace().clone(),
         ));
         let pause = Arc::new(ElectionPause::default());
-        let snapshot = opened.snapshots.current();
-        let snapshot = snapshot.and_then(|it| it.meta.last_log_id);
-        let snapshot = snapshot.map(|last| last.index);
+        let snapshot =
+            opened.snapshots.current().and_then(|it| it.meta.last_log_id).map(|last| last.index);
         let log = LogStore::new(opened.loaded, snapshot, writer.clone(), Arc::clone(&pause));
         let reader = log.reader();
         let raft = Raft::new(

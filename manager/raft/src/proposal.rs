@@ -136,14 +136,17 @@ impl RaftNode {
         let inner = self.inner();
         let heartbeat_acks = &inner.peers.heartbeat_acks;
         let began = heartbeat_acks.now();
-        let linearizer = inner.raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
-        let linearizer = linearizer.map_err(|error| match error {
-            RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
-                ReadError::NotLeader { leader: leader_of(&forward) }
-            }
-            RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => ReadError::NoQuorum,
-            RaftError::Fatal(fatal) => ReadError::Stopped { reason: inner.stop_reason(&fatal) },
-        })?;
+        let linearizer = inner.raft.get_read_linearizer(ReadPolicy::ReadIndex).await.map_err(
+            |error| match error {
+                RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
+                    ReadError::NotLeader { leader: leader_of(&forward) }
+                }
+                RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => {
+                    ReadError::NoQuorum
+                }
+                RaftError::Fatal(fatal) => ReadError::Stopped { reason: inner.stop_reason(&fatal) },
+            },
+        )?;
         let read = *linearizer.read_log_id().log_id();
         let metrics = inner.raft.metrics();
         let members = metrics.borrow_watched().membership_config.clone();

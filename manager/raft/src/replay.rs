@@ -203,13 +203,13 @@ impl Replay<'_> {
         let tail = at + if mark.is_some() { frame::HEAD } else { 0 };
         let clean = file.bytes.get(tail..).unwrap_or_default();
         // A mark is written after the sync; a segment gets its name after that of its first frame.
-        let unproven = last.filter(|(at, _)| mark.is_none() && *at != file.begin);
-        let unproven = unproven.map(|(at, body)| {
-            let ops = frame::decode(&body);
-            let ops = ops.ok_or_else(|| damaged(file, at, Damage::Unreadable))?;
-            let at = offset(at);
-            Ok(Unproven { at, ops })
-        });
+        let unproven =
+            last.filter(|(at, _)| mark.is_none() && *at != file.begin).map(|(at, body)| {
+                let ops =
+                    frame::decode(&body).ok_or_else(|| damaged(file, at, Damage::Unreadable))?;
+                let at = offset(at);
+                Ok(Unproven { at, ops })
+            });
         Ok(Tail {
             end: at,
             clean: clean.iter().all(|byte| *byte == 0),
@@ -236,8 +236,10 @@ impl Replay<'_> {
                     }
                     let part =
                         Part::Frame { log: segment_id.log, segment: segment_id.segment, sequence };
-                    let body = self.sealing.open(part, sealed, body);
-                    let body = body.map_err(|e| damaged(file, at, Damage::Record(e)))?;
+                    let body = self
+                        .sealing
+                        .open(part, sealed, body)
+                        .map_err(|e| damaged(file, at, Damage::Record(e)))?;
                     let ops = frame::decode(&body);
                     for op in ops.ok_or_else(|| damaged(file, at, Damage::Unreadable))? {
                         self.apply(op, &mut segment);

@@ -121,8 +121,8 @@ pub(crate) fn decode(number: u64, bytes: &[u8]) -> Result<(Head, usize), RecordE
     let (_, body) = records::unwrap(Kind::Segment, number, record)?;
     let head: wire::RaftSegmentHead = records::decode(body)?;
     let owner = required("head.owner", head.owner).map_err(RecordError::Field)?;
-    let log = <[u8; 16]>::try_from(head.log.as_slice());
-    let log = log.map_err(|_| RecordError::Short { len: head.log.len() })?;
+    let log = <[u8; 16]>::try_from(head.log.as_slice())
+        .map_err(|_| RecordError::Short { len: head.log.len() })?;
     if head.number != number {
         return Err(RecordError::Checksum);
     }

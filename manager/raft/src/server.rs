@@ -196,8 +196,10 @@ impl Serving {
                 let serving = Arc::clone(&self);
                 async move {
                     let log = &serving.disk.log;
-                    let reply = heartbeat_replies::answer(&serving.raft, log, heartbeat).await;
-                    reply.map(append_reply).map_err(stopped)
+                    heartbeat_replies::answer(&serving.raft, log, heartbeat)
+                        .await
+                        .map(append_reply)
+                        .map_err(stopped)
                 }
             });
             return Ok(Box::pin(replies));
@@ -276,8 +278,14 @@ impl raft_server::Raft for RaftService {
             RaftId(request.to),
             request.last_log_id.map(log_id_from_wire),
         );
-        let outcome = self.serving.raft.handle_transfer_leader(rpc).await;
-        let refusal = outcome.map_err(stopped)?.err().map(|e| refusal(&e));
+        let refusal = self
+            .serving
+            .raft
+            .handle_transfer_leader(rpc)
+            .await
+            .map_err(stopped)?
+            .err()
+            .map(|e| refusal(&e));
         Ok(Response::new(wire::RaftTransferReply { refusal }))
     }
 }
@@ -300,10 +308,10 @@ async fn receive(
     let mut writer =
         blocking(move || snapshots.begin(meta, Arc::new(marks))).await.map_err(not_stored)?;
     loop {
-        let part = timeout(STALLED, parts.message())
+        let Some(part) = timeout(STALLED, parts.message())
             .await
-            .map_err(|_| Status::deadline_exceeded("the transfer of a snapshot stalled"))?;
-        let Some(part) = part? else {
+            .map_err(|_| Status::deadline_exceeded("the transfer of a snapshot stalled"))??
+        else {
             break;
         };
         let Some(Part::Chunk(chunk)) = part.part else {

@@ -214,8 +214,10 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             catch_panic("snapshot", || capture(&mut writer))??;
             // If a snapshot that is as new was installed meanwhile, that one counts.
             snapshots.install(&writer.finish()?)?;
-            let current = snapshots.current().map(Snapshot::from);
-            current.ok_or_else(|| io::Error::other("the snapshot just written is gone"))
+            snapshots
+                .current()
+                .map(Snapshot::from)
+                .ok_or_else(|| io::Error::other("the snapshot just written is gone"))
         })
         .await
     }

@@ -285,11 +285,11 @@ impl Wal {
 
     /// Returns the metadata as changes, for the beginning of a segment.
     fn state(&self) -> Vec<Op> {
-        let metas = self
-            .metas
+        self.metas
             .iter()
-            .map(|(name, record)| Op::Meta { name: *name, record: record.clone() });
-        metas.chain(self.purged.map(|upto| Op::Purge { upto })).collect()
+            .map(|(name, record)| Op::Meta { name: *name, record: record.clone() })
+            .chain(self.purged.map(|upto| Op::Purge { upto }))
+            .collect()
     }
 
     /// Removes segments whose entries are all purged. One after the other, so that a crash leaves

@@ -98,10 +98,11 @@ impl Queue {
             let later = std::mem::replace(&mut ops, std::mem::take(&mut self.lazy));
             ops.extend(later);
         }
-        let sent = self.requests.send(Request::Write { ops, done });
-        sent.map_err(|mpsc::SendError(request)| match request {
-            Request::Write { done, .. } => done,
-            Request::Stop => Completion::Lazy,
+        self.requests.send(Request::Write { ops, done }).map_err(|mpsc::SendError(request)| {
+            match request {
+                Request::Write { done, .. } => done,
+                Request::Stop => Completion::Lazy,
+            }
         })
     }
 

@@ -66,8 +66,7 @@ impl AccessBroker {
         open.last += 1;
         let id = open.last;
         let request = ToAgent::Access(wire::AccessRequest { id });
-        let sent = self.sessions.send(node, request);
-        let carrier = sent.map_err(|error| match error {
+        let carrier = self.sessions.send(node, request).map_err(|error| match error {
             SendError::NotConnected => NoAccess::NoSession,
             SendError::Busy => NoAccess::Silent,
         })?;
@@ -84,8 +83,9 @@ impl AccessBroker {
     /// # Errors
     /// Nobody waits for it.
     pub(crate) async fn answer(&self, node: NodeId, mut frames: Frames) -> Result<Frames, Status> {
-        let first = timeout(PATIENCE, frames.next()).await;
-        let first = first.map_err(|_| Status::deadline_exceeded("the stream says nothing"))?;
+        let first = timeout(PATIENCE, frames.next())
+            .await
+            .map_err(|_| Status::deadline_exceeded("the stream says nothing"))?;
         let Some(Kind::Request(id)) = first.transpose()?.and_then(|frame| frame.kind) else {
             return Err(Status::invalid_argument("a stream begins with the number of its request"));
         };

@@ -83,9 +83,12 @@ impl ClusterAccess {
             Err(NoAccess::NoSession) => {}
             outcome => return outcome,
         }
-        let channels = self.peers.channels().into_iter();
-        let mut asked: FuturesUnordered<_> =
-            channels.map(|(manager, channel)| find(manager, channel, node)).collect();
+        let mut asked: FuturesUnordered<_> = self
+            .peers
+            .channels()
+            .into_iter()
+            .map(|(manager, channel)| find(manager, channel, node))
+            .collect();
         let mut older = None;
         while let Some(found) = asked.next().await {
             match found {

@@ -52,8 +52,8 @@ impl Tickets {
     /// It has ended, or is for other ports.
     pub fn check(&self, id: &str, port: u16) -> Result<(String, CancellationToken), BadTicket> {
         let open = self.0.lock();
-        let known = open.get(id).filter(|known| known.ports.contains(&port));
-        let known = known.ok_or(BadTicket(port))?;
+        let known =
+            open.get(id).filter(|known| known.ports.contains(&port)).ok_or(BadTicket(port))?;
         Ok((known.target.clone(), known.ended.clone()))
     }
 

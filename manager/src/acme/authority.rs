@@ -47,8 +47,7 @@ impl Authority {
             only_return_existing: false,
         };
         let builder = Account::builder_with_http(client);
-        let made = builder.create(&account, directory.to_owned(), None).await;
-        let (account, credentials) = made?;
+        let (account, credentials) = builder.create(&account, directory.to_owned(), None).await?;
         let credentials = serde_json::to_vec(&credentials).map_err(Error::from)?;
         Ok((Self(account), Data::new(credentials)))
     }

@@ -87,9 +87,10 @@ impl HttpClient for HttpsClient {
         let tls = self.0.clone();
         Box::pin(async move {
             let asked = request.uri().clone();
-            let answer = timeout(LIMIT, send(tls, request)).await;
-            let answer = answer.unwrap_or_else(|_| Err("no answer in time".into()));
-            answer.map_err(|error| Error::Other(format!("{asked}: {error}").into()))
+            timeout(LIMIT, send(tls, request))
+                .await
+                .unwrap_or_else(|_| Err("no answer in time".into()))
+                .map_err(|error| Error::Other(format!("{asked}: {error}").into()))
         })
     }
 }

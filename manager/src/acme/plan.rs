@@ -40,8 +40,8 @@ pub fn plan(state: &State, now: Timestamp, new_id: &mut dyn FnMut() -> SecretOrC
         return Plan::default();
     }
     let routed = state.routed_services();
-    let wanted = routed.flat_map(|(_, routes)| ordered_by(routes));
-    let mut wanted: BTreeSet<BTreeSet<String>> = wanted.collect();
+    let mut wanted: BTreeSet<BTreeSet<String>> =
+        routed.flat_map(|(_, routes)| ordered_by(routes)).collect();
     let (mut plan, mut due, mut tried) = (Plan::default(), Vec::new(), Vec::new());
     for secret in state.secrets_and_configs() {
         let Some(AcmeRecord::Certificate(certificate)) = &secret.acme else {
@@ -55,8 +55,9 @@ pub fn plan(state: &State, now: Timestamp, new_id: &mut dyn FnMut() -> SecretOrC
             plan.changes.push(Change::remove(gone));
         }
     }
-    let new = wanted.into_iter();
-    let new = new.filter_map(|hosts| Some(Change::create(new_certificate(hosts, new_id())?)));
+    let new = wanted
+        .into_iter()
+        .filter_map(|hosts| Some(Change::create(new_certificate(hosts, new_id())?)));
     plan.changes.extend(new);
     if !plan.changes.is_empty() {
         return plan;
@@ -93,11 +94,14 @@ fn due_at(certificate: &AcmeCertificate, directory: &str) -> Timestamp {
     if certificate.directory != directory {
         return Timestamp::default();
     }
-    let renewal = certificate.valid.map(|(begin, end)| {
-        let left = end.since(begin) / RENEW_AT;
-        end.before(left)
-    });
-    renewal.unwrap_or_default().max(certificate.retry_at)
+    certificate
+        .valid
+        .map(|(begin, end)| {
+            let left = end.since(begin) / RENEW_AT;
+            end.before(left)
+        })
+        .unwrap_or_default()
+        .max(certificate.retry_at)
 }
 
 /// Returns when a certificate that no route wants may be forgotten. A service that is removed and made
@@ -111,17 +115,21 @@ fn kept_until(certificate: &AcmeCertificate) -> Timestamp {
 fn room_at(mut tried: Vec<Timestamp>, now: Timestamp) -> Timestamp {
     tried.retain(|at| at.after(PERIOD) > now);
     tried.sort_unstable();
-    let full = tried.len().checked_sub(ORDERS);
-    let first = full.and_then(|more| tried.get(more));
-    first.map_or_else(Timestamp::default, |at| at.after(PERIOD))
+    tried
+        .len()
+        .checked_sub(ORDERS)
+        .and_then(|more| tried.get(more))
+        .map_or_else(Timestamp::default, |at| at.after(PERIOD))
 }
 
 /// Returns the host name of a node whose router may not know a revision yet. `applied`: the revision
 /// that each node works by, as far as heard. Nodes that are down answer nobody.
 pub fn awaited(state: &State, applied: &BTreeMap<NodeId, u64>, revision: u64) -> Option<String> {
     let behind = |node: &NodeId| applied.get(node).is_none_or(|at| *at < revision);
-    let up = { state.nodes() }.filter(|node| node.status.state == NodeState::Ready);
-    let mut routers = up.filter(|node| cluster_of_edge(state, node.id).is_some());
-    let behind = routers.find(|node| behind(&node.id))?;
+    let behind = state
+        .nodes()
+        .filter(|node| node.status.state == NodeState::Ready)
+        .filter(|node| cluster_of_edge(state, node.id).is_some())
+        .find(|node| behind(&node.id))?;
     Some(behind.description.hostname.clone())
 }

@@ -111,14 +111,16 @@ fn kind(problem: &Problem) -> &str {
 /// Returns what the authority says, as text that can be shown.
 fn said(problem: &Problem) -> String {
     let details = problem.subproblems.iter().map(|part| part.detail.as_ref());
-    let details = std::iter::once(problem.detail.as_ref()).chain(details);
-    let details: Vec<&str> = details.flatten().map(String::as_str).collect();
+    let details: Vec<&str> = std::iter::once(problem.detail.as_ref())
+        .chain(details)
+        .flatten()
+        .map(String::as_str)
+        .collect();
     let text = match details.is_empty() {
         true => kind(problem).to_owned(),
         false => details.join("; "),
     };
-    let plain = text.chars().filter(|c| !c.is_control());
-    plain.take(SHOWN).collect()
+    text.chars().filter(|c| !c.is_control()).take(SHOWN).collect()
 }
 
 /// Returns an error with its causes.

@@ -22,12 +22,12 @@ pub fn address_need<'a>(
     state: &'a State,
     spec: &'a ServiceSpec,
 ) -> impl Iterator<Item = AddressNeed> + 'a {
-    let networks = spec.task.networks.iter();
-    let networks = networks.filter_map(|net| state.network(net.id));
-    networks.map(move |network| AddressNeed {
-        network: network.spec.name.clone(),
-        room: room(network),
-        needed: needed(state, spec),
+    spec.task.networks.iter().filter_map(|net| state.network(net.id)).map(move |network| {
+        AddressNeed {
+            network: network.spec.name.clone(),
+            room: room(network),
+            needed: needed(state, spec),
+        }
     })
 }
 
@@ -39,8 +39,10 @@ fn needed(state: &State, spec: &ServiceSpec) -> u128 {
             completions.min(max_concurrent).into()
         }
         Mode::Global | Mode::GlobalJob => {
-            let ready = { state.nodes() }.filter(|n| n.status.state == NodeState::Ready);
-            let meets = ready.filter(|node| spec.task.constraints.iter().all(|c| node.meets(c)));
+            let meets = state
+                .nodes()
+                .filter(|n| n.status.state == NodeState::Ready)
+                .filter(|node| spec.task.constraints.iter().all(|c| node.meets(c)));
             u128::try_from(meets.count()).unwrap_or(u128::MAX)
         }
     };

@@ -79,10 +79,11 @@ pub(super) fn choose_address_after(
         behind.chain(first..=end).map(|number| from_number(network.subnet, number)).filter(free);
     // Quarantined addresses, which a removed node may still use, come last.
     let rests = |addr: &IpAddr| state.is_quarantined(network.id, *addr);
-    let rested = choices.clone().find(|addr| !rests(addr));
-    rested.or_else(|| choices.clone().next()).ok_or_else(|| AllocateError::Addresses {
-        network: network.spec.name.clone(),
-        subnet: network.spec.ip_range.map_or(network.subnet, IpNet::V4),
+    choices.clone().find(|addr| !rests(addr)).or_else(|| choices.clone().next()).ok_or_else(|| {
+        AllocateError::Addresses {
+            network: network.spec.name.clone(),
+            subnet: network.spec.ip_range.map_or(network.subnet, IpNet::V4),
+        }
     })
 }
 
@@ -150,20 +151,24 @@ pub fn choose_subnet(state: &State, asked: Option<IpNet>) -> Result<IpNet, Alloc
         return check_subnet(state, settings, subnet).map(|()| subnet);
     }
     let free = || {
-        let pools = settings.address_pools.iter();
-        let subnets = pools.filter_map(|pool| match pool {
-            IpNet::V4(pool) => Some(subnets(*pool, settings.subnet_prefix)),
-            IpNet::V6(_) => None,
-        });
-        let subnets = subnets.flatten().map(IpNet::V4);
-        subnets.filter(|subnet| is_free(state, settings, *subnet))
+        settings
+            .address_pools
+            .iter()
+            .filter_map(|pool| match pool {
+                IpNet::V4(pool) => Some(subnets(*pool, settings.subnet_prefix)),
+                IpNet::V6(_) => None,
+            })
+            .flatten()
+            .map(IpNet::V4)
+            .filter(|subnet| is_free(state, settings, *subnet))
     };
-    let around: BTreeSet<Ipv4Net> = { state.nodes() }
+    let around: BTreeSet<Ipv4Net> = state
+        .nodes()
         .flat_map(|node| node.description.ipv4_nets.iter().map(Ipv4Net::trunc))
         .collect();
     let is_around = |subnet| around.iter().any(|net| overlap(subnet, IpNet::V4(*net)));
-    let elsewhere = free().find(|subnet| !is_around(*subnet));
-    elsewhere
+    free()
+        .find(|subnet| !is_around(*subnet))
         .or_else(|| free().next())
         .ok_or(AllocateError::Subnets { prefix: settings.subnet_prefix })
 }
@@ -187,11 +192,14 @@ pub fn choose_subnet6(
         }
         return check_subnet(state, settings, IpNet::V6(subnet6)).map(|()| Some(subnet6));
     }
-    let configured = settings.address_pools.iter().filter_map(|pool| match pool {
-        IpNet::V4(_) => None,
-        IpNet::V6(pool) => Some(*pool),
-    });
-    let mut pools: Vec<Ipv6Net> = configured.collect();
+    let mut pools: Vec<Ipv6Net> = settings
+        .address_pools
+        .iter()
+        .filter_map(|pool| match pool {
+            IpNet::V4(_) => None,
+            IpNet::V6(pool) => Some(*pool),
+        })
+        .collect();
     if pools.is_empty() {
         pools.push(unique_local(cluster.id));
     }
@@ -210,7 +218,7 @@ fn check_subnet(
     subnet: IpNet,
 ) -> Result<(), AllocateError> {
     let pools = [IpNet::V4(settings.ingress_pool), IpNet::V6(MESH)];
-    if let Some(pool) = { pools.into_iter() }.find(|pool| overlap(subnet, *pool)) {
+    if let Some(pool) = pools.into_iter().find(|pool| overlap(subnet, *pool)) {
         return Err(AllocateError::SubnetInIngress { subnet, pool });
     }
     match state.nodes().find(|node| subnet.contains(&node.data_addr)) {

@@ -118,8 +118,8 @@ impl Allocator {
     pub fn plan_services(&mut self, others: &BTreeSet<ServiceId>) -> Vec<Service> {
         let state = self.seen.clone();
         self.services.retain(|id| state.service(*id).is_some_and(|service| is_incomplete(service)));
-        let ready = self.services.difference(others);
-        let ready: Vec<_> = ready.filter_map(|id| state.service(*id)).collect();
+        let ready: Vec<_> =
+            self.services.difference(others).filter_map(|id| state.service(*id)).collect();
         let networks = &mut self.networks;
         let mut give = |network: &Network, asked: Option<IpAddr>| {
             let pool = networks.entry(network.id).or_default();
@@ -136,8 +136,10 @@ impl Allocator {
             Some(addr)
         };
         let mut ports = GivenPorts::new();
-        let steps = ready.into_iter();
-        steps.filter_map(|service| step(&state, service, &mut give, &mut ports)).collect()
+        ready
+            .into_iter()
+            .filter_map(|service| step(&state, service, &mut give, &mut ports))
+            .collect()
     }
 
     /// Returns tasks that got their addresses, or have a new reason why not. `drafts`: new tasks
@@ -158,9 +160,14 @@ impl Allocator {
         }
         let state = self.seen.clone();
         let fresh = std::mem::take(&mut self.fresh);
-        let known = fresh.iter().filter(|id| !others.contains(id));
-        let known = known.filter_map(|id| state.task(*id).map(|task| Task::clone(task)));
-        known.chain(drafts).filter(is_new).filter_map(|task| self.step(&state, task, now)).collect()
+        fresh
+            .iter()
+            .filter(|id| !others.contains(id))
+            .filter_map(|id| state.task(*id).map(|task| Task::clone(task)))
+            .chain(drafts)
+            .filter(is_new)
+            .filter_map(|task| self.step(&state, task, now))
+            .collect()
     }
 
     fn step(&mut self, state: &State, mut task: Task, now: Timestamp) -> Option<Task> {

@@ -38,11 +38,10 @@ pub fn choose_ports(
         chosen.push(*port);
     }
     for port in open {
-        let before = keep
+        let published = keep
             .iter()
             .filter(|old| old.protocol == port.protocol && old.target == port.target)
-            .filter_map(|old| old.published);
-        let published = before
+            .filter_map(|old| old.published)
             .chain(defaults::AUTO_PORTS)
             .find(|number| {
                 let ours = taken(port.protocol, *number).is_none();
@@ -64,9 +63,11 @@ pub fn check_host_ports(
     service: ServiceId,
     asked: &[HostPort],
 ) -> Result<(), AllocateError> {
-    let mut taken =
-        asked.iter().filter_map(|port| taken(state, service, port.protocol, port.published, false));
-    taken.next().map_or(Ok(()), Err)
+    asked
+        .iter()
+        .filter_map(|port| taken(state, service, port.protocol, port.published, false))
+        .next()
+        .map_or(Ok(()), Err)
 }
 
 /// Returns the conflict if another service has the port. `alone`: host-mode ports conflict too. The

@@ -20,9 +20,11 @@ pub fn forgotten_networks(state: &State) -> Vec<Change> {
     }
     let live = state.tasks().filter(|task| !task.status.state.is_terminal());
     let services = state.services().map(|service| &service.spec.task);
-    let users = live.map(|task| &task.spec).chain(services);
-    let used: BTreeSet<NetworkId> =
-        users.flat_map(|spec| spec.networks.iter().map(|net| net.id)).collect();
+    let used: BTreeSet<NetworkId> = live
+        .map(|task| &task.spec)
+        .chain(services)
+        .flat_map(|spec| spec.networks.iter().map(|net| net.id))
+        .collect();
     removed
         .filter(|network| !used.contains(&network.id))
         .map(|network| Change::remove(Network::clone(network)))

@@ -10,8 +10,13 @@ use weft_proto::spec::{EndpointMode, NetworkRef};
 /// Returns the networks on which the service lacks its virtual IP.
 fn without_address(service: &Service) -> impl Iterator<Item = &NetworkRef> {
     let by_vip = service.spec.endpoint_mode == EndpointMode::Vip;
-    let networks = service.spec.task.networks.iter().filter(move |_| by_vip);
-    networks.filter(|net| !service.vips.contains_key(&net.id))
+    service
+        .spec
+        .task
+        .networks
+        .iter()
+        .filter(move |_| by_vip)
+        .filter(|net| !service.vips.contains_key(&net.id))
 }
 
 /// Returns true if the service lacks an address or port.

@@ -17,14 +17,14 @@ pub(super) fn behind(
 ) -> Result<wire::GetProgrammedResponse, ApiError> {
     let service = lookup::service(state, scope, target)?;
     let audience = TrafficSources::new(state, applied);
-    let tasks = state.tasks_of_service(service.id);
-    let tasks = tasks.filter(|task| task.is_wanted());
+    let tasks = state.tasks_of_service(service.id).filter(|task| task.is_wanted());
     // The newer of the two counts: the service with its ports and addresses, or the task.
-    let behind = tasks.flat_map(|task| {
-        let revision = task.meta.version.max(service.meta.version);
-        audience.behind(task, revision)
-    });
-    let behind: BTreeSet<NodeId> = behind.collect();
+    let behind: BTreeSet<NodeId> = tasks
+        .flat_map(|task| {
+            let revision = task.meta.version.max(service.meta.version);
+            audience.behind(task, revision)
+        })
+        .collect();
     let nodes = behind.iter().filter_map(|id| state.node(*id));
     Ok(wire::GetProgrammedResponse {
         behind_node_ids: behind.iter().map(ToString::to_string).collect(),

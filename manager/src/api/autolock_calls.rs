@@ -40,9 +40,13 @@ impl ControlService {
         let (Some(locks), Some(view)) = (&self.locks, view) else {
             return Vec::new();
         };
-        let behind = locks.behind(view.revision()).await.into_iter();
-        let nodes = behind.filter_map(|id| view.node(id));
-        nodes.map(|node| node.description.hostname.clone()).collect()
+        locks
+            .behind(view.revision())
+            .await
+            .into_iter()
+            .filter_map(|id| view.node(id))
+            .map(|node| node.description.hostname.clone())
+            .collect()
     }
 
     /// Returns the unlock key, after rotating it if the request says so.

@@ -21,8 +21,8 @@ pub(super) async fn parts(
     let bytes = tokio::task::spawn_blocking(move || {
         let backup = create_backup(&view, taken_at, env!("CARGO_PKG_VERSION"));
         backup.map(|backup| backup.encode()).unwrap_or_default()
-    });
-    let bytes = bytes.await.map_err(|_| ApiError::Incomplete("state"))?;
-    let parts = bytes.chunks(PART).map(|part| Ok(wire::BackupPart { data: part.to_vec() }));
-    Ok(parts.collect())
+    })
+    .await
+    .map_err(|_| ApiError::Incomplete("state"))?;
+    Ok(bytes.chunks(PART).map(|part| Ok(wire::BackupPart { data: part.to_vec() })).collect())
 }

@@ -46,8 +46,7 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
         let how = if encrypted { "on" } else { "off" };
         format!("turned encryption of the routing mesh {how}")
     });
-    let routes = request.http.as_ref();
-    let routes = routes.map(|_| "changed the settings of HTTP routing".to_owned());
+    let routes = request.http.as_ref().map(|_| "changed the settings of HTTP routing".to_owned());
     let said: Vec<_> = life.into_iter().chain(mesh).chain(routes).collect();
     if said.is_empty() {
         return "changed nothing".to_owned();

@@ -13,8 +13,7 @@ use weft_proto::{Role, SecretText};
 
 /// Returns the cluster object.
 pub(super) fn get(state: &State) -> Result<Arc<Cluster>, ApiError> {
-    let cluster = state.cluster().cloned();
-    cluster.ok_or(ApiError::Allocate(AllocateError::NoCluster))
+    state.cluster().cloned().ok_or(ApiError::Allocate(AllocateError::NoCluster))
 }
 
 /// Returns the public part of the root CA.

@@ -50,15 +50,16 @@ fn beyond_stack(spec: &TaskSpec, stack: &Name) -> Option<String> {
         }
         MountSource::Volume(volume) => {
             let name = volume.name.as_ref()?;
-            let own = name.strip_prefix(stack.as_str());
-            let own = own.is_some_and(|rest| rest.starts_with('_'));
+            let own = name.strip_prefix(stack.as_str()).is_some_and(|rest| rest.starts_with('_'));
             (!own).then(|| format!("volume {name}, whose name does not begin with {stack}_"))
         }
         MountSource::Tmpfs(_) => None,
     });
-    let security = { options.security_opt.iter() }
+    let security = options
+        .security_opt
+        .iter()
         .find(|option| !option.starts_with(NO_NEW_PRIVILEGES) || option.ends_with("false"));
-    let network = { options.host_network }.then(|| "the network of the node".to_owned());
+    let network = options.host_network.then(|| "the network of the node".to_owned());
     let device = options.devices.first();
     let capability = options.cap_add.first();
     mounts
@@ -67,11 +68,10 @@ fn beyond_stack(spec: &TaskSpec, stack: &Name) -> Option<String> {
         .or_else(|| device.map(|device| format!("device {}", device.source)))
         .or_else(|| capability.map(|name| format!("capability {name}")))
         .or_else(|| security.map(|option| format!("security option {option}")))
+        .or_else(|| options.log_driver.as_ref().map(|driver| format!("log driver {}", driver.name)))
         .or_else(|| {
-            { options.log_driver.as_ref() }.map(|driver| format!("log driver {}", driver.name))
-        })
-        .or_else(|| {
-            { options.oom_score_adj }
+            options
+                .oom_score_adj
                 .filter(|score| *score < 0)
                 .map(|score| format!("OOM score {score}"))
         })

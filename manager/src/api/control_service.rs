@@ -141,8 +141,9 @@ impl ControlService {
     }
 
     pub(super) fn users(&self) -> Result<&UserService, Status> {
-        let users = self.users.as_deref();
-        users.ok_or_else(|| Status::unimplemented("this manager does not manage users"))
+        self.users
+            .as_deref()
+            .ok_or_else(|| Status::unimplemented("this manager does not manage users"))
     }
 
     pub(super) fn now(&self) -> Timestamp {
@@ -181,8 +182,8 @@ impl ControlService {
     /// modified meanwhile, so the local state will do. What an identifier prefix means depends on
     /// all other services.
     pub(super) fn consistency_for(&self, target: &str) -> Consistency {
-        let found = lookup::exact_service(&self.replica.store.view(), target);
-        found.map_or(Consistency::Linearizable, |_| Consistency::Local)
+        lookup::exact_service(&self.replica.store.view(), target)
+            .map_or(Consistency::Linearizable, |_| Consistency::Local)
     }
 
     pub(super) async fn read(&self, options: Option<wire::ReadOptions>) -> Result<View, ApiError> {
@@ -211,8 +212,7 @@ impl ControlService {
     }
 
     pub(super) fn leader(&self) -> String {
-        let leader = self.members.leader();
-        leader.map(|node| node.to_string()).unwrap_or_default()
+        self.members.leader().map(|node| node.to_string()).unwrap_or_default()
     }
 }
 

@@ -145,8 +145,7 @@ mod tests {
         let state = state(vec![cluster().into(), node(1).into(), network(1).into()]);
         let mut spec = old.cloned().unwrap_or(service(1, 1).spec);
         change(&mut spec);
-        let checked = check(&state, old, &spec);
-        checked.map_or_else(|error| error.to_string(), |()| String::new())
+        check(&state, old, &spec).map_or_else(|error| error.to_string(), |()| String::new())
     }
 
     #[test]

@@ -35,8 +35,8 @@ fn resolve_one(
     place: &str,
 ) -> Result<(), ApiError> {
     let kind = wire::MaterialKind::try_from(file.kind).unwrap_or_default();
-    let kind = SecretOrConfigKind::try_from(kind);
-    let kind = kind.map_err(|error: ConvertError| error.within("kind").within(place))?;
+    let kind = SecretOrConfigKind::try_from(kind)
+        .map_err(|error: ConvertError| error.within("kind").within(place))?;
     let secret_or_config = lookup::secret_or_config(state, scope, kind, &file.material_id)?;
     file.material_id = secret_or_config.id.to_string();
     file.name = secret_or_config.spec.name.to_string();
@@ -95,8 +95,7 @@ pub(super) fn resolve_placeholders(
         let name = entry.split_once('=').map_or("", |(name, _)| name);
         (format!("environment variable {name}"), entry.as_str())
     });
-    let hostname = task.hostname.iter();
-    let hostname = hostname.map(|name| ("host name".to_owned(), name.as_str()));
+    let hostname = task.hostname.iter().map(|name| ("host name".to_owned(), name.as_str()));
     for (what, text) in env.chain(hostname).filter(|(_, text)| text.contains("{{")) {
         let template = Template::parse(text, TemplateContext::Spec);
         take(&template.map_err(|source| SecretOrConfigError::Template { what, source })?);
@@ -116,9 +115,10 @@ pub(super) fn resolve_placeholders(
         take(&template);
     }
     let known = &spec.labels;
-    let pinned = labels.into_iter();
-    let pinned = pinned.filter_map(|key| Some((key.clone(), known.get(&key)?.clone())));
-    let pinned = pinned.collect();
+    let pinned = labels
+        .into_iter()
+        .filter_map(|key| Some((key.clone(), known.get(&key)?.clone())))
+        .collect();
     if spec.task.template_labels != pinned {
         spec.task.template_labels = pinned;
     }
@@ -134,12 +134,10 @@ fn check_placeholders(
     let task = &spec.task;
     let has = |kind: SecretOrConfigKind, target: &str| {
         let target = absolute_path(kind, target);
-        let mut files = task.files.iter();
-        files.any(|other| other.kind == kind && other.target == target)
+        task.files.iter().any(|other| other.kind == kind && other.target == target)
     };
     let has_env = |name: &str| {
-        let mut env = task.env.iter();
-        env.any(|entry| entry.split_once('=').is_some_and(|(known, _)| known == name))
+        task.env.iter().any(|entry| entry.split_once('=').is_some_and(|(known, _)| known == name))
     };
     let missing = template.fields().find(|field| match field {
         Field::Secret(target) => !has(SecretOrConfigKind::Secret, target),

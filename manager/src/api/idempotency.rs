@@ -42,8 +42,7 @@ fn bits(what: &str, call: &str, id: &str) -> u128 {
         hash.update(&[0]);
     }
     let digest = hash.finish();
-    let first = digest.as_ref().iter().take(16);
-    first.fold(0, |bits, byte| bits << 8 | u128::from(*byte))
+    digest.as_ref().iter().take(16).fold(0, |bits, byte| bits << 8 | u128::from(*byte))
 }
 
 #[cfg(test)]

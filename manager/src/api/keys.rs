@@ -46,8 +46,8 @@ impl KeyUpdate {
     /// Summarizes the change for the audit log.
     pub(super) fn words(self) -> String {
         let every = self.every.map(|every| format!("rotate every {every:?}"));
-        let now = self.rotate.then(|| "rotate now".to_owned());
-        let parts: Vec<String> = now.into_iter().chain(every).collect();
+        let parts: Vec<String> =
+            self.rotate.then(|| "rotate now".to_owned()).into_iter().chain(every).collect();
         format!("keys of encrypted networks: {}", parts.join(", "))
     }
 
@@ -77,8 +77,8 @@ pub(super) fn get(state: &State, awaited: &[NodeId]) -> Result<wire::GetKeysResp
     let ring = state.key_ring();
     // The last report may be older than the state.
     let waiting = ring.is_some_and(|ring| ring.distributing().is_some());
-    let awaited = awaited.iter().filter(|_| waiting);
-    let nodes: Vec<_> = awaited.filter_map(|id| state.node(*id)).collect();
+    let nodes: Vec<_> =
+        awaited.iter().filter(|_| waiting).filter_map(|id| state.node(*id)).collect();
     let rotation = cluster::get(state)?.settings.key_rotation;
     Ok(wire::GetKeysResponse {
         epochs: ring.map(|ring| to_api::epochs(ring)).unwrap_or_default(),

@@ -68,8 +68,10 @@ pub(super) fn find_task(state: &State, scope: &Scope, target: &str) -> Result<Ta
     if let Some(task) = newest {
         return Ok(task.id);
     }
-    let mine = state.tasks().filter(|task| task::in_scope(state, scope, task));
-    let all = mine.map(|task| (task.id, task.name(), task.id));
+    let all = state
+        .tasks()
+        .filter(|task| task::in_scope(state, scope, task))
+        .map(|task| (task.id, task.name(), task.id));
     lookup::find("task", target, all)
 }
 

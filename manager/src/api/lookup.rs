@@ -123,8 +123,8 @@ pub(super) fn volume(
     if let Some(volume) = state.volume_named(target.trim()).filter(mine) {
         return Ok(volume.clone());
     }
-    let all = state.volumes().filter(mine);
-    let all = all.map(|volume| (volume.id, volume.spec.name.clone(), volume));
+    let all =
+        state.volumes().filter(mine).map(|volume| (volume.id, volume.spec.name.clone(), volume));
     find("volume", target, all).cloned()
 }
 
@@ -149,8 +149,10 @@ pub(super) fn secret_or_config(
     {
         return Ok(found.clone());
     }
-    let all = state.secrets_and_configs().filter(mine);
-    let all = all.map(|found| (found.id, found.spec.name.to_string(), found));
+    let all = state
+        .secrets_and_configs()
+        .filter(mine)
+        .map(|found| (found.id, found.spec.name.to_string(), found));
     let noun = match kind {
         SecretOrConfigKind::Secret => "secret",
         SecretOrConfigKind::Config => "config",
@@ -165,8 +167,10 @@ pub(super) fn node(state: &State, target: &str) -> Result<Arc<Node>, ApiError> {
     if let (Some(one), Some(other)) = (same.next(), same.next())
         && !state.nodes().any(|node| node.id.as_str() == target)
     {
-        let same = [one, other].into_iter().chain(same);
-        let told = same.map(|node| format!("{} ({})", node.id, node.status.state));
+        let told = [one, other]
+            .into_iter()
+            .chain(same)
+            .map(|node| format!("{} ({})", node.id, node.status.state));
         let nodes = first_few(told.collect());
         let hostname = shortened(target);
         return Err(TargetError::SameHostname { hostname, nodes }.into());

@@ -122,10 +122,13 @@ pub(super) fn restore(
 
 /// Returns the host names of the nodes that are down with tasks on a network.
 fn holdouts(state: &State, id: NetworkId) -> BTreeSet<String> {
-    let live = state.tasks().filter(|task| task.spec.networks.iter().any(|net| net.id == id));
-    let lost = live.filter(|task| !task.status.state.is_terminal());
-    let lost = lost.filter_map(|task| lost_with(state, task));
-    lost.map(|node| node.description.hostname.clone()).collect()
+    state
+        .tasks()
+        .filter(|task| task.spec.networks.iter().any(|net| net.id == id))
+        .filter(|task| !task.status.state.is_terminal())
+        .filter_map(|task| lost_with(state, task))
+        .map(|node| node.description.hostname.clone())
+        .collect()
 }
 
 /// Finds the user of a network and says what to do about it. The store refuses the same cases,

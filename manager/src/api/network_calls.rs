@@ -42,9 +42,10 @@ impl ControlService {
         if let Some(network) = &decided {
             tracing::info!(%id, name = %spec.name, subnet = %network.subnet, subnet6 = ?network.subnet6, "network created");
         }
-        let stored = view.and_then(|view| view.network(id).cloned());
-        let network = stored.or(decided.map(Arc::new));
-        let network = network.ok_or(ApiError::MadeAndGone("network"))?;
+        let network = view
+            .and_then(|view| view.network(id).cloned())
+            .or(decided.map(Arc::new))
+            .ok_or(ApiError::MadeAndGone("network"))?;
         Ok(Response::new(wire::CreateNetworkResponse { network: Some((&*network).into()) }))
     }
 
@@ -65,7 +66,7 @@ impl ControlService {
         let removed = self.transact_idempotent(id, Consistency::Linearizable, remove).await?;
         if let Some(before) = before
             && let Idempotent::Applied(done) = &removed
-            && { done.view.as_ref() }.is_none_or(|view| view.network(before.id).is_some())
+            && done.view.as_ref().is_none_or(|view| view.network(before.id).is_some())
         {
             let restore = |state: &State| network::restore(state, &before);
             if let Some(refused) = self.transact(restore).await?.outcome {

@@ -50,8 +50,7 @@ mod tests {
         let mut old = old;
         let taken = |nodes: Vec<Object>| {
             let state = fixture::state(nodes);
-            let specs = specs.iter();
-            specs.map(|spec| check_network(&state, spec).is_ok()).collect::<Vec<_>>()
+            specs.iter().map(|spec| check_network(&state, spec).is_ok()).collect::<Vec<_>>()
         };
         assert_eq!(taken(vec![new.clone().into(), old.clone().into()]), [true; 3]);
         old.description.features.clear();

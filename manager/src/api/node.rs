@@ -201,8 +201,7 @@ pub(super) fn remove(
 /// Says what a drain of this node means for the data of its tasks.
 pub(super) fn left_behind(state: &State, node: &Node) -> Vec<String> {
     let host = &node.description.hostname;
-    let tasks = state.tasks_of_node(node.id).filter(|task| task.is_wanted());
-    let notes = tasks.filter_map(|task| {
+    let notes = state.tasks_of_node(node.id).filter(|task| task.is_wanted()).filter_map(|task| {
         let name = task.name();
         let (tied, declared) = (volumes::ties(state, task), volumes::declared(state, task));
         // Tasks of global services go nowhere else.

@@ -13,8 +13,10 @@ const SSH: (Protocol, u16) = (Protocol::Tcp, 22);
 /// own traffic, with no way to undo it.
 fn reserved(state: &State) -> BTreeSet<(Protocol, u16)> {
     let data = state.data_ports();
-    let managers = state.nodes().filter_map(|node| node.manager.as_ref());
-    let managers = managers.map(|manager| (Protocol::Tcp, manager.addr.port()));
+    let managers = state
+        .nodes()
+        .filter_map(|node| node.manager.as_ref())
+        .map(|manager| (Protocol::Tcp, manager.addr.port()));
     let everywhere = [
         (Protocol::Tcp, defaults::CONTROL_PORT),
         (Protocol::Tcp, defaults::HEALTH_PORT),
@@ -38,16 +40,15 @@ pub(super) fn check(
     host_ports: &[HostPort],
 ) -> Result<(), ApiError> {
     let reserved = reserved(state);
-    let mesh = ports.iter().filter_map(|port| Some((port.protocol, port.published?)));
-    let mesh: Vec<_> = mesh.collect();
-    let hosts = host_ports.iter().map(|port| (port.protocol, port.published));
-    let hosts: Vec<_> = hosts.collect();
+    let mesh: Vec<_> =
+        ports.iter().filter_map(|port| Some((port.protocol, port.published?))).collect();
+    let hosts: Vec<_> = host_ports.iter().map(|port| (port.protocol, port.published)).collect();
     let all = || mesh.iter().chain(&hosts).copied();
     if let Some((protocol, port)) = all().find(|asked| reserved.contains(asked)) {
         return Err(ApiError::PortReserved { port, protocol });
     }
-    let everywhere = ports.iter().filter(|port| port.address.is_none());
-    if { everywhere }.any(|port| (port.protocol, port.published) == (SSH.0, Some(SSH.1))) {
+    let mut everywhere = ports.iter().filter(|port| port.address.is_none());
+    if everywhere.any(|port| (port.protocol, port.published) == (SSH.0, Some(SSH.1))) {
         return Err(ApiError::PortOfSsh);
     }
     match mesh.iter().find(|asked| hosts.contains(asked)) {

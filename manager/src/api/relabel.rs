@@ -40,10 +40,14 @@ impl ControlService {
         let change = |state: &State| relabel(state, &scope, kind, target, &given);
         let done = self.transact_idempotent(id, Consistency::Linearizable, change).await?;
         let (decided, view) = done.parts();
-        let stored = view.map(|view| lookup::secret_or_config(&view, &scope, kind, target));
-        let stored = stored.transpose().map_err(ApiError::from)?;
-        let stored = stored.map(|stored| SecretOrConfig::clone(&stored));
-        let object = stored.or(decided).ok_or(ApiError::MadeAndGone("change"))?;
+        let stored = view
+            .map(|view| lookup::secret_or_config(&view, &scope, kind, target))
+            .transpose()
+            .map_err(ApiError::from)?;
+        let object = stored
+            .map(|stored| SecretOrConfig::clone(&stored))
+            .or(decided)
+            .ok_or(ApiError::MadeAndGone("change"))?;
         Ok(Response::new(wire::UpdateMaterialResponse {
             material: Some((&object.without_data()).into()),
             services: Vec::new(),

@@ -28,8 +28,8 @@ impl Replica {
 
     /// Returns the state once it has reached `revision`; 0 returns it at once.
     pub(super) async fn wait_for_revision(&self, revision: u64) -> Result<View, ApiError> {
-        let reached = timeout(CATCH_UP, self.store.wait_for(revision)).await;
-        reached
+        timeout(CATCH_UP, self.store.wait_for(revision))
+            .await
             .map_err(|_| ApiError::Behind { wanted: revision, found: self.store.view().revision() })
     }
 }

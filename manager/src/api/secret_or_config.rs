@@ -270,11 +270,12 @@ pub(super) fn list(
     target: &str,
 ) -> Result<Vec<(SecretOrConfig, Vec<String>)>, ApiError> {
     let mut found: Vec<SecretOrConfig> = if target.is_empty() {
-        let all = state
+        state
             .secrets_and_configs()
             .filter(|found| found.kind == kind && found.acme.is_none())
-            .filter(|found| scope.has(&found.spec.labels));
-        all.map(|m| SecretOrConfig::clone(m).without_data()).collect()
+            .filter(|found| scope.has(&found.spec.labels))
+            .map(|m| SecretOrConfig::clone(m).without_data())
+            .collect()
     } else {
         let one = lookup::secret_or_config(state, scope, kind, target)?;
         let one = SecretOrConfig::clone(&one);
@@ -284,11 +285,13 @@ pub(super) fn list(
         }]
     };
     found.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
-    let with_users = found.into_iter().map(|secret_or_config| {
-        let users = names(state, scope, secret_or_config.id);
-        (secret_or_config, users)
-    });
-    Ok(with_users.collect())
+    Ok(found
+        .into_iter()
+        .map(|secret_or_config| {
+            let users = names(state, scope, secret_or_config.id);
+            (secret_or_config, users)
+        })
+        .collect())
 }
 
 /// Returns the services that use it, in their tasks or for their HTTP routes.
@@ -342,8 +345,10 @@ pub(super) fn remove(
 
 /// Returns the tasks that have not ended and use it.
 fn live_users(state: &State, id: SecretOrConfigId) -> impl Iterator<Item = &Arc<Task>> {
-    let live = state.tasks().filter(|t| !t.status.state.is_terminal());
-    live.filter(move |task| secret_or_config::uses(&task.spec, id))
+    state
+        .tasks()
+        .filter(|t| !t.status.state.is_terminal())
+        .filter(move |task| secret_or_config::uses(&task.spec, id))
 }
 
 /// Finds its users and says what to do about them. The store refuses the same cases, without a

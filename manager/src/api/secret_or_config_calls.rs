@@ -59,10 +59,10 @@ impl ControlService {
         if decided.is_some() {
             tracing::info!(%id, name = %spec.name, %kind, "created");
         }
-        let stored =
-            view.and_then(|view| view.secret_or_config(id).map(|m| SecretOrConfig::clone(m)));
-        let secret_or_config = stored.or(decided);
-        let secret_or_config = secret_or_config.ok_or(ApiError::MadeAndGone(noun(kind)))?;
+        let secret_or_config = view
+            .and_then(|view| view.secret_or_config(id).map(|m| SecretOrConfig::clone(m)))
+            .or(decided)
+            .ok_or(ApiError::MadeAndGone(noun(kind)))?;
         Ok(Response::new(wire::CreateMaterialResponse { material: Some(shown(secret_or_config)) }))
     }
 
@@ -99,8 +99,8 @@ impl ControlService {
                 let found = lookup::secret_or_config(&view, &scope, kind, target)
                     .map_err(ApiError::from)?;
                 let users = crate::secret_or_config::users(&view, found.id)
-                    .filter(|service| scope.has(&service.spec.labels));
-                let users = users.map(|service| service.spec.name.to_string());
+                    .filter(|service| scope.has(&service.spec.labels))
+                    .map(|service| service.spec.name.to_string());
                 (SecretOrConfig::clone(&found), users.collect())
             }
             (None, None) => return Err(ApiError::MadeAndGone("change").into()),

@@ -103,8 +103,7 @@ impl Control for ControlService {
         let node = match (decided, view) {
             (Some(node), view) => {
                 tracing::info!(node = %node.id, availability = %node.spec.availability, role = %node.spec.role, "node updated");
-                let stored = view.and_then(|view| view.node(node.id).cloned());
-                stored.unwrap_or_else(|| Arc::new(node))
+                view.and_then(|view| view.node(node.id).cloned()).unwrap_or_else(|| Arc::new(node))
             }
             (None, Some(view)) => node::find(&view, &request.target, this)?,
             (None, None) => return Err(ApiError::MadeAndGone("change").into()),
@@ -357,8 +356,9 @@ impl Control for ControlService {
     ) -> Answer<wire::StateHashResponse> {
         let view = self.replica.wait_for_revision(request.get_ref().revision).await?;
         let revision = view.revision();
-        let hash = tokio::task::spawn_blocking(move || view.hash()).await;
-        let hash = hash.map_err(|error| Status::internal(error.to_string()))?;
+        let hash = tokio::task::spawn_blocking(move || view.hash())
+            .await
+            .map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(wire::StateHashResponse {
             revision,
             sha256: hash.iter().map(|byte| format!("{byte:02x}")).collect(),
@@ -493,8 +493,7 @@ impl Control for ControlService {
         &self,
         request: Request<wire::RenewUserRequest>,
     ) -> Answer<wire::RenewUserResponse> {
-        let caller = peer_of(request.extensions()).and_then(|peer| peer.user);
-        let caller = caller.ok_or_else(|| {
+        let caller = peer_of(request.extensions()).and_then(|peer| peer.user).ok_or_else(|| {
             Status::unauthenticated(
                 "only users can renew their \
                                                                    certificate",

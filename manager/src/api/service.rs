@@ -244,11 +244,13 @@ pub(super) fn list(
         vec![lookup::service(state, scope, target)?]
     };
     services.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
-    let counted = services.into_iter().map(|service| {
-        let count = orchestrator::count(state, &service);
-        (service, count)
-    });
-    Ok(counted.collect())
+    Ok(services
+        .into_iter()
+        .map(|service| {
+            let count = orchestrator::count(state, &service);
+            (service, count)
+        })
+        .collect())
 }
 
 /// Lists services as API messages.

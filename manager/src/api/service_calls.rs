@@ -62,9 +62,11 @@ impl ControlService {
         if let Some(service) = &decided {
             tracing::info!(%id, name = %service.spec.name, "service created");
         }
-        let stored = { view.as_ref() }.and_then(|view| view.service(id).cloned());
-        let service = stored.or(decided.map(Arc::new));
-        let service = service.ok_or(ApiError::MadeAndGone("service"))?;
+        let service = view
+            .as_ref()
+            .and_then(|view| view.service(id).cloned())
+            .or(decided.map(Arc::new))
+            .ok_or(ApiError::MadeAndGone("service"))?;
         let warnings = view.map(|view| warnings(&view, &scope, &service));
         Ok(Response::new(wire::CreateServiceResponse {
             service: Some((&*service).into()),
@@ -91,14 +93,14 @@ impl ControlService {
             (Some(service), view) => {
                 // The audit log has the change; a line per update would flood this log.
                 tracing::debug!(id = %service.id, name = %service.spec.name, "service updated");
-                let stored = view.as_ref().and_then(|view| view.service(service.id).cloned());
-                stored.unwrap_or_else(|| Arc::new(service))
+                view.as_ref()
+                    .and_then(|view| view.service(service.id).cloned())
+                    .unwrap_or_else(|| Arc::new(service))
             }
             (None, Some(view)) => lookup::service(view, &scope, target)?,
             (None, None) => return Err(ApiError::MadeAndGone("change").into()),
         };
-        let warnings = view.map(|view| warnings(&view, &scope, &service));
-        let mut warnings = warnings.unwrap_or_default();
+        let mut warnings = view.map(|view| warnings(&view, &scope, &service)).unwrap_or_default();
         warnings.extend(service::stopped_warning(&service));
         let moving = match request.rebalance {
             true => self.rebalance(&service).await?,
@@ -158,8 +160,8 @@ impl ControlService {
         let service = match (decided, view) {
             (Some(service), view) => {
                 tracing::info!(id = %service.id, name = %service.spec.name, "service rolled back");
-                let stored = view.and_then(|view| view.service(service.id).cloned());
-                stored.unwrap_or_else(|| Arc::new(service))
+                view.and_then(|view| view.service(service.id).cloned())
+                    .unwrap_or_else(|| Arc::new(service))
             }
             (None, Some(view)) => lookup::service(&view, &scope, target)?,
             (None, None) => return Err(ApiError::MadeAndGone("change").into()),
@@ -205,8 +207,7 @@ impl ControlService {
             (Some(view), None) => Some(lookup::service(&view, &scope, target)?),
             (None, _) => None,
         };
-        let service = stored.or(decided.map(Arc::new));
-        let service = service.ok_or(ApiError::MadeAndGone("change"))?;
+        let service = stored.or(decided.map(Arc::new)).ok_or(ApiError::MadeAndGone("change"))?;
         Ok((&*service).into())
     }
 

@@ -62,8 +62,10 @@ fn on_network(
     let on = named(state, network);
     let own = service.spec.name.as_str();
     let others = state.services().filter(|other| other.id != service.id);
-    let shadowed = others.filter(|other| aliases(other, network).any(|alias| alias == folded(own)));
-    let shadowed: BTreeSet<_> = shadowed.map(|other| other.id).collect();
+    let shadowed: BTreeSet<_> = others
+        .filter(|other| aliases(other, network).any(|alias| alias == folded(own)))
+        .map(|other| other.id)
+        .collect();
     let mut warnings = Vec::new();
     if !shadowed.is_empty() {
         let whose = called(state, scope, &shadowed);
@@ -72,8 +74,13 @@ fn on_network(
         ));
     }
     for alias in aliases(service, network) {
-        let holders = names.get(&alias).into_iter().flatten();
-        let others: BTreeSet<_> = holders.copied().filter(|id| *id != service.id).collect();
+        let others: BTreeSet<_> = names
+            .get(&alias)
+            .into_iter()
+            .flatten()
+            .copied()
+            .filter(|id| *id != service.id)
+            .collect();
         if others.is_empty() {
             continue;
         }
@@ -109,9 +116,13 @@ fn names_on(state: &State, network: NetworkId) -> Names {
 
 /// Returns the aliases of a service on a network, in lower case.
 fn aliases(service: &Service, network: NetworkId) -> impl Iterator<Item = String> {
-    let networks = service.spec.task.networks.iter();
-    let here = networks.filter(move |on| on.id == network);
-    here.flat_map(|on| on.aliases.iter().map(|alias| folded(alias.as_str())))
+    service
+        .spec
+        .task
+        .networks
+        .iter()
+        .filter(move |on| on.id == network)
+        .flat_map(|on| on.aliases.iter().map(|alias| folded(alias.as_str())))
 }
 
 fn folded(name: &str) -> String {
@@ -126,12 +137,15 @@ fn named(state: &State, network: NetworkId) -> String {
 
 /// Names services for users. Those outside of the scope stay unnamed.
 fn called(state: &State, scope: &Scope, services: &BTreeSet<ServiceId>) -> String {
-    let services = services.iter().filter_map(|id| state.service(*id));
-    let names = services.map(|service| match scope.has(&service.spec.labels) {
-        true => format!("service {}", service.spec.name),
-        false => "another service".to_owned(),
-    });
-    names.collect::<Vec<_>>().join(" and ")
+    services
+        .iter()
+        .filter_map(|id| state.service(*id))
+        .map(|service| match scope.has(&service.spec.labels) {
+            true => format!("service {}", service.spec.name),
+            false => "another service".to_owned(),
+        })
+        .collect::<Vec<_>>()
+        .join(" and ")
 }
 
 #[cfg(test)]

@@ -49,8 +49,11 @@ pub(super) type Waits = BTreeMap<TaskId, Option<Timestamp>>;
 /// Sets the message of ended tasks to what happens to their slot next, that of tasks to be replaced
 /// to what they wait for, and that of tasks on nodes that are down to just this.
 fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
-    let wanted = tasks.iter().filter(|task| task.desired == DesiredState::Running);
-    let services: BTreeSet<ServiceId> = wanted.map(|task| task.service).collect();
+    let services: BTreeSet<ServiceId> = tasks
+        .iter()
+        .filter(|task| task.desired == DesiredState::Running)
+        .map(|task| task.service)
+        .collect();
     let mut notes = BTreeMap::new();
     for service in services {
         notes.extend(orchestrator::pending_reasons(state, service));

@@ -48,15 +48,16 @@ fn cluster_to_api(cluster: &Cluster) -> wire::Cluster {
 
 /// Converts the epochs of a key ring without their keys.
 pub(super) fn epochs(ring: &KeyRing) -> Vec<wire::KeyEpoch> {
-    let epochs = ring.epochs.iter();
-    let shown = epochs.map(|epoch| wire::KeyEpoch {
-        number: epoch.number,
-        key: Vec::new(),
-        born_at_ms: epoch.born.as_millis(),
-        phase: wire::key_epoch::Phase::from(epoch.phase).into(),
-        since_ms: epoch.since.as_millis(),
-    });
-    shown.collect()
+    ring.epochs
+        .iter()
+        .map(|epoch| wire::KeyEpoch {
+            number: epoch.number,
+            key: Vec::new(),
+            born_at_ms: epoch.born.as_millis(),
+            phase: wire::key_epoch::Phase::from(epoch.phase).into(),
+            since_ms: epoch.since.as_millis(),
+        })
+        .collect()
 }
 
 /// Converts a join token without the digest of its secret.

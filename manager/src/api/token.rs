@@ -124,8 +124,7 @@ pub(super) fn list(state: &State) -> Vec<Arc<IssuedToken>> {
 
 /// Removes a token. Nodes that joined with it stay; nodes that wait with it are dropped.
 pub(super) fn remove(state: &State, target: &str) -> Result<Decision<JoinTokenId>, ApiError> {
-    let all = state.join_tokens();
-    let all = all.map(|token| (token.id, token.name.clone(), token.clone()));
+    let all = state.join_tokens().map(|token| (token.id, token.name.clone(), token.clone()));
     let token = lookup::find("join token", target, all)?;
     Ok(Decision { changes: vec![Change::remove(IssuedToken::clone(&token))], outcome: token.id })
 }
@@ -176,8 +175,8 @@ pub(super) fn decide(
     accept: bool,
     now: Timestamp,
 ) -> Result<Decision<DecidedNode>, ApiError> {
-    let all = all_waiting(state);
-    let all = all.map(|(token, node)| (node.id, node.description.hostname.clone(), (token, node)));
+    let all = all_waiting(state)
+        .map(|(token, node)| (node.id, node.description.hostname.clone(), (token, node)));
     let (token, node) = lookup::find("waiting node", target, all)?;
     let changes = if accept {
         ca::accept(state, token, node, now)?.changes

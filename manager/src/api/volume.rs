@@ -88,8 +88,8 @@ pub(super) fn list(
     found.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
     let users = volumes::users(state, |labels| scope.has(labels));
     let listing = |volume: Arc<Volume>| wire::VolumeListing {
-        hostnames: { volume.copies.keys() }.map(|node| hostname(state, *node)).collect(),
-        users: { users.get(&volume.spec.name) }.into_iter().flatten().cloned().collect(),
+        hostnames: volume.copies.keys().map(|node| hostname(state, *node)).collect(),
+        users: users.get(&volume.spec.name).into_iter().flatten().cloned().collect(),
         volume: Some((&*volume).into()),
     };
     Ok(found.into_iter().map(listing).collect())
@@ -122,8 +122,8 @@ pub(super) fn remove(
     check_release(state)?;
     let volume = lookup::volume(state, scope, target)?;
     let name = &volume.spec.name;
-    let mut users = volumes::users(state, |labels| scope.has(labels));
-    let users: BTreeSet<String> = users.remove(name).unwrap_or_default();
+    let users: BTreeSet<String> =
+        volumes::users(state, |labels| scope.has(labels)).remove(name).unwrap_or_default();
     if !users.is_empty() && !force {
         return Err(ApiError::VolumeUsed {
             volume: name.clone(),
@@ -163,8 +163,10 @@ pub(super) fn remove(
 /// Checks whether a task with the volume is to run on a node.
 fn runs_with(state: &State, node: &Node, name: &str) -> bool {
     let place = (node.id, node.description.hostname.as_str());
-    let mut tasks = state.tasks_of_node(node.id).filter(|task| task.is_wanted());
-    tasks.any(|task| task.uses_volume(name, place))
+    state
+        .tasks_of_node(node.id)
+        .filter(|task| task.is_wanted())
+        .any(|task| task.uses_volume(name, place))
 }
 
 fn fate(volume: &Volume, node: &Node) -> Option<String> {

@@ -33,8 +33,10 @@ impl ControlService {
         let done =
             self.transact_idempotent(name.command(call), Consistency::Linearizable, create).await?;
         let (decided, view) = done.parts();
-        let stored = view.and_then(|view| view.volume(id).map(|found| Volume::clone(found)));
-        let volume = stored.or(decided).ok_or(ApiError::MadeAndGone("volume"))?;
+        let volume = view
+            .and_then(|view| view.volume(id).map(|found| Volume::clone(found)))
+            .or(decided)
+            .ok_or(ApiError::MadeAndGone("volume"))?;
         tracing::info!(id = %volume.id, name = %spec.name, "volume created");
         Ok(Response::new(wire::CreateVolumeResponse { volume: Some((&volume).into()) }))
     }

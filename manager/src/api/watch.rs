@@ -188,8 +188,7 @@ impl Watcher {
     fn begin(&mut self) {
         let view = self.store.view();
         let (wanted, filter) = (&self.wanted, &mut self.filter);
-        let items = view.items();
-        let items = items.filter(|item| wanted.has(item.key()) && filter.shows(&view, item));
+        let items = view.items().filter(|item| wanted.has(item.key()) && filter.shows(&view, item));
         self.snapshot = Some(Snapshot {
             revision: view.revision(),
             rest: items.collect::<Vec<_>>().into_iter(),
@@ -246,21 +245,21 @@ impl Watcher {
     fn change(&mut self, delta: &Delta) -> Option<wire::WatchChange> {
         let view = self.store.view();
         let (wanted, filter) = (&self.wanted, &mut self.filter);
-        let steps = delta.steps.iter();
-        let steps = steps.filter(|step| wanted.has(step.key()));
+        let steps = delta.steps.iter().filter(|step| wanted.has(step.key()));
         let known = &mut self.known;
-        let steps = steps.flat_map(|step| {
-            let mut steps = filter.steps(&view, step);
-            let new = known.as_mut().is_some_and(|known| known.insert(step.key()));
-            let mut before = delta.before.iter().filter(|_| new);
-            if let ([only], Some(before)) =
-                (&mut steps[..], before.find(|item| item.key() == step.key()))
-            {
-                only.before = Some(object_to_api(before));
-            }
-            steps
-        });
-        let steps: Vec<_> = steps.collect();
+        let steps: Vec<_> = steps
+            .flat_map(|step| {
+                let mut steps = filter.steps(&view, step);
+                let new = known.as_mut().is_some_and(|known| known.insert(step.key()));
+                let mut before = delta.before.iter().filter(|_| new);
+                if let ([only], Some(before)) =
+                    (&mut steps[..], before.find(|item| item.key() == step.key()))
+                {
+                    only.before = Some(object_to_api(before));
+                }
+                steps
+            })
+            .collect();
         if steps.is_empty() {
             return None;
         }

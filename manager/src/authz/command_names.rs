@@ -89,8 +89,7 @@ mod tests {
             let named = describe(path).starts_with("\"weft ");
             assert_eq!(named, called && !inner, "{path}");
         }
-        let all = COMMANDS.iter();
-        let gone = all.filter(|(rpc, _)| !TABLE.iter().any(|(path, _)| path == rpc));
+        let gone = COMMANDS.iter().filter(|(rpc, _)| !TABLE.iter().any(|(path, _)| path == rpc));
         assert_eq!(gone.count(), 0);
     }
 }

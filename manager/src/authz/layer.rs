@@ -240,8 +240,7 @@ fn is_audited(path: &str) -> bool {
 
 /// Formats the authenticated identity.
 fn identity(peer: &PeerIdentity) -> Option<String> {
-    let node = peer.node.map(|node| node.uri());
-    node.or_else(|| peer.user.as_ref().map(|user| user.identity.uri()))
+    peer.node.map(|node| node.uri()).or_else(|| peer.user.as_ref().map(|user| user.identity.uri()))
 }
 
 /// Builds the request context from the connection's authenticated identity.

@@ -165,9 +165,10 @@ fn each_service_is_open_to_whom_it_is_for_and_to_nobody_else() {
             ("weft.v1.Ca" | "weft.v1.Dispatcher" | "weft.v1.Membership", _) => &[Manager, Worker],
             ("weft.v1.Control", call) => {
                 let name = call.rsplit('/').next().unwrap();
-                let row = CONTROL.iter().find(|(row, _)| *row == name);
-                let (_, open_to) =
-                    row.unwrap_or_else(|| panic!("{call} is new: say who it is for"));
+                let (_, open_to) = CONTROL
+                    .iter()
+                    .find(|(row, _)| *row == name)
+                    .unwrap_or_else(|| panic!("{call} is new: say who it is for"));
                 open_to.callers()
             }
             ("weft.v1.Local", _) => &[LocalSocket],

@@ -57,8 +57,7 @@ pub(super) fn check_token(
     }
     // Looked up by an identifier derived from the secret, which reveals nothing about it; only then
     // compared.
-    let issued = state.join_token(presented.secret().id());
-    let issued = issued.filter(|token| {
+    let issued = state.join_token(presented.secret().id()).filter(|token| {
         let verifier = TokenVerifier::from_parts(token.role, token.sha256);
         verifier.verify(presented.secret()) && token.role == role && good_root
     });

@@ -42,9 +42,11 @@ impl JoiningNode {
         role: Role,
         request: &wire::IssueRequest,
     ) -> Result<Self, CaError> {
-        let description = request.description.clone();
-        let mut description: NodeDescription =
-            description.ok_or(CaError::Incomplete("description of the node"))?.into();
+        let mut description: NodeDescription = request
+            .description
+            .clone()
+            .ok_or(CaError::Incomplete("description of the node"))?
+            .into();
         if description.hostname.is_empty() {
             return Err(CaError::Incomplete("host name"));
         }

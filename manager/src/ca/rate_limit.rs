@@ -126,8 +126,7 @@ mod tests {
             for _ in 0..10_000 {
                 let _ = limiter.acquire(1, now);
             }
-            let turn = limiter.acquire(2, now);
-            let turn = turn.expect("an honest one has its turn");
+            let turn = limiter.acquire(2, now).expect("an honest one has its turn");
             assert!(turn <= now + JOINS.max_wait * 3 / 5, "{:?}", turn - now);
         }
     }

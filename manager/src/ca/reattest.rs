@@ -17,8 +17,8 @@ pub(super) fn reattest<'a>(
     request: &wire::IssueRequest,
     proof: &wire::NodeProof,
 ) -> Result<&'a Node, CaError> {
-    let chain = CertificateChain::from_der(proof.chain_der.clone());
-    let chain = chain.map_err(|_| ProofError::from(IdentityError::NotACertificate))?;
+    let chain = CertificateChain::from_der(proof.chain_der.clone())
+        .map_err(|_| ProofError::from(IdentityError::NotACertificate))?;
     let was = verify_proof(trust, &chain, &request.csr_der, &proof.signature)?;
     let node: &Node = state.node(was.node).ok_or(CaError::Removed(was.node))?;
     // As for renewals, the current role counts, not the former or the future one.

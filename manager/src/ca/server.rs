@@ -236,8 +236,7 @@ impl CaService {
     ) -> Result<wire::RenewResponse, CaError> {
         let caller = caller.ok_or(CaError::NoIdentity)?;
         if self.proposer.local_view().node(caller.node).is_some() {
-            let turn = self.renewal_limit.acquire(caller.node, Instant::now());
-            turn.map_err(CaError::TooOften)?;
+            self.renewal_limit.acquire(caller.node, Instant::now()).map_err(CaError::TooOften)?;
         }
         let view = self.proposer.fresh_view().await?;
         let cluster = enrol::cluster(&view)?;
@@ -314,8 +313,7 @@ fn log_outcome(outcome: &Outcome, token: &JoinToken, from: Option<IpAddr>) {
 }
 
 fn der(chain: &CertificateChain) -> Vec<Vec<u8>> {
-    let certificates = chain.certificates().iter();
-    certificates.map(|der| der.as_ref().to_vec()).collect()
+    chain.certificates().iter().map(|der| der.as_ref().to_vec()).collect()
 }
 
 impl fmt::Debug for CaService {

@@ -148,11 +148,13 @@ mod tests {
             let gate = gate.clone();
             async move {
                 gate.acquire().await.unwrap().forget();
-                let logged = commands.into_iter().map(|result| {
-                    let index = 7;
-                    Attempt::Done(Logged { index, result })
-                });
-                logged.collect()
+                commands
+                    .into_iter()
+                    .map(|result| {
+                        let index = 7;
+                        Attempt::Done(Logged { index, result })
+                    })
+                    .collect()
             }
         });
         tokio::spawn(run);

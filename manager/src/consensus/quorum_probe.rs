@@ -47,8 +47,7 @@ where
         let answer = timeout(patience, answers(*member));
         async move { (*member, answer.await == Ok(true)) }
     });
-    let heard = join_all(asked).await.into_iter();
-    heard.filter_map(|(member, up)| up.then_some(member)).collect()
+    join_all(asked).await.into_iter().filter_map(|(member, up)| up.then_some(member)).collect()
 }
 
 /// Resolves when too few voters answer to elect a leader, and says how many do.

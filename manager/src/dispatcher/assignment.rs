@@ -35,7 +35,7 @@ pub fn assignments_for(view: &State, node: NodeId) -> BTreeMap<AssignmentKey, As
         secrets_and_configs.iter().filter_map(|of| secret_or_config(view, *of));
     let tunnels = Tunnels::of(view, node);
     let cluster = cluster_of_edge(view, node);
-    let routes = { cluster.iter() }.flat_map(|cluster| http_routes::services(view, cluster));
+    let routes = cluster.iter().flat_map(|cluster| http_routes::services(view, cluster));
     tasks(view, node)
         .chain(networks)
         .chain(secrets_and_configs)
@@ -88,8 +88,12 @@ pub(super) fn secrets_and_configs_of(view: &State, node: NodeId) -> BTreeSet<Ver
 /// Returns the secrets and configs that a task uses. The login at its image's registry is always the
 /// current one, since a changed password is no reason to replace tasks.
 pub(super) fn versions_of(view: &State, task: &Task) -> Vec<Version> {
-    let files = { task.spec.files.iter() }.map(|file| (file.secret_or_config, file.version));
-    files.chain(login(view, task)).collect()
+    task.spec
+        .files
+        .iter()
+        .map(|file| (file.secret_or_config, file.version))
+        .chain(login(view, task))
+        .collect()
 }
 
 fn login(view: &State, task: &Task) -> Option<Version> {
@@ -154,9 +158,10 @@ impl CommonAssignments {
 
 /// Returns what every node knows: published ports and all nodes.
 fn common(view: &State) -> impl Iterator<Item = Assignment> {
-    let ports = view.services().flat_map(|service| &service.ports);
-    let published = ports.filter_map(|port| published(view, port.protocol, port.published?));
-    published.chain(view.nodes().filter_map(|node| peer(view, node.id)))
+    view.services()
+        .flat_map(|service| &service.ports)
+        .filter_map(|port| published(view, port.protocol, port.published?))
+        .chain(view.nodes().filter_map(|node| peer(view, node.id)))
 }
 
 pub(super) fn network(view: &State, id: NetworkId) -> Option<Assignment> {
@@ -204,8 +209,7 @@ fn is_ready(task: &Task, node: NodeState) -> bool {
 
 /// Returns a service's record on a network.
 pub(super) fn service(service: &Service, network: NetworkId) -> Option<Assignment> {
-    let mut references = service.spec.task.networks.iter();
-    let reference = references.find(|reference| reference.id == network)?;
+    let reference = service.spec.task.networks.iter().find(|reference| reference.id == network)?;
     Some(Assignment::Service(ServiceRecord {
         network,
         service: service.id,
@@ -223,8 +227,10 @@ pub(super) fn published(view: &State, protocol: Protocol, number: u16) -> Option
         return None;
     };
     let service = view.service(id)?;
-    let mut ports = service.ports.iter();
-    let port = ports.find(|port| port.protocol == protocol && port.published == Some(number))?;
+    let port = service
+        .ports
+        .iter()
+        .find(|port| port.protocol == protocol && port.published == Some(number))?;
     let backend = |task: &Arc<Task>| {
         Some(Backend { task: task.id, addr: backend(view, task)?, port: port.target })
     };
@@ -257,6 +263,6 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         data_ports: settings.data_ports,
         ipv6: node.description.ipv6,
         ipv6_addrs: node.description.ipv6_addrs.clone(),
-        ipv4_addrs: { node.description.ipv4_nets.iter() }.map(Ipv4Net::addr).collect(),
+        ipv4_addrs: node.description.ipv4_nets.iter().map(Ipv4Net::addr).collect(),
     }))
 }

@@ -99,8 +99,7 @@ impl AssignmentDelta {
     /// Returns the number of changed assignments.
     pub(super) fn len(&self) -> usize {
         let networks = self.networks.values().map(Vec::len).sum::<usize>();
-        let routes = self.routes.values().map(|delta| delta.services.len());
-        let routes: usize = routes.sum();
+        let routes: usize = self.routes.values().map(|delta| delta.services.len()).sum();
         self.common.len() + networks + self.nodes.values().map(Vec::len).sum::<usize>() + routes
     }
 }
@@ -146,9 +145,9 @@ impl DeltaBuilder<'_> {
     /// Lets all nodes look for new logins, and looks at the HTTP routes that name a secret. Versions of
     /// other secrets and of configs are immutable, and which of them a node has follows from its tasks.
     fn secret_or_config(&mut self, id: SecretOrConfigId) {
-        let states = [self.new, self.old].into_iter();
-        let mut known = states.filter_map(|state| state.secret_or_config(id));
-        let Some(known) = known.next() else {
+        let Some(known) =
+            [self.new, self.old].into_iter().filter_map(|state| state.secret_or_config(id)).next()
+        else {
             return;
         };
         match &known.acme {
@@ -231,9 +230,12 @@ impl DeltaBuilder<'_> {
         self.services.insert(id);
         let of = |state: &State| -> Vec<NetworkId> {
             let service = state.service(id);
-            let networks = service.map(|service| &service.spec.task.networks);
-            let references = networks.into_iter().flatten();
-            references.map(|reference| reference.id).collect()
+            service
+                .map(|service| &service.spec.task.networks)
+                .into_iter()
+                .flatten()
+                .map(|reference| reference.id)
+                .collect()
         };
         let networks: BTreeSet<NetworkId> =
             [of(self.old), of(self.new)].concat().into_iter().collect();
@@ -264,8 +266,7 @@ impl DeltaBuilder<'_> {
         for id in std::mem::take(&mut self.tasks) {
             let networks = |state: &State| -> Vec<NetworkId> {
                 let task = state.task(id);
-                let networks = task.map(|task| task.addresses.keys().copied());
-                networks.into_iter().flatten().collect()
+                task.map(|task| task.addresses.keys().copied()).into_iter().flatten().collect()
             };
             let both = [networks(self.old), networks(self.new)].concat();
             for network in both.into_iter().collect::<BTreeSet<_>>() {

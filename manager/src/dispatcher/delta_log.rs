@@ -110,8 +110,8 @@ impl DeltaLog {
         let changed = self.store.changes_since(old.revision()).ok();
         let forwards = new.revision() > old.revision();
         let delta = changed.filter(|_| forwards).map(|sets| {
-            let keys = sets.iter().flat_map(|set| &set.changed);
-            let keys: BTreeSet<ObjectKey> = keys.copied().collect();
+            let keys: BTreeSet<ObjectKey> =
+                sets.iter().flat_map(|set| &set.changed).copied().collect();
             AssignmentDelta::of(&old, &new, &keys)
         });
         let step = DeltaEntry { old, new: Arc::clone(&new), delta };

@@ -88,8 +88,10 @@ pub(super) fn services<'a>(
 /// Returns the secrets of those services.
 pub(super) fn secrets(view: &State, cluster: &ServiceCluster) -> BTreeSet<Version> {
     let routed = view.routed_services();
-    let secrets = routed.flat_map(|(service, routes)| secrets_of(view, service, routes, cluster));
-    secrets.map(|secret| (secret.id, secret.version)).collect()
+    routed
+        .flat_map(|(service, routes)| secrets_of(view, service, routes, cluster))
+        .map(|secret| (secret.id, secret.version))
+        .collect()
 }
 
 /// What the nodes of one service cluster have.
@@ -110,9 +112,10 @@ impl ClusterRoutes {
     /// Returns what the nodes of each service cluster have.
     pub(super) fn all(view: &State) -> BTreeMap<ServiceCluster, Self> {
         let routed = view.routed_services();
-        let clusters = routed.flat_map(|(service, _)| clusters_of(view, service.id));
-        let clusters: BTreeSet<ServiceCluster> = clusters.collect();
-        { clusters.into_iter() }
+        let clusters: BTreeSet<ServiceCluster> =
+            routed.flat_map(|(service, _)| clusters_of(view, service.id)).collect();
+        clusters
+            .into_iter()
             .map(|cluster| {
                 let routes = ClusterRoutes::of(view, &cluster);
                 (cluster, routes)

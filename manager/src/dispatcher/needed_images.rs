@@ -34,9 +34,11 @@ fn needed(state: &State, node: NodeId, asked: &BTreeSet<String>) -> BTreeSet<Str
 }
 
 fn images(service: &Service) -> Vec<String> {
-    let specs = std::iter::once(&service.spec).chain(service.previous.as_deref());
-    let images = specs.filter_map(|spec| spec.task.image.as_ref());
-    images.map(|image| image.pinned_name()).collect()
+    std::iter::once(&service.spec)
+        .chain(service.previous.as_deref())
+        .filter_map(|spec| spec.task.image.as_ref())
+        .map(|image| image.pinned_name())
+        .collect()
 }
 
 fn may_start_on(state: &State, service: &Service, node: NodeId) -> bool {

@@ -85,7 +85,9 @@ impl NodeHello {
             description,
             data_addr,
             tunnel_key,
-            removed_volumes: { hello.removed_volumes.iter() }
+            removed_volumes: hello
+                .removed_volumes
+                .iter()
                 .filter_map(|id| id.parse().ok())
                 .collect(),
             volumes_listed: hello.volumes_listed,
@@ -276,15 +278,18 @@ async fn overwritten(
 }
 
 fn has_older_manager(view: &State) -> bool {
-    let mut managers = view.nodes().filter(|node| node.manager.is_some());
-    managers.any(|manager| manager.description.features.len() < Feature::ALL.len())
+    view.nodes()
+        .filter(|node| node.manager.is_some())
+        .any(|manager| manager.description.features.len() < Feature::ALL.len())
 }
 
 /// Keeps resources with a valid name, up to the limit.
 fn known(generic: GenericResources) -> GenericResources {
-    let named =
-        generic.into_iter().filter(|(name, count)| *count > 0 && name.parse::<Name>().is_ok());
-    named.take(MAX_GENERIC).collect()
+    generic
+        .into_iter()
+        .filter(|(name, count)| *count > 0 && name.parse::<Name>().is_ok())
+        .take(MAX_GENERIC)
+        .collect()
 }
 
 /// Truncates a text to `max` bytes, at a character boundary.

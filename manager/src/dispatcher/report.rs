@@ -59,8 +59,7 @@ pub(super) struct Plan {
 pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan {
     let mut plan = Plan::default();
     for (key @ (node, task), report) in reports {
-        let known = view.task(*task);
-        let Some((task, on)) = known.and_then(|task| Some((task, task.node?))) else {
+        let Some((task, on)) = view.task(*task).and_then(|task| Some((task, task.node?))) else {
             plan.unknown.push(*key);
             continue;
         };

@@ -209,11 +209,12 @@ pub(super) fn in_turn(
 ) -> impl Iterator<Item = (ReportKey, Report)> {
     std::iter::from_fn(move || {
         let behind = last.map(|node| (node, TaskId::LAST));
-        let next = behind.and_then(|last| {
-            let mut behind = waiting.range((Bound::Excluded(last), Bound::Unbounded));
-            behind.next().map(|(key, _)| *key)
-        });
-        let key = next.or_else(|| waiting.first_key_value().map(|(key, _)| *key))?;
+        let key = behind
+            .and_then(|last| {
+                let mut behind = waiting.range((Bound::Excluded(last), Bound::Unbounded));
+                behind.next().map(|(key, _)| *key)
+            })
+            .or_else(|| waiting.first_key_value().map(|(key, _)| *key))?;
         *last = Some(key.0);
         waiting.remove_entry(&key)
     })

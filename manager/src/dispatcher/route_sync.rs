@@ -41,8 +41,7 @@ impl RouteSync {
         let services = routes.into_iter().flat_map(|routes| &routes.services);
         let router = http_routes::router(view, node);
         let told = router.into_iter().chain(services.cloned()).collect();
-        let secrets = routes.map(|routes| Arc::clone(&routes.secrets));
-        let secrets = secrets.unwrap_or_default();
+        let secrets = routes.map(|routes| Arc::clone(&routes.secrets)).unwrap_or_default();
         (RouteSync { cluster, secrets }, told)
     }
 
@@ -74,8 +73,8 @@ impl RouteSync {
                 return true;
             }
         }
-        let changes = self.cluster.as_ref();
-        let Some(changes) = changes.and_then(|cluster| delta.routes.get(cluster)) else {
+        let Some(changes) = self.cluster.as_ref().and_then(|cluster| delta.routes.get(cluster))
+        else {
             return false;
         };
         pending.extend(changes.services.iter().cloned());

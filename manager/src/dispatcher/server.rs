@@ -138,8 +138,12 @@ impl Dispatcher {
             return Ok(());
         }
         // It may have joined through another manager just now.
-        let view = self.shared.proposer.fresh_view().await;
-        let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
+        let view = self
+            .shared
+            .proposer
+            .fresh_view()
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         view.node(node).ok_or_else(|| removed(&view, node))?;
         // The session reads this manager's own state.
         self.shared.store.wait_for(view.revision()).await;
@@ -149,9 +153,9 @@ impl Dispatcher {
 
 /// Returns the node that makes a call.
 fn caller<T>(request: &Request<T>) -> Result<NodeId, Status> {
-    let node = weft_pki::peer_of(request.extensions()).and_then(|peer| peer.node);
-    let node =
-        node.ok_or_else(|| Status::unauthenticated("this call needs a node's certificate"))?;
+    let node = weft_pki::peer_of(request.extensions())
+        .and_then(|peer| peer.node)
+        .ok_or_else(|| Status::unauthenticated("this call needs a node's certificate"))?;
     Ok(node.node)
 }
 

@@ -277,8 +277,7 @@ impl Session<'_> {
 
     fn report(&self, reports: wire::StatusReport) {
         let now = self.shared.clock.timestamp();
-        let sent = Some(reports.sent_at_ms).filter(|sent| *sent != 0);
-        let sent = sent.map(Timestamp::from_millis);
+        let sent = Some(reports.sent_at_ms).filter(|sent| *sent != 0).map(Timestamp::from_millis);
         let read = |one| {
             let read = report::read(one, sent, now);
             if read.is_none() {

@@ -25,8 +25,7 @@ pub(super) async fn send_snapshot(
         () = outbound.closed() => return None,
     };
     let known = shared.store.view().revision();
-    let view = views.wait_for(|view| view.revision() >= known).await;
-    let view = view.ok()?.clone();
+    let view = views.wait_for(|view| view.revision() >= known).await.ok()?.clone();
     let (sync_state, snapshot) =
         AgentSyncState::snapshot(node, view.clone(), &shared.delta_log.common(&view));
     outbound.send(Ok(assignments(&snapshot))).await.ok()?;

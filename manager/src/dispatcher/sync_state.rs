@@ -189,8 +189,10 @@ impl AgentSyncState {
         pending: &mut BTreeMap<AssignmentKey, Option<Assignment>>,
     ) {
         let used = used_secrets_and_configs(view, self.node, &self.routes);
-        let lost = self.secrets_and_configs.difference(&used);
-        let gone = lost.map(|(id, version)| AssignmentKey::SecretOrConfig(*id, *version));
+        let gone = self
+            .secrets_and_configs
+            .difference(&used)
+            .map(|(id, version)| AssignmentKey::SecretOrConfig(*id, *version));
         pending.extend(gone.map(|key| (key, None)));
         let gained = used.difference(&self.secrets_and_configs);
         let told = gained.filter_map(|of| secret_or_config(view, *of));

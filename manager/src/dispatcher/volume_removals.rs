@@ -17,8 +17,7 @@ impl SentRemovals {
             return None;
         }
         self.0.clone_from(&node.volume_removals);
-        let volumes = node.volume_removals.iter();
-        let volumes = volumes.map(|(id, name)| wire::VolumeRemoval {
+        let volumes = node.volume_removals.iter().map(|(id, name)| wire::VolumeRemoval {
             volume_id: id.to_string(),
             name: name.clone(),
         });

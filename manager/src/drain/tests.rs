@@ -33,8 +33,10 @@ impl World {
         let nodes = [node(1), node(2), node(3)];
         let service = service(1, 2);
         let running = |n: u8| {
-            let task = task(u128::from(n), &service).slot(u32::from(n));
-            let task = task.on(&nodes[usize::from(n) - 1]).state(TaskState::Running);
+            let task = task(u128::from(n), &service)
+                .slot(u32::from(n))
+                .on(&nodes[usize::from(n) - 1])
+                .state(TaskState::Running);
             on_network(task, n)
         };
         let leaving = running(1).desired(DesiredState::Shutdown);
@@ -66,8 +68,7 @@ impl World {
         let state = self.state();
         let version = state.task(self.leaving.id).unwrap().meta.version;
         let at = |by: i64| version.checked_add_signed(by).unwrap();
-        let applied = self.nodes.iter().zip(progress);
-        let applied = applied.map(|(node, by)| (node.id, at(by))).collect();
+        let applied = self.nodes.iter().zip(progress).map(|(node, by)| (node.id, at(by))).collect();
         let plan = plan(&state, &applied);
         let released = plan.changes.iter().map(|change| match change {
             Change::Put { object: Object::Task(task), .. }

@@ -38,27 +38,32 @@ impl<'a> TrafficSources<'a> {
     /// connected, which sends nothing either. Nodes that a new leader has not heard yet stay ready
     /// until they had time to report, so they are waited for.
     pub fn slowest(&mut self, task: &Task) -> Option<(u64, NodeId)> {
-        let networks = task.addresses.keys().map(|id| self.on_network(*id));
-        let slowest = networks.collect::<Vec<_>>().into_iter().flatten().min();
+        let slowest = task
+            .addresses
+            .keys()
+            .map(|id| self.on_network(*id))
+            .collect::<Vec<_>>()
+            .into_iter()
+            .flatten()
+            .min();
         let ports = self.answers_for(task.service).then(|| self.everywhere());
-        let clusters = http_routing::clusters_of(self.state, task.service).into_iter();
-        let routes: Vec<Slowest> = clusters.map(|cluster| self.on_edges(cluster)).collect();
+        let routes: Vec<Slowest> = http_routing::clusters_of(self.state, task.service)
+            .into_iter()
+            .map(|cluster| self.on_edges(cluster))
+            .collect();
         let routes = routes.into_iter().flatten();
         slowest.into_iter().chain(ports.flatten()).chain(routes).min()
     }
 
     /// Returns the nodes that send to a task and have not reached `revision`.
     pub fn behind(&self, task: &Task, revision: u64) -> BTreeSet<NodeId> {
-        let networks = task.addresses.keys();
-        let on_networks = networks.flat_map(|id| nodes_on(self.state, *id));
+        let on_networks = task.addresses.keys().flat_map(|id| nodes_on(self.state, *id));
         let all = self.answers_for(task.service);
         let everywhere = self.state.nodes().filter(|_| all).map(|node| node.id);
         let clusters = http_routing::clusters_of(self.state, task.service);
-        let edges =
-            { clusters.iter() }.flat_map(|cluster| http_routing::edges(self.state, cluster));
+        let edges = clusters.iter().flat_map(|cluster| http_routing::edges(self.state, cluster));
         let late = |id: &NodeId| self.progress(*id).is_some_and(|at| at < revision);
-        let all = on_networks.chain(everywhere).chain(edges);
-        all.filter(late).collect()
+        on_networks.chain(everywhere).chain(edges).filter(late).collect()
     }
 
     /// Returns true if the service has published ports, which every node answers.
@@ -96,8 +101,7 @@ impl<'a> TrafficSources<'a> {
     }
 
     fn slowest_of(&self, nodes: impl Iterator<Item = NodeId>) -> Slowest {
-        let progress = nodes.filter_map(|id| Some((self.progress(id)?, id)));
-        progress.min()
+        nodes.filter_map(|id| Some((self.progress(id)?, id))).min()
     }
 
     /// Returns the node's revision; `None` if it is not waited for.

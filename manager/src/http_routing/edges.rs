@@ -17,7 +17,7 @@ pub fn cluster_of_edge(state: &State, node: NodeId) -> Option<ServiceCluster> {
     let node = state.node(node)?;
     let settings = &state.cluster()?.settings.http;
     let able = node.description.features.contains(&Feature::HttpRouting);
-    let routes = able && { settings.nodes.iter() }.all(|constraint| node.meets(constraint));
+    let routes = able && settings.nodes.iter().all(|constraint| node.meets(constraint));
     let label = node.spec.labels.get(NODE_LABEL);
     routes.then(|| label.filter(|name| !name.is_empty()).cloned())
 }
@@ -27,8 +27,10 @@ pub fn edges<'a>(
     state: &'a State,
     cluster: &'a ServiceCluster,
 ) -> impl Iterator<Item = NodeId> + 'a {
-    let nodes = state.nodes().map(|node| node.id);
-    nodes.filter(move |node| cluster_of_edge(state, *node).as_ref() == Some(cluster))
+    state
+        .nodes()
+        .map(|node| node.id)
+        .filter(move |node| cluster_of_edge(state, *node).as_ref() == Some(cluster))
 }
 
 /// Returns the service clusters that a service has routes in; none if it has no routes.

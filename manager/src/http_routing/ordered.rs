@@ -77,6 +77,7 @@ pub fn users_of_certificate<'a>(
     hosts: &'a BTreeSet<String>,
 ) -> impl Iterator<Item = ServiceId> + 'a {
     let routed = state.routed_services();
-    let users = routed.filter(move |(_, routes)| ordered_by(routes).any(|used| used == *hosts));
-    users.map(|(service, _)| service.id)
+    routed
+        .filter(move |(_, routes)| ordered_by(routes).any(|used| used == *hosts))
+        .map(|(service, _)| service.id)
 }

@@ -37,8 +37,7 @@ pub fn find_secret<'a>(
         let owner = stack_of(&found.spec.labels);
         owner.is_none() || owner == stack
     };
-    let in_stack = in_stack.filter(is_ours);
-    in_stack.or_else(|| secret_named(state, name))
+    in_stack.filter(is_ours).or_else(|| secret_named(state, name))
 }
 
 /// Returns the secret of this name, if it belongs to people.
@@ -66,6 +65,7 @@ pub fn users_of_secret<'a>(
         names.any(|written| means(labels, written))
     };
     let routed = state.routed_services();
-    let users = routed.filter(move |(service, routes)| uses(&service.spec.labels, routes));
-    users.map(|(service, _)| service.id)
+    routed
+        .filter(move |(service, routes)| uses(&service.spec.labels, routes))
+        .map(|(service, _)| service.id)
 }

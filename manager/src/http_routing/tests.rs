@@ -68,8 +68,7 @@ fn a_stack_finds_its_own_secrets_by_the_names_in_its_file() {
         state(services.into_iter().chain(secrets).collect())
     };
     let found = |state: &State, service: &Service| {
-        let found = find_secret(state, &service.spec.labels, "cert");
-        found.map(|secret| secret.spec.name.to_string())
+        find_secret(state, &service.spec.labels, "cert").map(|secret| secret.spec.name.to_string())
     };
     let (exact, own) = (named(1, "cert"), named(2, "shop_cert"));
     let only_own = objects(std::slice::from_ref(&own));

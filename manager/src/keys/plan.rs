@@ -145,7 +145,10 @@ fn wake_at(ring: &KeyRing, rotation: Duration) -> Option<Timestamp> {
         Some(next) => Some(next.born.after(DISTRIBUTE_WITHIN)),
         None => ring.epochs.last().map(|newest| newest.born.after(rotation)),
     };
-    let retired = ring.epochs.iter().filter(|epoch| epoch.phase == KeyPhase::Retired);
-    let forgotten = retired.map(|epoch| epoch.since.after(RETIRED_FOR));
-    forgotten.chain(next).min()
+    ring.epochs
+        .iter()
+        .filter(|epoch| epoch.phase == KeyPhase::Retired)
+        .map(|epoch| epoch.since.after(RETIRED_FOR))
+        .chain(next)
+        .min()
 }

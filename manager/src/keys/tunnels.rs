@@ -69,8 +69,7 @@ impl Tunnels {
             pieces.push((AssignmentKey::Epochs, now));
         }
         let peers = |of: Option<&Tunnels>| -> BTreeSet<NodeId> {
-            let peers = of.map(|tunnels| tunnels.peers.keys().copied());
-            peers.into_iter().flatten().collect()
+            of.map(|tunnels| tunnels.peers.keys().copied()).into_iter().flatten().collect()
         };
         let kept = old.zip(new).filter(|(old, new)| old.same_keys(new));
         for peer in peers(old).union(&peers(new)) {

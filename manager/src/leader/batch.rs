@@ -55,8 +55,7 @@ impl AtomicUnit {
     /// be placed without the record of where its data is.
     fn of_volume(state: &State, volume: &Volume) -> AtomicUnit {
         let known = state.volume(volume.id);
-        let mut slots = volume.copies.values().flat_map(|copy| &copy.slots);
-        let new = slots.find(|(service, slot)| {
+        let new = volume.copies.values().flat_map(|copy| &copy.slots).find(|(service, slot)| {
             known.is_none_or(|known| known.home(*service, *slot).is_none())
         });
         match new {
@@ -199,8 +198,7 @@ impl Iterator for Batches {
         }
         let mut batch = Batch(Vec::new());
         let (mut changes, mut bytes) = (0, 0);
-        let waiting = self.next.take();
-        let mut next = waiting.filter(|part| !self.is_skipped(part.unit));
+        let mut next = self.next.take().filter(|part| !self.is_skipped(part.unit));
         while let Some(part) = next.take().or_else(|| self.part()) {
             changes += part.changes;
             bytes += part.bytes.len();
@@ -240,8 +238,11 @@ mod tests {
         let old: Vec<Object> =
             (1..=1500_u32).map(|n| task(n.into(), &web).slot(n).into()).collect();
         let state = state(old);
-        let ends = state.tasks().map(|task| Change::remove((**task).clone()));
-        let changes: Vec<Change> = ends.chain(news(&web, 1500)).collect();
+        let changes: Vec<Change> = state
+            .tasks()
+            .map(|task| Change::remove((**task).clone()))
+            .chain(news(&web, 1500))
+            .collect();
         let batches = all(&state, changes.clone());
         for batch in &batches {
             assert!(batch.changes() <= CHANGES);

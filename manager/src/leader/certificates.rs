@@ -57,17 +57,20 @@ impl LeaderTerm {
             return;
         };
         let now = self.loops.clock.timestamp();
-        let begun = self.write(id, |secret| {
-            if let Some(AcmeRecord::Certificate(certificate)) = &mut secret.acme {
-                acme::begin(certificate, acme::directory(&settings), now);
-            }
-        });
-        let begun = begun.await.and_then(|secret| secret.acme.clone());
+        let begun = self
+            .write(id, |secret| {
+                if let Some(AcmeRecord::Certificate(certificate)) = &mut secret.acme {
+                    acme::begin(certificate, acme::directory(&settings), now);
+                }
+            })
+            .await
+            .and_then(|secret| secret.acme.clone());
         let Some(AcmeRecord::Certificate(certificate)) = begun else {
             return;
         };
-        let issued = timeout(ORDER, self.obtain(&settings, &certificate)).await;
-        let issued = issued.unwrap_or(Err(OrderError::Slow));
+        let issued = timeout(ORDER, self.obtain(&settings, &certificate))
+            .await
+            .unwrap_or(Err(OrderError::Slow));
         let hosts = &certificate.hosts;
         match &issued {
             Ok(_) => tracing::info!(?hosts, "a certificate was issued"),
@@ -135,14 +138,17 @@ impl LeaderTerm {
 
     async fn client(&self, settings: &HttpSettings) -> Result<Box<dyn HttpClient>, OrderError> {
         let (clients, root) = (Arc::clone(&self.loops.authorities), settings.acme_root.clone());
-        let made = spawn_blocking(move || clients.client(root.as_deref())).await;
-        made.map_err(|_| OrderError::Slow)?
+        spawn_blocking(move || clients.client(root.as_deref()))
+            .await
+            .map_err(|_| OrderError::Slow)?
     }
 
     /// Lets all routers know what to answer the authority, and waits until they do.
     async fn teach(&mut self, challenges: Vec<AcmeChallenge>) -> Result<(), OrderError> {
-        let taught = self.change_account(|account| account.challenges.clone_from(&challenges));
-        let taught = taught.await.ok_or(OrderError::Slow)?;
+        let taught = self
+            .change_account(|account| account.challenges.clone_from(&challenges))
+            .await
+            .ok_or(OrderError::Slow)?;
         let (revision, begun) = (taught.meta.version, Instant::now());
         loop {
             let (view, applied) = (self.loops.store.view(), self.loops.liveness.applied());

@@ -171,8 +171,9 @@ impl LeaderTerm {
         loop {
             let view = views.borrow_and_update().clone();
             // Read after the view was taken: it may contain more than the view, never less.
-            let since = seen.filter(|_| full_resync.elapsed() < FULL_RESYNC);
-            let changed = since.and_then(|seen| self.loops.store.changes_since(seen).ok());
+            let changed = seen
+                .filter(|_| full_resync.elapsed() < FULL_RESYNC)
+                .and_then(|seen| self.loops.store.changes_since(seen).ok());
             if changed.is_none() {
                 full_resync = Instant::now();
             }

@@ -105,8 +105,7 @@ async fn what_earlier_loops_decided_is_not_decided_again() {
     let replica =
         Arc::new(Lagging { machine: StoreMachine(store.clone()), gate: Mutex::default() });
     let config = RaftConfig::new(me(), ClusterId::from_entropy(1), dir.path());
-    let raft = RaftNode::start(config, replica.clone(), Arc::new(Alone));
-    let raft = raft.await.unwrap();
+    let raft = RaftNode::start(config, replica.clone(), Arc::new(Alone)).await.unwrap();
     raft.bootstrap().await.unwrap();
     let (web, db) = (service(1, 1), service(2, 1));
     let founded = vec![
@@ -126,8 +125,7 @@ async fn what_earlier_loops_decided_is_not_decided_again() {
         let changes = vec![Change::create(task(1, &web))];
         earlier.propose(command(2, changes)).await
     });
-    let logged = status.wait_for(|now| now.last_log > before).await;
-    let logged = logged.unwrap().last_log;
+    let logged = status.wait_for(|now| now.last_log > before).await.unwrap().last_log;
 
     let next = AtomicU64::new(1_000);
     let loops = ControlLoops {
@@ -147,8 +145,8 @@ async fn what_earlier_loops_decided_is_not_decided_again() {
     drop(open);
     decided.await.unwrap().unwrap();
     let mut views = store.subscribe();
-    let planned = views.wait_for(|view| view.tasks_of_service(db.id).next().is_some());
-    let view = planned.await.unwrap().clone();
+    let view =
+        views.wait_for(|view| view.tasks_of_service(db.id).next().is_some()).await.unwrap().clone();
     assert_eq!(view.tasks_of_service(service_id(1)).count(), 1);
     stop.cancel();
     running.await.unwrap();

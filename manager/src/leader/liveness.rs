@@ -115,12 +115,15 @@ impl Liveness {
         now: Instant,
     ) -> Vec<(NodeId, IpAddr)> {
         let seen = self.seen.lock();
-        let ready = state.nodes().filter(|n| n.status.state == NodeState::Ready);
-        let silent = ready.filter(|node| {
-            let seen = seen.get(&node.id).copied().unwrap_or_default();
-            seen.silent_for(since, now) >= ASK_AFTER
-        });
-        silent.map(|node| (node.id, node.data_addr)).collect()
+        state
+            .nodes()
+            .filter(|n| n.status.state == NodeState::Ready)
+            .filter(|node| {
+                let seen = seen.get(&node.id).copied().unwrap_or_default();
+                seen.silent_for(since, now) >= ASK_AFTER
+            })
+            .map(|node| (node.id, node.data_addr))
+            .collect()
     }
 
     /// Returns the revision that each node has programmed.
@@ -253,7 +256,7 @@ impl Seen {
     fn presence(self, since: Instant, now: Instant) -> AgentPresence {
         let silent_for = self.silent_for(since, now);
         let answers =
-            { self.answered }.is_some_and(|at| now.saturating_duration_since(at) < ANSWER_COUNTS);
+            self.answered.is_some_and(|at| now.saturating_duration_since(at) < ANSWER_COUNTS);
         match silent_for {
             silent if silent < DOWN_AFTER => AgentPresence::Heard,
             silent if silent < AWAY_FOR && answers => AgentPresence::Away,

@@ -114,10 +114,12 @@ fn answers(raft: &RaftStatus, id: RaftId, now: Instant) -> bool {
 /// Returns the members that answered this leader lately, itself included.
 pub fn answering(raft: &RaftStatus, now: Instant) -> BTreeSet<u64> {
     let lately = |at| now.saturating_duration_since(at) < ANSWERS_WITHIN;
-    let others = raft.followers.iter();
-    let others = others.filter(|(_, follower)| follower.last_ack.is_some_and(lately));
-    let others = others.map(|(id, _)| id.0);
-    others.chain([raft.me.raft_id.0]).collect()
+    raft.followers
+        .iter()
+        .filter(|(_, follower)| follower.last_ack.is_some_and(lately))
+        .map(|(id, _)| id.0)
+        .chain([raft.me.raft_id.0])
+        .collect()
 }
 
 /// Returns the leader, unless it is gone or has lost its majority: it goes on to call itself the leader then,
@@ -126,8 +128,7 @@ pub fn current_leader(raft: &RaftStatus, heard: Option<&BTreeSet<u64>>) -> Optio
     let Some(heard) = heard else {
         return raft.leader;
     };
-    let voters = raft.voters.iter();
-    let up = voters.filter(|id| heard.contains(&id.0)).count();
+    let up = raft.voters.iter().filter(|id| heard.contains(&id.0)).count();
     let leads = |leader: &Member| heard.contains(&leader.raft_id.0);
     raft.leader.filter(|leader| leads(leader) && up > raft.voters.len() / 2)
 }

@@ -45,10 +45,8 @@ impl Planner {
         now: Timestamp,
         new_id: &mut dyn FnMut() -> TaskId,
     ) -> Round {
-        let changed: Option<BTreeSet<ObjectKey>> = changed.map(|sets| {
-            let keys = sets.iter().flat_map(|set| &set.changed);
-            keys.copied().collect()
-        });
+        let changed: Option<BTreeSet<ObjectKey>> =
+            changed.map(|sets| sets.iter().flat_map(|set| &set.changed).copied().collect());
         self.allocator.sync(state, changed.as_ref());
         self.scheduler.sync(state, changed.as_ref());
         let whole = changed.is_none();

@@ -130,14 +130,12 @@ fn without_addresses_a_task_stays_new_and_says_why_until_there_are_some() {
     let changes = rig.round();
     rig.write(changes);
     let new = |rig: &Rig| -> Vec<Task> {
-        let tasks = rig.tasks().into_iter();
-        tasks.filter(|task| task.status.state == TaskState::New).collect()
+        rig.tasks().into_iter().filter(|task| task.status.state == TaskState::New).collect()
     };
     assert_eq!(new(&rig).len(), 1);
     assert!(new(&rig)[0].status.message.contains("no free address left"));
     assert_eq!(rig.round(), [], "said once");
-    let held = rig.tasks().into_iter().find(|task| task.node.is_some());
-    let mut ended = held.unwrap();
+    let mut ended = rig.tasks().into_iter().find(|task| task.node.is_some()).unwrap();
     ended.status.state = TaskState::Shutdown;
     ended.desired = DesiredState::Shutdown;
     rig.write(vec![Change::update(ended)]);

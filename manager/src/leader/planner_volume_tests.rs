@@ -41,7 +41,9 @@ impl Rig {
             if !idle {
                 self.write(planned);
             }
-            let reports: Vec<Change> = { self.tasks().into_iter() }
+            let reports: Vec<Change> = self
+                .tasks()
+                .into_iter()
                 .filter_map(|task| self.report(task))
                 .map(Change::update)
                 .collect();
@@ -83,9 +85,7 @@ impl Rig {
     }
 
     fn wanted(&self, slot: u32) -> Task {
-        let mut tasks = self.tasks().into_iter();
-        let task = tasks.find(|task| task.slot == slot && task.is_wanted());
-        task.unwrap()
+        self.tasks().into_iter().find(|task| task.slot == slot && task.is_wanted()).unwrap()
     }
 
     fn volume(&self, name: &str) -> Volume {

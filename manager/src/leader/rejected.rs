@@ -86,8 +86,7 @@ impl RejectedChanges {
         self.logged.retain(|_, (_, at)| fresh(*at));
         let mut news: Vec<Rejection> = refusals.into_values().collect();
         news.retain(|refusal| {
-            let known = self.logged.get(&refusal.owner);
-            known.is_none_or(|(why, _)| *why != refusal.why)
+            self.logged.get(&refusal.owner).is_none_or(|(why, _)| *why != refusal.why)
         });
         for refusal in &news {
             self.logged.insert(refusal.owner, (refusal.why.clone(), now));

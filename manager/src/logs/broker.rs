@@ -99,8 +99,7 @@ impl LogBroker {
         let id = chunk.subscription;
         let mut open = self.queries.open.lock();
         // An agent may write only to queries of its own session.
-        let known = open.queries.get_mut(&id);
-        let known = known.filter(|(carrier, ..)| *carrier == session);
+        let known = open.queries.get_mut(&id).filter(|(carrier, ..)| *carrier == session);
         let own = known.is_some();
         let wanted = known.is_some_and(|(_, _, source)| {
             if !chunk.lines.is_empty() {

@@ -129,8 +129,10 @@ impl Following {
         };
         let view = self.views.borrow_and_update().clone();
         let tasks = view.tasks_of_service(service);
-        let begun = tasks.filter(|task| has_begun(task) && !self.known.contains(&task.id));
-        let begun: Vec<TaskId> = begun.map(|task| task.id).collect();
+        let begun: Vec<TaskId> = tasks
+            .filter(|task| has_begun(task) && !self.known.contains(&task.id))
+            .map(|task| task.id)
+            .collect();
         if !begun.is_empty() {
             self.known.extend(&begun);
             self.open(LogQuery { tasks: begun, follow: true, all: true, ..LogQuery::default() });
@@ -143,8 +145,7 @@ impl Following {
         }
         let tasks = Arc::new(query.tasks.clone());
         let end = stream::iter([(Arc::clone(&tasks), None)]);
-        let lines = self.source.logs(query);
-        let lines = lines.map(move |line| (Arc::clone(&tasks), Some(line)));
+        let lines = self.source.logs(query).map(move |line| (Arc::clone(&tasks), Some(line)));
         self.open.push(lines.chain(end).boxed());
     }
 
@@ -259,8 +260,10 @@ mod tests {
     }
 
     async fn text(lines: &mut LogLines) -> String {
-        let line = tokio::time::timeout(Duration::from_secs(10), lines.next());
-        let line = line.await.expect("no line comes").expect("the end");
+        let line = tokio::time::timeout(Duration::from_secs(10), lines.next())
+            .await
+            .expect("no line comes")
+            .expect("the end");
         line.note.clone() + &String::from_utf8_lossy(&line.line)
     }
 

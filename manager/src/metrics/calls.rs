@@ -72,8 +72,10 @@ impl CallCounts {
         let mut called = Vec::new();
         for (path, calls) in &*self.0 {
             let rpc = path.trim_start_matches("/weft.v1.");
-            let counts = (0_i32..).zip(calls.codes.iter().map(Counter::get));
-            let counts: Vec<_> = counts.filter(|(_, count)| *count > 0).collect();
+            let counts: Vec<_> = (0_i32..)
+                .zip(calls.codes.iter().map(Counter::get))
+                .filter(|(_, count)| *count > 0)
+                .collect();
             for (code, count) in &counts {
                 let code = format!("{:?}", Code::from(*code));
                 family.sample(&[("rpc", rpc), ("code", &code)], *count);

@@ -69,8 +69,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
 /// Returns true if nothing more happens in this run: each slot completed, failed for good, or is on
 /// a node that is away.
 fn all_ended(state: &State, slots: &[Slot], run: JobRun, now: Timestamp) -> bool {
-    let mut slots = slots.iter();
-    slots.all(|slot| has_ended(&slot.history, run, now) || is_away(state, slot))
+    slots.iter().all(|slot| has_ended(&slot.history, run, now) || is_away(state, slot))
 }
 
 /// Returns true if the current run of a job has ended.
@@ -85,12 +84,14 @@ pub(super) fn is_over(state: &State, service: &Service) -> bool {
         }
         Mode::GlobalJob => {
             let mut histories = histories_by_node(state, service.id);
-            let nodes = state.nodes().filter(|node| takes_part(node, service, run));
-            let slots = nodes.map(|node| Slot {
-                key: slot_key(node, run.iteration),
-                history: histories.remove(&node.id).unwrap_or_default(),
-            });
-            slots.collect()
+            state
+                .nodes()
+                .filter(|node| takes_part(node, service, run))
+                .map(|node| Slot {
+                    key: slot_key(node, run.iteration),
+                    history: histories.remove(&node.id).unwrap_or_default(),
+                })
+                .collect()
         }
         Mode::Replicated { .. } | Mode::Global => return false,
     };

@@ -64,11 +64,14 @@ fn next_turn(service: &Service, tasks: &[SlotTasks]) -> Option<Timestamp> {
         true => service.spec.rollback,
         false => service.spec.update,
     };
-    let replaced = tasks.iter().filter_map(|tasks| tasks.current.first());
-    let replaced = replaced.filter(|task| {
-        task.status.state == TaskState::Running && task.meta.created_at >= update.started
-    });
-    let last = replaced.map(|task| task.status.at).max()?;
+    let last = tasks
+        .iter()
+        .filter_map(|tasks| tasks.current.first())
+        .filter(|task| {
+            task.status.state == TaskState::Running && task.meta.created_at >= update.started
+        })
+        .map(|task| task.status.at)
+        .max()?;
     (config.delay > Duration::ZERO).then(|| last.after(config.delay))
 }
 
@@ -80,8 +83,7 @@ fn replaced(
 ) -> PendingReason {
     if outdated.cause != ReplaceCause::SpecChanged {
         let must = outdated.cause == ReplaceCause::MustMove;
-        let node = outdated.task.node.filter(|_| must);
-        let node = node.and_then(|id| state.node(id));
+        let node = outdated.task.node.filter(|_| must).and_then(|id| state.node(id));
         return PendingReason {
             why: format!("{}; serves until another one runs", outdated.why),
             until: node.map(|node| node.meta.updated_at.after(MOVE_DEADLINE)),

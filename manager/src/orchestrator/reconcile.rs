@@ -203,9 +203,13 @@ impl SlotReconciler<'_, '_> {
     fn move_deadline(&self, slot: &Slot, outdated: &OutdatedTask) -> Timestamp {
         let node = outdated.task.node.and_then(|id| self.builder.state.node(id));
         let told = node.map_or(self.builder.now, |node| node.meta.updated_at);
-        let tasks = slot.history.tasks.iter();
-        let newer: Vec<&Arc<Task>> =
-            tasks.skip_while(|task| task.id != outdated.task.id).skip(1).collect();
+        let newer: Vec<&Arc<Task>> = slot
+            .history
+            .tasks
+            .iter()
+            .skip_while(|task| task.id != outdated.task.id)
+            .skip(1)
+            .collect();
         let failed = newer.iter().filter(|t| t.status.state.is_terminal());
         let grace = match newer.first() {
             Some(first) if failed.count() < MOVE_ATTEMPTS => {
@@ -235,7 +239,7 @@ impl SlotReconciler<'_, '_> {
             let moves = tasks.outdated.iter().any(|s| s.cause != ReplaceCause::SpecChanged);
             // Its data stays, so another node cannot.
             let state = self.builder.state;
-            let stays = { tasks.outdated.iter() }.any(|outdated| {
+            let stays = tasks.outdated.iter().any(|outdated| {
                 let ties = volumes::ties(state, &outdated.task);
                 outdated.cause != ReplaceCause::SpecChanged && !ties.is_empty()
             });
@@ -270,6 +274,5 @@ impl SlotReconciler<'_, '_> {
 
 /// Returns true if the paused update has reached this slot.
 fn is_reached_by_update(slot: &Slot, service: &Service) -> bool {
-    let last = slot.history.tasks.last();
-    last.is_some_and(|task| is_current(task, service))
+    slot.history.tasks.last().is_some_and(|task| is_current(task, service))
 }

@@ -34,8 +34,7 @@ pub(super) fn automatic(
     why: &str,
     now: Timestamp,
 ) -> Result<Service, String> {
-    let previous = service.previous.as_deref();
-    let previous = previous.ok_or("there is no previous spec")?;
+    let previous = service.previous.as_deref().ok_or("there is no previous spec")?;
     let spec = restored(&service.spec, previous);
     if let Some(gone) = spec.task.networks.iter().find(|attachment| !is_there(state, attachment.id))
     {

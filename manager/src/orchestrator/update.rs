@@ -114,8 +114,7 @@ pub(super) fn advance(
         service.update = Some(status);
         builder.service(service);
     }
-    let failed_slots = slots.iter().zip(&failures);
-    let failed_slots = failed_slots.filter(|(_, failure)| failure.is_some());
+    let failed_slots = slots.iter().zip(&failures).filter(|(_, failure)| failure.is_some());
     Some(UpdateProgress {
         paused: false,
         active: open > 0,
@@ -157,9 +156,11 @@ fn handle_failure(
 
 /// Describes the task that has waited longest, if that is long enough to report.
 fn longest_wait(builder: &mut PlanBuilder<'_>, tasks: &[SlotTasks]) -> Option<String> {
-    let current = tasks.iter().filter_map(|tasks| tasks.current.first());
-    let waiting = current.filter(|task| task.status.state <= TaskState::Pending);
-    let oldest = waiting.min_by_key(|task| (task.meta.created_at, task.slot))?;
+    let oldest = tasks
+        .iter()
+        .filter_map(|tasks| tasks.current.first())
+        .filter(|task| task.status.state <= TaskState::Pending)
+        .min_by_key(|task| (task.meta.created_at, task.slot))?;
     let due = oldest.meta.created_at.after(NOTABLE);
     builder.is_due(due).then(|| format!("waits for {}: {}", oldest.name(), oldest.status.message))
 }
@@ -236,9 +237,9 @@ impl UpdateMonitor<'_> {
         tasks: &SlotTasks,
         failed: bool,
     ) -> bool {
-        let ended = slot.ended(self.service, false);
-        let over =
-            ended.is_some_and(|task| decide(&slot.history, task, builder.now) == Restart::Never);
+        let over = slot
+            .ended(self.service, false)
+            .is_some_and(|task| decide(&slot.history, task, builder.now) == Restart::Never);
         if failed {
             return tasks.outdated.is_empty() || over;
         }

@@ -126,8 +126,7 @@ impl RequeueTimers {
 
     /// Returns the services whose timers have expired.
     pub fn due(&self, now: Timestamp) -> Dirty {
-        let due = self.wakes.iter().filter(|(_, at)| **at <= now);
-        due.map(|(service, _)| *service).collect()
+        self.wakes.iter().filter(|(_, at)| **at <= now).map(|(service, _)| *service).collect()
     }
 
     /// Returns the earliest timer.

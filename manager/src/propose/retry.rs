@@ -247,8 +247,9 @@ mod tests {
         let fake = fake();
         fake.fall_behind();
         transact(&fake, give_raft_id).await.unwrap();
-        let done = transact_idempotent(&fake, None, Consistency::Local, give_raft_id).await;
-        let Idempotent::Applied(done) = done.unwrap() else {
+        let Idempotent::Applied(done) =
+            transact_idempotent(&fake, None, Consistency::Local, give_raft_id).await.unwrap()
+        else {
             panic!("it was not made");
         };
         assert_eq!(done.outcome, 3, "decided on the state as it is");
@@ -257,8 +258,10 @@ mod tests {
             4 => Err(ProposeError::TooLarge("as it is".to_owned())),
             old => Err(ProposeError::TooLarge(format!("old: {old}"))),
         };
-        let refused = transact_idempotent::<(), _>(&fake, None, Consistency::Local, refuse).await;
-        let refused = refused.unwrap_err().to_string();
+        let refused = transact_idempotent::<(), _>(&fake, None, Consistency::Local, refuse)
+            .await
+            .unwrap_err()
+            .to_string();
         assert!(refused.contains("as it is"), "{refused}");
     }
 

@@ -53,7 +53,7 @@ pub async fn create_log(
     let config = raft_config(me, taken.cluster.id, dir, vault)
         .map_err(|source| CreateLogError::Key { dir: dir.to_owned(), source })?;
     let (index, state) = (taken.snapshot.revision, taken.snapshot.encode());
-    let made = tokio::task::spawn_blocking(move || new_cluster_with_state(&config, index, &state));
-    made.await?
+    tokio::task::spawn_blocking(move || new_cluster_with_state(&config, index, &state))
+        .await?
         .map_err(|source| CreateLogError::Log { dir: dir.to_owned(), source: Box::new(source) })
 }

@@ -73,8 +73,12 @@ pub fn take_over(
 ) -> Result<RecoveredCluster, TakeOverError> {
     let cluster = state.cluster().ok_or(TakeOverError::NoCluster)?;
     let mut cluster = Cluster::clone(cluster);
-    let used = state.nodes().filter_map(|node| node.manager);
-    let highest = used.map(|manager| manager.raft_id).max().unwrap_or(0);
+    let highest = state
+        .nodes()
+        .filter_map(|node| node.manager)
+        .map(|manager| manager.raft_id)
+        .max()
+        .unwrap_or(0);
     let raft_id = cluster.next_raft_id.max(highest + 1);
     cluster.next_raft_id = raft_id + 1;
     let fenced: Vec<Node> = state
@@ -142,7 +146,7 @@ fn replaced<'a>(state: &'a State, recovering: &RecoveringNode) -> Option<&'a Nod
         return Some(node);
     }
     let hostname = &recovering.description.hostname;
-    let mut named = { state.nodes() }.filter(|node| node.description.hostname == *hostname);
+    let mut named = state.nodes().filter(|node| node.description.hostname == *hostname);
     named.next().filter(|_| named.next().is_none()).map(|node| &**node)
 }
 

@@ -66,8 +66,10 @@ fn cannot_say(refused: &Status) -> bool {
 impl ManagerLocks for LockFollowers {
     async fn behind(&self, revision: u64) -> Vec<NodeId> {
         let status = self.raft.status().borrow().clone();
-        let members = status.members.values();
-        let asked = members.map(|member| self.late(*member, *member == status.me, revision));
+        let asked = status
+            .members
+            .values()
+            .map(|member| self.late(*member, *member == status.me, revision));
         join_all(asked).await.into_iter().flatten().collect()
     }
 }

@@ -12,8 +12,9 @@ pub(super) fn host_names(node: &Node, others: &[String]) -> BTreeSet<String> {
     let ipv4 = told.ipv4_nets.iter().map(|net| net.addr().to_string());
     let ipv6 = told.ipv6_addrs.iter().map(ToString::to_string);
     let control = node.manager.map(|manager| manager.addr.ip().to_string());
-    let names = LOCAL.map(str::to_owned).into_iter();
-    names
+    LOCAL
+        .map(str::to_owned)
+        .into_iter()
         .chain([told.hostname.clone(), node.data_addr.to_string()])
         .chain(others.iter().cloned())
         .chain(control)

@@ -110,8 +110,7 @@ impl Members for ManagerPeers {
         }
         let reported = self.liveness.told_progress()?;
         let view = self.store.view();
-        let nodes = view.nodes().map(|node| node.id);
-        Some(nodes.map(|node| (node, reported.of(node))).collect())
+        Some(view.nodes().map(|node| node.id).map(|node| (node, reported.of(node))).collect())
     }
 
     fn keys_awaited(&self) -> Vec<NodeId> {
@@ -122,7 +121,11 @@ impl Members for ManagerPeers {
 impl Peers for ManagerPeers {
     fn channels(&self) -> Vec<(NodeId, Channel)> {
         let status = self.raft.status().borrow().clone();
-        let others = status.members.values().filter(|member| **member != status.me);
-        others.map(|member| (member.node_id, self.proposer.channel(*member))).collect()
+        status
+            .members
+            .values()
+            .filter(|member| **member != status.me)
+            .map(|member| (member.node_id, self.proposer.channel(*member)))
+            .collect()
     }
 }

@@ -107,13 +107,13 @@ impl PresenceReporter {
                     }
                     continue;
                 };
-                let awaited = answer.keys_awaited.iter();
-                let awaited = awaited.filter_map(|node| node.parse().ok());
+                let awaited = answer.keys_awaited.iter().filter_map(|node| node.parse().ok());
                 self.liveness.await_keys(awaited.collect());
                 self.presence.refuse(&answer.refused);
-                let behind = answer.behind.iter();
-                let behind =
-                    behind.filter_map(|one| Some((one.node_id.parse().ok()?, one.revision)));
+                let behind = answer
+                    .behind
+                    .iter()
+                    .filter_map(|one| Some((one.node_id.parse().ok()?, one.revision)));
                 self.liveness
                     .tell_progress(Progress { all: answer.programmed, behind: behind.collect() });
                 answer

@@ -41,8 +41,7 @@ pub(super) async fn follow(
 /// Returns the members of the Raft group. A removed manager must be heard until the others have
 /// agreed on the new membership, which may need its vote.
 fn raft_members(status: &RaftStatus) -> BTreeSet<NodeId> {
-    let members = status.members.values();
-    members.map(|member| member.node_id).collect()
+    status.members.values().map(|member| member.node_id).collect()
 }
 
 /// Tracks the refused nodes. Pure.
@@ -56,14 +55,16 @@ struct Refused {
 impl Refused {
     /// Updates the refused nodes; returns true if they changed.
     fn update(&mut self, state: &State, members: &BTreeSet<NodeId>, now: Instant) -> bool {
-        let removed = state.removed_nodes().map(|node| node.id);
-        let removed = removed.filter(|id| !members.contains(id));
+        let removed = state.removed_nodes().map(|node| node.id).filter(|id| !members.contains(id));
         let before = std::mem::take(&mut self.missed);
         let since = |id| (id, before.get(&id).copied().unwrap_or(now));
         self.missed = removed.map(since).collect();
-        let over = self.missed.iter();
-        let over = over.filter(|(_, since)| now.saturating_duration_since(**since) >= GRACE);
-        let refused: BTreeSet<NodeId> = over.map(|(id, _)| *id).collect();
+        let refused: BTreeSet<NodeId> = self
+            .missed
+            .iter()
+            .filter(|(_, since)| now.saturating_duration_since(**since) >= GRACE)
+            .map(|(id, _)| *id)
+            .collect();
         if refused == self.nodes {
             return false;
         }

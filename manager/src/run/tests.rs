@@ -161,8 +161,7 @@ async fn a_manager_without_its_key_or_with_a_damaged_log_says_how_it_comes_back(
     })
     .unwrap();
     let credentials = founding.credentials;
-    let manager = Manager::start(settings(&raft, &credentials).await);
-    let manager = manager.await.unwrap();
+    let manager = Manager::start(settings(&raft, &credentials).await).await.unwrap();
     manager.bootstrap(founding.changes).await.unwrap();
     manager.shutdown().await;
     let refusal = async || {

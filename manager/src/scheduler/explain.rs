@@ -81,8 +81,8 @@ pub(super) fn of_its_volume(
             predicate(refusal, spec)
         ),
         several => {
-            let reasons = several.iter();
-            let reasons: Vec<String> = reasons
+            let reasons: Vec<String> = several
+                .iter()
                 .map(|(hostname, refusal)| format!("{hostname} {}", predicate(refusal, spec)))
                 .collect();
             let names: Vec<&str> = several.iter().map(|(name, _)| name.as_str()).collect();

@@ -81,8 +81,7 @@ pub(super) fn filter_node(info: &NodeInfo, spec: &TaskSpec, encrypted: bool) -> 
 
 /// Filters nodes on which a task would find the data of a volume that was removed.
 pub(super) fn filter_volumes(info: &NodeInfo, task: &Task) -> Option<Refusal> {
-    let doomed = task.doomed_volume(&info.node);
-    doomed.map(|name| Refusal::OldVolume(name.to_owned()))
+    task.doomed_volume(&info.node).map(|name| Refusal::OldVolume(name.to_owned()))
 }
 
 /// Filters by the free resources of the node.
@@ -110,8 +109,7 @@ pub(super) fn filter_capacity(
     if let Some((name, _)) = short {
         return Some(Refusal::Generic { name: name.clone(), free: info.free_generic(name) });
     }
-    let ports = spec.host_ports.iter();
-    let mut ports = ports.map(|port| (port.protocol, port.published));
+    let mut ports = spec.host_ports.iter().map(|port| (port.protocol, port.published));
     if let Some((protocol, port)) = ports.find(|port| info.has_port(*port)) {
         return Some(Refusal::HostPort(protocol, port));
     }

@@ -75,9 +75,12 @@ impl NodeIndex {
 
     /// Returns the processors of nodes that found out that the task's image is not made for them.
     pub(super) fn wrong_processors(&self, task: &Task) -> BTreeSet<String> {
-        let nodes = self.nodes.values().filter(|_| task.spec.image.is_some());
-        let wrong = nodes.filter(|info| info.has_wrong_processor(task.service, &task.spec));
-        wrong.map(|info| info.node.description.arch.clone()).collect()
+        self.nodes
+            .values()
+            .filter(|_| task.spec.image.is_some())
+            .filter(|info| info.has_wrong_processor(task.service, &task.spec))
+            .map(|info| info.node.description.arch.clone())
+            .collect()
     }
 
     pub(super) fn get(&self, node: NodeId) -> Option<&NodeInfo> {

@@ -195,8 +195,11 @@ impl NodeInfo {
 
     /// Returns true if the image of this service and spec was found not to be made for this node.
     pub(super) fn has_wrong_processor(&self, service: ServiceId, spec: &Shared<TaskSpec>) -> bool {
-        let mut failures = self.failures.get(&service).into_iter().flatten();
-        failures.any(|failure| failure.wrong_processor && failure.spec == *spec)
+        self.failures
+            .get(&service)
+            .into_iter()
+            .flatten()
+            .any(|failure| failure.wrong_processor && failure.spec == *spec)
     }
 
     /// Returns a free ingress address. Reuses released ones as late as possible.

@@ -132,13 +132,18 @@ impl Scheduler {
         let needed = !mounting.is_empty() || tasks.iter().any(with_data);
         let mut volumes = needed.then(|| VolumeTable::new(&self.seen));
         if let Some(volumes) = &mut volumes {
-            let placed = mounting.iter().filter_map(|id| self.seen.task(*id));
-            placed.for_each(|task| volumes.record(task));
+            mounting
+                .iter()
+                .filter_map(|id| self.seen.task(*id))
+                .for_each(|task| volumes.record(task));
         }
         let encrypted = self.seen.networks().filter(|net| net.spec.encrypted);
-        let nodes = self.index.iter().filter(|_| needed);
-        let doomed = nodes.flat_map(|info| info.node.volume_removals.values().cloned());
-        let doomed = doomed.collect();
+        let doomed = self
+            .index
+            .iter()
+            .filter(|_| needed)
+            .flat_map(|info| info.node.volume_removals.values().cloned())
+            .collect();
         let mut round = Round {
             doomed,
             volumes,
@@ -150,7 +155,7 @@ impl Scheduler {
         };
         round.place_all(&tasks);
         let mut placement = round.placement;
-        placement.volumes = { round.volumes }.map(VolumeTable::into_drafts).unwrap_or_default();
+        placement.volumes = round.volumes.map(VolumeTable::into_drafts).unwrap_or_default();
         let placed = placement.tasks.iter().filter(|task| NodeInfo::holds(task));
         self.tentative.extend(placed.cloned());
         placement.wake_at = [placement.wake_at, later].into_iter().flatten().min();
@@ -271,14 +276,16 @@ impl Round<'_> {
             // Its image declares volumes, and it is better without their data than not there at all.
             Home::Rather(_) => self.place_at_home(task, &Home::Anywhere),
             Home::On(nodes, volume) => {
-                let refusals = nodes.iter().filter_map(|node| self.index.get(*node));
-                let refusals = refusals.filter_map(|info| {
-                    let refusal = wanted.refusal(info);
-                    let refusal =
-                        refusal.or_else(|| filter_capacity(info, task.service, &task.spec));
-                    Some((info.node.description.hostname.clone(), refusal?))
-                });
-                let refusals: Vec<_> = refusals.collect();
+                let refusals: Vec<_> = nodes
+                    .iter()
+                    .filter_map(|node| self.index.get(*node))
+                    .filter_map(|info| {
+                        let refusal = wanted
+                            .refusal(info)
+                            .or_else(|| filter_capacity(info, task.service, &task.spec));
+                        Some((info.node.description.hostname.clone(), refusal?))
+                    })
+                    .collect();
                 let reason = explain::of_its_volume(volume, &refusals, &task.spec);
                 self.wait(task, &reason);
             }
@@ -293,7 +300,7 @@ impl Round<'_> {
         let [first, second] = volumes.each_ref().map(|(name, nodes)| {
             let nodes = nodes.iter().filter_map(|node| self.index.get(*node));
             let names: Vec<&str> =
-                { nodes }.map(|info| info.node.description.hostname.as_str()).collect();
+                nodes.map(|info| info.node.description.hostname.as_str()).collect();
             format!("volume {name} is on {}", names.join(" and "))
         });
         format!("no suitable node: {first}, {second}")
@@ -307,7 +314,7 @@ impl Round<'_> {
         };
         let wanted = self.group(task, None);
         let refusal =
-            { wanted.refusal(info) }.or_else(|| filter_capacity(info, task.service, &task.spec));
+            wanted.refusal(info).or_else(|| filter_capacity(info, task.service, &task.spec));
         match refusal {
             Some(refusal) => {
                 let hostname = &info.node.description.hostname;
@@ -324,8 +331,7 @@ impl Round<'_> {
     }
 
     fn is_encrypted(&self, task: &Task) -> bool {
-        let mut networks = task.spec.networks.iter();
-        networks.any(|network| self.encrypted.contains(&network.id))
+        task.spec.networks.iter().any(|network| self.encrypted.contains(&network.id))
     }
 
     fn wait(&mut self, task: &Task, reason: &str) {
@@ -360,8 +366,7 @@ fn mounts_on_node(task: &Task) -> bool {
 }
 
 fn mounts_volume(task: &Task) -> bool {
-    let mut mounts = task.spec.mounts.iter();
-    mounts.any(|mount| matches!(mount.source, MountSource::Volume(_)))
+    task.spec.mounts.iter().any(|mount| matches!(mount.source, MountSource::Volume(_)))
 }
 
 fn waits(task: &Task) -> bool {

@@ -87,8 +87,7 @@ impl Spread {
             true => 1,
             false => nodes.len(),
         };
-        let mut nodes = nodes.into_iter().take(worth_trying);
-        nodes.find_map(|node| self.move_from(node))
+        nodes.into_iter().take(worth_trying).find_map(|node| self.move_from(node))
     }
 
     /// Moves the task with the highest slot off a node, if that improves the spread.
@@ -147,8 +146,11 @@ impl Spread {
             path.all(|(key, value)| attribute::value(node, key) == *value)
                 && attribute::value(node, key) == last
         };
-        let inside = self.index.iter().filter(|info| inside(&info.node));
-        inside.map(|info| info.of_service(self.wanted.service)).sum()
+        self.index
+            .iter()
+            .filter(|info| inside(&info.node))
+            .map(|info| info.of_service(self.wanted.service))
+            .sum()
     }
 
     /// Counts the service's tasks on a node.

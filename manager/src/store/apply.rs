@@ -306,8 +306,7 @@ fn check_secret_or_config(
         return Ok(());
     }
     let behind = state.services().find(|service| {
-        let mut files = service.spec.task.files.iter();
-        files.any(|file| {
+        service.spec.task.files.iter().any(|file| {
             file.secret_or_config == secret_or_config.id
                 && file.version != secret_or_config.current()
         })
@@ -322,12 +321,12 @@ fn check_secret_or_config(
 }
 
 fn check_overlap(state: &State, network: &Network) -> Result<(), Conflict> {
-    let others = state.networks().filter(|other| other.id != network.id);
-    let mut overlaps = others.filter_map(|other| {
-        let (subnet, theirs) = network.overlap(other)?;
-        let name = &other.spec.name;
-        Some(format!("subnet {subnet} overlaps {theirs} of network {name}"))
-    });
+    let mut overlaps =
+        state.networks().filter(|other| other.id != network.id).filter_map(|other| {
+            let (subnet, theirs) = network.overlap(other)?;
+            let name = &other.spec.name;
+            Some(format!("subnet {subnet} overlaps {theirs} of network {name}"))
+        });
     match overlaps.next() {
         None => Ok(()),
         Some(message) => Err(Conflict { kind: ConflictKind::Taken, message }),
@@ -363,16 +362,21 @@ fn check_removal(state: &State, key: ObjectKey) -> Result<(), Conflict> {
 /// Describes a task that is to run with a volume.
 fn volume_user(state: &State, id: VolumeId) -> Option<String> {
     let volume = state.volume(id)?;
-    let nodes = volume.copies.keys().filter_map(|node| state.node(*node));
-    let mut tasks = nodes.flat_map(|node| {
-        let tasks = state.tasks_of_node(node.id).filter(|task| task.is_wanted());
-        tasks.map(move |task| (node, task))
-    });
-    let user = tasks.find(|(node, task)| {
-        let place = (node.id, node.description.hostname.as_str());
-        task.uses_volume(&volume.spec.name, place)
-    });
-    user.map(|(_, task)| format!("it is used by task {}", task.name()))
+    volume
+        .copies
+        .keys()
+        .filter_map(|node| state.node(*node))
+        .flat_map(|node| {
+            state
+                .tasks_of_node(node.id)
+                .filter(|task| task.is_wanted())
+                .map(move |task| (node, task))
+        })
+        .find(|(node, task)| {
+            let place = (node.id, node.description.hostname.as_str());
+            task.uses_volume(&volume.spec.name, place)
+        })
+        .map(|(_, task)| format!("it is used by task {}", task.name()))
 }
 
 /// Describes an object that uses something.

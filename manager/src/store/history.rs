@@ -109,13 +109,15 @@ impl History {
 
     /// Returns the revision of the last change before a time, as far back as changes are kept.
     pub(super) fn revision_before(&self, at: Timestamp) -> u64 {
-        let last = self.kept.iter().rev().find(|kept| kept.delta.at < at);
-        last.map_or(self.complete_since, |kept| kept.set.revision)
+        self.kept
+            .iter()
+            .rev()
+            .find(|kept| kept.delta.at < at)
+            .map_or(self.complete_since, |kept| kept.set.revision)
     }
 
     /// Returns the next `limit` changes after a revision.
     pub(super) fn deltas(&self, revision: u64, limit: usize) -> Result<Vec<Arc<Delta>>, Lagged> {
-        let next = self.since(revision)?.take(limit);
-        Ok(next.map(|kept| kept.delta.clone()).collect())
+        Ok(self.since(revision)?.take(limit).map(|kept| kept.delta.clone()).collect())
     }
 }

@@ -11,8 +11,7 @@ pub(super) fn settle(state: &State, revision: u64, mut object: Object) -> Result
     if let Object::Service(service) = &mut object
         && let Some(RoutesChange::Checked(seen)) = service.routes
     {
-        let mut others = state.services().filter(|other| other.id != service.id);
-        let newer = others.find(
+        let newer = state.services().filter(|other| other.id != service.id).find(
             |other| matches!(other.routes, Some(RoutesChange::Stored(since)) if since > seen),
         );
         if let Some(other) = newer {

@@ -108,9 +108,12 @@ pub(super) fn claims_of(item: &Item) -> Vec<Claim> {
                 .ports
                 .iter()
                 .filter_map(|port| Some(Claim::PublishedPort(port.protocol, port.published?)));
-            let host_ports = service.spec.task.host_ports.iter();
-            let host_ports =
-                host_ports.map(|port| Claim::HostPort(port.protocol, port.published, service.id));
+            let host_ports = service
+                .spec
+                .task
+                .host_ports
+                .iter()
+                .map(|port| Claim::HostPort(port.protocol, port.published, service.id));
             [name].into_iter().chain(vips).chain(ports).chain(host_ports).collect()
         }
         Item::User(user) => vec![Claim::UserName(user.name.clone())],
@@ -120,9 +123,11 @@ pub(super) fn claims_of(item: &Item) -> Vec<Claim> {
         }
         Item::Volume(volume) => vec![Claim::VolumeName(volume.spec.name.clone())],
         Item::Task(task) if task.status.state.is_terminal() => Vec::new(),
-        Item::Task(task) => {
-            let addresses = task.addresses.iter().map(|(net, addr)| Claim::Address(*net, *addr));
-            addresses.chain(task.ingress_addr.map(Claim::IngressAddress)).collect()
-        }
+        Item::Task(task) => task
+            .addresses
+            .iter()
+            .map(|(net, addr)| Claim::Address(*net, *addr))
+            .chain(task.ingress_addr.map(Claim::IngressAddress))
+            .collect(),
     }
 }

@@ -68,8 +68,7 @@ impl TraceBroker {
         open.last += 1;
         let id = open.last;
         let request = ToAgent::Trace(wire::TraceRequest { id, ..question });
-        let sent = self.sessions.send(node, request);
-        let carrier = sent.map_err(|error| match error {
+        let carrier = self.sessions.send(node, request).map_err(|error| match error {
             SendError::NotConnected => NoTrace::NoSession,
             SendError::Busy => NoTrace::Silent,
         })?;

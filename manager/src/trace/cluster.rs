@@ -67,9 +67,12 @@ impl ClusterTraces {
     ) -> Result<wire::Trace, NoTrace> {
         let request =
             wire::RelayTraceRequest { node_id: node.to_string(), request: Some(question) };
-        let channels = self.peers.channels().into_iter();
-        let mut asked: FuturesUnordered<_> =
-            channels.map(|(_, channel)| relayed(channel, request.clone())).collect();
+        let mut asked: FuturesUnordered<_> = self
+            .peers
+            .channels()
+            .into_iter()
+            .map(|(_, channel)| relayed(channel, request.clone()))
+            .collect();
         let mut last = NoTrace::NoSession;
         while let Some(answer) = asked.next().await {
             match answer {

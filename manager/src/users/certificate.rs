@@ -122,8 +122,7 @@ fn issuer(state: &State) -> Result<Fingerprint, UserError> {
 }
 
 fn key_of(chain: &CertificateChain) -> Result<KeyDigest, UserError> {
-    let leaf = chain.certificates().first();
-    let leaf = leaf.ok_or(weft_pki::IdentityError::NotACertificate)?;
+    let leaf = chain.certificates().first().ok_or(weft_pki::IdentityError::NotACertificate)?;
     Ok(key_digest(leaf)?)
 }
 

@@ -61,23 +61,25 @@ impl UserUpdate {
 
 /// Reads a user's name. It is compared as it is written, so it has no capitals.
 fn read_name(text: &str) -> Result<Name, UserError> {
-    let name = text.parse::<PlainName>().map(Name::from);
-    name.map_err(|error| UserError::Field(ConvertError::at("name", error.to_string())))
+    text.parse::<PlainName>()
+        .map(Name::from)
+        .map_err(|error| UserError::Field(ConvertError::at("name", error.to_string())))
 }
 
 fn read_stack(text: &str) -> Result<Option<Name>, UserError> {
     if text.is_empty() {
         return Ok(None);
     }
-    let stack = text.parse::<Name>().map(Some);
-    stack.map_err(|error| UserError::Field(ConvertError::at("stack", error.to_string())))
+    text.parse::<Name>()
+        .map(Some)
+        .map_err(|error| UserError::Field(ConvertError::at("stack", error.to_string())))
 }
 
 fn read_role(number: i32) -> Result<UserRole, UserError> {
-    let role = wire::UserRole::try_from(number)
+    Ok(wire::UserRole::try_from(number)
         .map_err(|_| ConvertError::new(format!("unknown value {number}")))
-        .and_then(UserRole::try_from);
-    Ok(role.map_err(|error| error.within("role"))?)
+        .and_then(UserRole::try_from)
+        .map_err(|error| error.within("role"))?)
 }
 
 fn read_ttl(millis: u64) -> Result<Duration, UserError> {

@@ -60,8 +60,7 @@ pub fn tidy(state: &State, drafts: &mut BTreeMap<VolumeId, Volume>) {
             !service.is_some_and(|service| users::has(service, *slot, &volume.spec.name))
         };
         if volume.copies.values().any(|copy| copy.slots.iter().any(gone)) {
-            let draft = drafts.entry(volume.id);
-            let draft = draft.or_insert_with(|| Volume::clone(volume));
+            let draft = drafts.entry(volume.id).or_insert_with(|| Volume::clone(volume));
             for copy in draft.copies.values_mut() {
                 copy.slots.retain(|slot| !gone(slot));
             }

@@ -25,8 +25,7 @@ use weft_proto::spec::{MountSource, TaskSpec, VolumeSource, VolumeSpec, is_kept_
 /// Returns the nodes that have a volume of this name from before the cluster knew of it.
 pub fn existing(state: &State, name: &str) -> BTreeMap<NodeId, VolumeCopy> {
     let reported = slots::reported_by(state).remove(name);
-    let nodes = reported.into_iter().flatten();
-    nodes.map(|node| (node, VolumeCopy::default())).collect()
+    reported.into_iter().flatten().map(|node| (node, VolumeCopy::default())).collect()
 }
 
 /// Returns the change that stores a new or changed volume.
@@ -44,17 +43,22 @@ pub fn declared(state: &State, task: &Task) -> Vec<String> {
         return Vec::new();
     };
     let prefix = format!("{}-", task.volume_prefix());
-    let asked: Vec<String> = { task.volumes(None).into_iter() }.map(|(name, _)| name).collect();
-    let volumes = node.description.volumes.iter();
-    let own = volumes.filter(|name| name.starts_with(&prefix) && !asked.contains(name));
-    own.cloned().collect()
+    let asked: Vec<String> = task.volumes(None).into_iter().map(|(name, _)| name).collect();
+    node.description
+        .volumes
+        .iter()
+        .filter(|name| name.starts_with(&prefix) && !asked.contains(name))
+        .cloned()
+        .collect()
 }
 
 /// Returns the names of the volumes that keep a task on the node where they are.
 pub fn ties(state: &State, task: &Task) -> Vec<String> {
-    let volumes = task.volumes(None).into_iter();
-    let kept = volumes.filter(|(name, source)| is_kept(state, name, source));
-    kept.map(|(name, _)| name).collect()
+    task.volumes(None)
+        .into_iter()
+        .filter(|(name, source)| is_kept(state, name, source))
+        .map(|(name, _)| name)
+        .collect()
 }
 
 /// Checks whether the data of a mounted volume is on single nodes. A mount without a driver and options
@@ -71,25 +75,27 @@ fn is_kept(state: &State, name: &str, source: &VolumeSource) -> bool {
 /// themselves: the node creates the volume when the task starts.
 pub fn with_drivers(state: &State, task: &Task) -> Task {
     let mut task = Task::clone(task);
-    let node = task.node.and_then(|id| state.node(id));
-    let Some(node) = node.filter(|_| !task.spec.mounts.is_empty()) else {
+    let Some(node) =
+        task.node.and_then(|id| state.node(id)).filter(|_| !task.spec.mounts.is_empty())
+    else {
         return task;
     };
     let place = (node.id, node.description.hostname.as_str());
-    let volumes = task.volumes(Some(place)).into_iter();
-    let known = volumes.map(|(name, source)| {
-        let silent = source.driver.is_none() && source.driver_options.is_empty();
-        let volume = state.volume_named(&name).filter(|_| silent)?;
-        let says = volume.spec.driver.is_some() || !volume.spec.options.is_empty();
-        says.then(|| volume.spec.clone())
-    });
-    let known: Vec<Option<VolumeSpec>> = known.collect();
+    let known: Vec<Option<VolumeSpec>> = task
+        .volumes(Some(place))
+        .into_iter()
+        .map(|(name, source)| {
+            let silent = source.driver.is_none() && source.driver_options.is_empty();
+            let volume = state.volume_named(&name).filter(|_| silent)?;
+            let says = volume.spec.driver.is_some() || !volume.spec.options.is_empty();
+            says.then(|| volume.spec.clone())
+        })
+        .collect();
     if known.iter().all(Option::is_none) {
         return task;
     }
     let mut spec = TaskSpec::clone(&task.spec);
-    let mounts = spec.mounts.iter_mut();
-    let sources = mounts.filter_map(|mount| match &mut mount.source {
+    let sources = spec.mounts.iter_mut().filter_map(|mount| match &mut mount.source {
         MountSource::Volume(source) => Some(source),
         MountSource::Bind(_) | MountSource::Tmpfs(_) => None,
     });

@@ -30,16 +30,17 @@ pub(super) fn adopt(state: &State, drafts: &mut BTreeMap<VolumeId, Volume>) {
         return;
     }
     // Tasks that were just placed may have recorded some.
-    let recorded = { drafts.values() }.map(|draft| (draft.spec.name.clone(), draft.id));
-    let recorded: BTreeMap<String, VolumeId> = recorded.collect();
+    let recorded: BTreeMap<String, VolumeId> =
+        drafts.values().map(|draft| (draft.spec.name.clone(), draft.id)).collect();
     for (name, nodes) in reported_by(state) {
         let Some(slot) = of_slot(name) else { continue };
         let known = state.volume_named(name);
         if known.is_some_and(|known| nodes.iter().all(|node| known.copies.contains_key(node))) {
             continue;
         }
-        let known = known.map(|volume| Volume::clone(volume));
-        let volume = known.unwrap_or_else(|| new_volume(state, name, slot));
+        let volume = known
+            .map(|volume| Volume::clone(volume))
+            .unwrap_or_else(|| new_volume(state, name, slot));
         if recorded.get(name).is_some_and(|id| *id != volume.id) {
             continue;
         }

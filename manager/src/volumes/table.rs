@@ -81,7 +81,9 @@ impl<'a> VolumeTable<'a> {
 
     /// Returns the nodes with data of a volume for this slot; `None` if it may begin anywhere.
     fn nodes_for(&self, name: &str, task: &Task) -> Option<BTreeSet<NodeId>> {
-        let copies: BTreeMap<NodeId, &VolumeCopy> = { self.volume(name).into_iter() }
+        let copies: BTreeMap<NodeId, &VolumeCopy> = self
+            .volume(name)
+            .into_iter()
             .flat_map(|volume| &volume.copies)
             .filter(|(node, _)| self.state.node(**node).is_some())
             .map(|(node, copy)| (*node, copy))
@@ -89,14 +91,14 @@ impl<'a> VolumeTable<'a> {
         if copies.is_empty() {
             return self.reported().get(name).cloned();
         }
-        let own = copies.iter();
-        let mut own = own.filter(|(_, copy)| copy.slots.contains(&(task.service, task.slot)));
+        let mut own =
+            copies.iter().filter(|(_, copy)| copy.slots.contains(&(task.service, task.slot)));
         if let Some((node, _)) = own.next() {
             return Some([*node].into());
         }
         let used = |copy: &VolumeCopy| copy.slots.iter().any(|(id, _)| *id == task.service);
-        let free = copies.iter().filter(|(_, copy)| !used(copy));
-        let free: BTreeSet<NodeId> = free.map(|(node, _)| *node).collect();
+        let free: BTreeSet<NodeId> =
+            copies.iter().filter(|(_, copy)| !used(copy)).map(|(node, _)| *node).collect();
         (!free.is_empty()).then_some(free)
     }
 
@@ -105,18 +107,27 @@ impl<'a> VolumeTable<'a> {
         task.spec.image.as_ref()?;
         let prefix = format!("{}-", task.volume_prefix());
         let from = (Bound::Included(prefix.as_str()), Bound::Unbounded);
-        let named = self.reported().range::<str, _>(from);
-        let named = named.take_while(|(name, _)| name.starts_with(&prefix));
-        let nodes: BTreeSet<NodeId> = named.flat_map(|(_, nodes)| nodes).copied().collect();
+        let nodes: BTreeSet<NodeId> = self
+            .reported()
+            .range::<str, _>(from)
+            .take_while(|(name, _)| name.starts_with(&prefix))
+            .flat_map(|(_, nodes)| nodes)
+            .copied()
+            .collect();
         if nodes.len() < 2 {
             return (!nodes.is_empty()).then_some(nodes);
         }
         // It has moved before: the newest data counts.
-        let earlier = self.state.tasks_of_service(task.service);
-        let earlier = earlier.filter(|other| other.slot == task.slot && other.id != task.id);
-        let last = earlier.max_by_key(|other| other.meta.created_at);
-        let last = last.and_then(|last| last.node).filter(|n| nodes.contains(n));
-        Some(last.map_or(nodes, |node| [node].into()))
+        let last = self
+            .state
+            .tasks_of_service(task.service)
+            .filter(|other| other.slot == task.slot && other.id != task.id)
+            .max_by_key(|other| other.meta.created_at);
+        Some(
+            last.and_then(|last| last.node)
+                .filter(|n| nodes.contains(n))
+                .map_or(nodes, |node| [node].into()),
+        )
     }
 
     fn reported(&self) -> &BTreeMap<&'a str, BTreeSet<NodeId>> {
@@ -124,14 +135,13 @@ impl<'a> VolumeTable<'a> {
     }
 
     fn volume(&self, name: &str) -> Option<&Volume> {
-        let draft = self.drafts.get(name);
-        draft.or_else(|| self.state.volume_named(name).map(|volume| &**volume))
+        self.drafts.get(name).or_else(|| self.state.volume_named(name).map(|volume| &**volume))
     }
 
     /// Records that a task with a node uses its volumes there. Changes nothing if that is known.
     pub fn record(&mut self, task: &Task) {
-        let node = task.node.and_then(|id| self.state.node(id));
-        let Some(node) = node.filter(|_| !self.disabled) else {
+        let Some(node) = task.node.and_then(|id| self.state.node(id)).filter(|_| !self.disabled)
+        else {
             return;
         };
         let hostname = node.description.hostname.as_str();
@@ -149,8 +159,8 @@ impl<'a> VolumeTable<'a> {
             if known.is_some_and(|known| known.copies.contains_key(&node.id) && done(known)) {
                 continue;
             }
-            let known = known.cloned();
-            let mut volume = known.unwrap_or_else(|| self.new_volume(&name, source, task, node));
+            let mut volume =
+                known.cloned().unwrap_or_else(|| self.new_volume(&name, source, task, node));
             let bound = self.is_bound(&volume, task);
             let copy = volume.copies.entry(node.id).or_default();
             if chooses && !bound {
@@ -162,15 +172,13 @@ impl<'a> VolumeTable<'a> {
 
     /// Checks whether the slot of a task keeps data on a node of the cluster.
     fn is_bound(&self, volume: &Volume, task: &Task) -> bool {
-        let home = volume.home(task.service, task.slot);
-        home.is_some_and(|node| self.state.node(node).is_some())
+        volume.home(task.service, task.slot).is_some_and(|node| self.state.node(node).is_some())
     }
 
     fn new_volume(&self, name: &str, source: &VolumeSource, task: &Task, node: &Node) -> Volume {
         let expand = |labels: &Labels| -> Labels {
             let filled = |text: &String| task.expand(text, node.id, &node.description.hostname);
-            let labels = labels.iter();
-            labels.map(|(key, text)| (key.clone(), filled(text))).collect()
+            labels.iter().map(|(key, text)| (key.clone(), filled(text))).collect()
         };
         // Nodes that have one of this name from before keep it for other slots.
         let there = self.reported().get(name).into_iter().flatten();
@@ -200,8 +208,7 @@ impl<'a> VolumeTable<'a> {
 
     /// Returns the new and changed volumes.
     pub fn into_drafts(self) -> BTreeMap<VolumeId, Volume> {
-        let drafts = self.drafts.into_values();
-        drafts.map(|volume| (volume.id, volume)).collect()
+        self.drafts.into_values().map(|volume| (volume.id, volume)).collect()
     }
 }
 

@@ -74,8 +74,7 @@ fn names(state: &State, service: &Service, slot: u32) -> Vec<String> {
     }
     let on = |node: &Arc<Node>| {
         let place = (node.id, node.description.hostname.as_str());
-        let volumes = task.volumes(Some(place)).into_iter();
-        volumes.map(name).collect::<Vec<_>>()
+        task.volumes(Some(place)).into_iter().map(name).collect::<Vec<_>>()
     };
     // The slots of global services are the numbers of nodes, and each has a task on its own.
     let is_global = service.spec.mode.slots().is_none();
@@ -86,11 +85,9 @@ fn names(state: &State, service: &Service, slot: u32) -> Vec<String> {
 /// Checks whether a slot of a service has a volume of this name, or gets it back by a rollback.
 pub(super) fn has(service: &Service, slot: u32, name: &str) -> bool {
     let specs = [Some(&service.spec), service.previous.as_deref()];
-    let mut specs = specs.into_iter().flatten();
-    specs.any(|spec| {
+    specs.into_iter().flatten().any(|spec| {
         let task = in_slot(service, spec, slot);
-        let mut volumes = task.volumes(None).into_iter();
-        volumes.any(|(other, _)| other == name)
+        task.volumes(None).into_iter().any(|(other, _)| other == name)
     })
 }
 
@@ -100,14 +97,13 @@ fn slots_now(service: &Service) -> u32 {
 }
 
 fn mounts(service: &Service) -> bool {
-    let mut mounts = service.spec.task.mounts.iter();
-    mounts.any(|mount| matches!(mount.source, MountSource::Volume(_)))
+    service.spec.task.mounts.iter().any(|mount| matches!(mount.source, MountSource::Volume(_)))
 }
 
 /// Returns the slots with names of their own. A service without tasks still means to keep its data.
 fn slots(state: &State, service: &Service) -> Vec<u32> {
-    let mounts = service.spec.task.mounts.iter();
-    let by_slot = { mounts }.any(|mount| match &mount.source {
+    let mut mounts = service.spec.task.mounts.iter();
+    let by_slot = mounts.any(|mount| match &mount.source {
         MountSource::Volume(volume) => volume.name.as_ref().is_none_or(|name| name.contains("{{")),
         MountSource::Bind(_) | MountSource::Tmpfs(_) => false,
     });

@@ -195,8 +195,7 @@ async fn handshake(
     // Raft and watch messages are small and latency-sensitive.
     stream.set_nodelay(true)?;
     let tls = TlsAcceptor::from(settings).accept(stream).await?;
-    let leaf = tls.get_ref().1.peer_certificates();
-    let leaf = leaf.and_then(<[_]>::first);
+    let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let holder = leaf.map(Holder::from_certificate).transpose().map_err(io::Error::other)?;
     let (node, user) = match holder {
         Some(Holder::Node(node)) => (Some(node), None),
@@ -266,8 +265,8 @@ fn anonymous_disconnect(anonymous: &AnonymousLimits, address: IpAddr) -> io::Res
     let crowded = || io::Error::other("too many callers without a certificate");
     let places = anonymous.places.clone();
     let place = places.try_acquire_owned().map_err(|_| crowded())?;
-    let permit = anonymous.limits.admit(source(address), MAX_ANONYMOUS_PER_SOURCE);
-    let permit = permit.ok_or_else(crowded)?;
+    let permit =
+        anonymous.limits.admit(source(address), MAX_ANONYMOUS_PER_SOURCE).ok_or_else(crowded)?;
     Ok(Disconnect::new(async move {
         let _here = (place, permit);
         tokio::time::sleep(ANONYMOUS_STAY).await;

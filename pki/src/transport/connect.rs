@@ -245,11 +245,12 @@ impl ClientStream {
         let Ok(read) = timeout(FIRST_BYTES_TIMEOUT, self.tls.read(&mut first)).await else {
             return Ok(());
         };
-        let read = read.and_then(|count| match count {
-            0 => Err(io::ErrorKind::UnexpectedEof.into()),
-            count => Ok(count),
-        });
-        let count = read.map_err(|error| ConnectError::of_tls(self.addr, error))?;
+        let count = read
+            .and_then(|count| match count {
+                0 => Err(io::ErrorKind::UnexpectedEof.into()),
+                count => Ok(count),
+            })
+            .map_err(|error| ConnectError::of_tls(self.addr, error))?;
         first.truncate(count);
         self.early = first;
         Ok(())

@@ -27,8 +27,7 @@ async fn an_open_connection_is_closed_when_the_clients_certificate_expires() {
         let mut bytes = [0; 1024];
         while open.read(&mut bytes).await.is_ok_and(|read| read > 0) {}
     };
-    let ended = tokio::time::timeout(Duration::from_secs(30), to_the_end);
-    ended.await.expect("it ends");
+    tokio::time::timeout(Duration::from_secs(30), to_the_end).await.expect("it ends");
     assert!(now() >= ends, "not before the certificate does");
     // Connections with valid certificates stay open.
     let mut bytes = [0; 1024];
@@ -50,8 +49,9 @@ async fn a_client_disconnects_from_a_manager_whose_certificate_has_expired() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    let refused = tokio::time::timeout(Duration::from_secs(30), refused);
-    refused.await.expect("the connection ends, and no other comes about");
+    tokio::time::timeout(Duration::from_secs(30), refused)
+        .await
+        .expect("the connection ends, and no other comes about");
     // The manager renewed its certificate, so that it is accepted again.
     let fresh = credentials(&root, Role::Manager, 10);
     manager.live.swap(fresh).unwrap();

@@ -139,8 +139,9 @@ async fn a_flood_of_half_open_handshakes_from_many_addresses_locks_nobody_out() 
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        let served = tokio::time::timeout(Duration::from_secs(30), served);
-        served.await.expect("an honest client is served");
+        tokio::time::timeout(Duration::from_secs(30), served)
+            .await
+            .expect("an honest client is served");
     }
     println!("{} half-open handshakes, 5 honest clients served", count());
 }
@@ -184,6 +185,9 @@ async fn a_silent_connection_is_closed_after_its_deadline() {
 async fn an_ended_listener_ends_its_stream() {
     let mut manager = Node::start(credentials(&root(1), Role::Manager, 10)).await;
     manager.stop();
-    let ended = tokio::time::timeout(Duration::from_secs(30), &mut manager.server);
-    ended.await.expect("ended within 30 s").unwrap().unwrap();
+    tokio::time::timeout(Duration::from_secs(30), &mut manager.server)
+        .await
+        .expect("ended within 30 s")
+        .unwrap()
+        .unwrap();
 }

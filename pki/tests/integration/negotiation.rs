@@ -26,8 +26,7 @@ async fn a_peer_without_the_hybrid_exchange_is_served_with_a_classical_one() {
     let mut old = aws_lc_rs::default_provider();
     old.kx_groups = vec![aws_lc_rs::kx_group::X25519];
     let own = credentials(&root, Role::Worker, 20);
-    let tls = raw_handshake_with(old, &node, Some(&own), &[&TLS13]).await;
-    let tls = tls.unwrap();
+    let tls = raw_handshake_with(old, &node, Some(&own), &[&TLS13]).await.unwrap();
     let group = tls.get_ref().1.negotiated_key_exchange_group();
     assert_eq!(group.unwrap().name(), NamedGroup::X25519);
 }

@@ -244,8 +244,7 @@ async fn a_revoked_node_loses_its_open_connection_and_a_new_one_is_marked() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let marked = tokio::time::timeout(Duration::from_secs(30), marked);
-    marked.await.expect("the open connection ends");
+    tokio::time::timeout(Duration::from_secs(30), marked).await.expect("the open connection ends");
     let new = channel(manager.addr, stolen.clone(), Expect::any_manager());
     assert!(revoked(&call(&new).await.unwrap()));
     assert!(!revoked(&call(&other).await.unwrap()));

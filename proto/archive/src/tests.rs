@@ -75,8 +75,11 @@ fn names_in_an_archive_for_others_begin_with_the_prefix() {
     fs::write(dir.path().join("file"), "x").unwrap();
     let bytes = packed(dir.path(), "etc");
     let mut archive = tar::Archive::new(bytes.as_slice());
-    let names = archive.entries().unwrap();
-    let names: Vec<_> = names.map(|entry| entry.unwrap().path().unwrap().into_owned()).collect();
+    let names: Vec<_> = archive
+        .entries()
+        .unwrap()
+        .map(|entry| entry.unwrap().path().unwrap().into_owned())
+        .collect();
     assert_eq!(names, [Path::new("etc"), Path::new("etc/file")]);
 }
 

@@ -57,8 +57,8 @@ pub fn unpack(from: impl Read, placement: &Placement, options: Unpack) -> io::Re
 }
 
 fn unpack_file(archive: &mut Archive<impl Read>, path: &Path) -> io::Result<()> {
-    let first = archive.entries()?.next();
-    let mut entry = first.ok_or_else(|| invalid("the archive is empty".to_owned()))??;
+    let mut entry =
+        archive.entries()?.next().ok_or_else(|| invalid("the archive is empty".to_owned()))??;
     let kind = entry.header().entry_type();
     // A hard link would name a file of this side.
     if !kind.is_file() && !kind.is_contiguous() && !kind.is_symlink() {

@@ -21,8 +21,8 @@ const LABELS: &[(&str, &str)] = &[
 
 /// Names of the routes that take a request, and the others with their reasons.
 fn explained(url: &str) -> (Vec<String>, Vec<(String, Reason)>, Option<String>) {
-    let entries = routes(LABELS).into_iter().map(|route| Entry::new(route, ()));
-    let entries: Vec<Entry<()>> = entries.collect();
+    let entries: Vec<Entry<()>> =
+        routes(LABELS).into_iter().map(|route| Entry::new(route, ())).collect();
     let target = Target::parse(url).unwrap();
     let headers = headers(&[("cookie", "other=1")]);
     let client = "10.0.0.1".parse().unwrap();

@@ -58,11 +58,13 @@ pub(crate) fn get<'a>(host: &'a str, path: &'a str, headers: &'a HeaderMap) -> R
 }
 
 pub(crate) fn headers(lines: &[(&'static str, &'static str)]) -> HeaderMap {
-    let parsed = lines.iter().map(|(name, value)| {
-        let value = http::HeaderValue::from_static(value);
-        (http::HeaderName::from_static(name), value)
-    });
-    parsed.collect()
+    lines
+        .iter()
+        .map(|(name, value)| {
+            let value = http::HeaderValue::from_static(value);
+            (http::HeaderName::from_static(name), value)
+        })
+        .collect()
 }
 
 /// HTTPS with a certificate from a secret.

@@ -11,8 +11,8 @@ pub fn foreign_host<'o>(
     others: impl IntoIterator<Item = &'o Route>,
 ) -> Option<String> {
     let own: HashSet<_> = routes.iter().flat_map(hosts).collect();
-    let taken = others.into_iter().flat_map(hosts);
-    let (_, host) = { taken }.find(|host| own.contains(host))?;
+    let mut taken = others.into_iter().flat_map(hosts);
+    let (_, host) = taken.find(|host| own.contains(host))?;
     Some(host)
 }
 

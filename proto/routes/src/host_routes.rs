@@ -38,8 +38,8 @@ enum Connections {
 impl<T: Clone> HostRoutes<T> {
     /// Orders the routes of a host pattern.
     pub(crate) fn new(host: &HostRule, all: Vec<Entry<T>>) -> Self {
-        let rules = all.iter().map(|entry| Rule::at(&entry.route, host));
-        let rules: Vec<BTreeSet<Rule>> = rules.collect();
+        let rules: Vec<BTreeSet<Rule>> =
+            all.iter().map(|entry| Rule::at(&entry.route, host)).collect();
         let mut groups = Groups::default();
         let mut paths = |scheme| {
             let taking = |at: usize| all.get(at).is_some_and(|e| e.route.serves(scheme));
@@ -111,8 +111,10 @@ fn connections<T>(
         matches!(action, Some(Action::Passthrough(_)))
     };
     // The first rule has the highest priority.
-    let tasks = shared(rules, whole).into_values().next();
-    let tasks = tasks.map(|members| Connections::Tasks(groups.add(members)));
+    let tasks = shared(rules, whole)
+        .into_values()
+        .next()
+        .map(|members| Connections::Tasks(groups.add(members)));
     let certificate = || all.iter().any(|entry| entry.route.has_certificate());
     tasks.or_else(|| certificate().then_some(Connections::Router))
 }

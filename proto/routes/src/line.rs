@@ -20,8 +20,7 @@ impl Route {
             || (self.matches.scheme.is_none() && self.has_certificate());
         let scheme = if secure { "https" } else { "http" };
         let address = format!("{scheme}://{}", self.place());
-        let all = [address].into_iter().chain(conditions(&self.matches));
-        all.collect::<Vec<_>>().join(", ")
+        [address].into_iter().chain(conditions(&self.matches)).collect::<Vec<_>>().join(", ")
     }
 
     /// Host names and paths, as in `app.example.com/api`.
@@ -37,10 +36,12 @@ impl Route {
         match &self.action {
             Action::Forward(forward) => {
                 let first = format!("{service}:{}", forward.port);
-                let only = self.tls.as_ref().and_then(|tls| tls.redirect);
-                let only = only.map(|_| "only by HTTPS".to_owned());
-                let all = [first].into_iter().chain(only).chain(notes(forward));
-                all.collect::<Vec<_>>().join(", ")
+                let only = self
+                    .tls
+                    .as_ref()
+                    .and_then(|tls| tls.redirect)
+                    .map(|_| "only by HTTPS".to_owned());
+                [first].into_iter().chain(only).chain(notes(forward)).collect::<Vec<_>>().join(", ")
             }
             Action::Passthrough(passthrough) => {
                 format!("{service}:{}, TLS passed through", passthrough.port)
@@ -91,12 +92,17 @@ fn conditions(matches: &Matches) -> impl Iterator<Item = String> {
         Some(value) => format!("with header {}: {value}", header.name),
         None => format!("with header {}", header.name),
     });
-    let cookies = matches.cookies.iter();
-    let cookies = cookies.map(|(name, value)| format!("with cookie {name}={value}"));
+    let cookies = matches.cookies.iter().map(|(name, value)| format!("with cookie {name}={value}"));
     let clients = list("from", matches.clients.iter().map(ToString::to_string).collect());
     let except = list("not", matches.except_paths.iter().map(path).collect());
-    let all = methods.into_iter().chain(headers).chain(cookies).chain(clients);
-    all.chain(except).collect::<Vec<_>>().into_iter()
+    methods
+        .into_iter()
+        .chain(headers)
+        .chain(cookies)
+        .chain(clients)
+        .chain(except)
+        .collect::<Vec<_>>()
+        .into_iter()
 }
 
 fn notes(forward: &Forward) -> impl Iterator<Item = String> {

@@ -193,8 +193,7 @@ fn without_dots(text: &str) -> Result<String, Refusal> {
 /// A server that decodes first, or cuts parameters off, would find `.` or `..` in this segment.
 fn hides_dots(segment: &str) -> bool {
     let decoded = decode_separators(segment);
-    let mut names = decoded.split('/').map(without_parameters);
-    names.any(|name| matches!(name, "." | ".."))
+    decoded.split('/').map(without_parameters).any(|name| matches!(name, "." | ".."))
 }
 
 /// Decodes what separates segments and their parameters for some servers.

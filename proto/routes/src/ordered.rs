@@ -10,13 +10,16 @@ pub fn ordered_hosts(route: &Route) -> BTreeSet<String> {
     if certificate != Some(&Certificate::Automatic) {
         return BTreeSet::new();
     }
-    let hosts = route.matches.hosts.iter();
-    let hosts = hosts.filter_map(|host| match host {
-        HostPattern::Exact(name) => Some(name.clone()),
-        // An authority wants another proof for these.
-        HostPattern::Suffix(_) | HostPattern::Prefix(_) => None,
-    });
-    hosts.collect()
+    route
+        .matches
+        .hosts
+        .iter()
+        .filter_map(|host| match host {
+            HostPattern::Exact(name) => Some(name.clone()),
+            // An authority wants another proof for these.
+            HostPattern::Suffix(_) | HostPattern::Prefix(_) => None,
+        })
+        .collect()
 }
 
 /// Names the certificate of these hosts among the secrets of a service. No secret of people has such a
@@ -32,8 +35,7 @@ mod tests {
     use crate::labels::read;
 
     fn hosts(labels: &[(&str, &str)]) -> Vec<BTreeSet<String>> {
-        let labels = labels.iter();
-        let labels = labels.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let read = read(&labels.collect(), &[80]);
         assert_eq!(read.problems, []);
         read.routes.iter().map(ordered_hosts).collect()

@@ -95,8 +95,7 @@ impl<V: Copy> Paths<V> {
             at = head.parent;
         }
         for length in &self.tail_lengths {
-            let tail = path.len().checked_sub(*length);
-            let tail = tail.and_then(|from| path.get(from..));
+            let tail = path.len().checked_sub(*length).and_then(|from| path.get(from..));
             if let Some(candidates) = tail.and_then(|tail| self.tails.get(tail)) {
                 best = better(best, candidates, "", request);
             }

@@ -217,12 +217,12 @@ impl HeaderPattern {
 
 /// Checks whether a cookie is there with its value.
 pub(crate) fn has_cookie(headers: &HeaderMap, cookie: &(String, String)) -> bool {
-    let lines = headers.get_all(COOKIE).iter();
-    let mut cookies = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
-    cookies.any(|pair| {
-        let mut parts = pair.trim_ascii().splitn(2, |byte| *byte == b'=');
-        parts.next() == Some(cookie.0.as_bytes()) && parts.next() == Some(cookie.1.as_bytes())
-    })
+    headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';')).any(
+        |pair| {
+            let mut parts = pair.trim_ascii().splitn(2, |byte| *byte == b'=');
+            parts.next() == Some(cookie.0.as_bytes()) && parts.next() == Some(cookie.1.as_bytes())
+        },
+    )
 }
 
 impl Route {

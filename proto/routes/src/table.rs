@@ -84,9 +84,14 @@ impl<T: Clone> Table<T> {
         }
         let mut hosts = Hosts::clone(&self.0);
         for (host, new) in changed {
-            let before = hosts.get(&host).map_or(&[][..], HostRoutes::all).iter();
-            let stays = before.filter(|entry| !leaving.contains(&Arc::as_ptr(&entry.route)));
-            let mut all: Vec<Entry<T>> = stays.cloned().chain(new).collect();
+            let mut all: Vec<Entry<T>> = hosts
+                .get(&host)
+                .map_or(&[][..], HostRoutes::all)
+                .iter()
+                .filter(|entry| !leaving.contains(&Arc::as_ptr(&entry.route)))
+                .cloned()
+                .chain(new)
+                .collect();
             all.sort_by_key(|entry| rank(&entry.service));
             match all.is_empty() {
                 true => hosts.remove(&host),
@@ -116,8 +121,7 @@ impl<T> Table<T> {
 
     /// Returns the routes of whole TLS connections to a host name; none if the router ends TLS itself.
     pub fn find_passthrough(&self, server_name: &str) -> &[Entry<T>] {
-        let mut hosts = self.0.find(server_name);
-        hosts.find_map(HostRoutes::connections).unwrap_or_default()
+        self.0.find(server_name).find_map(HostRoutes::connections).unwrap_or_default()
     }
 
     /// Returns all routes, once for each of their host patterns.
@@ -126,9 +130,7 @@ impl<T> Table<T> {
     }
 
     fn first(&self, request: &Request<'_>) -> &[Entry<T>] {
-        let mut hosts = self.0.find(request.host);
-        let found = hosts.find_map(|routes| routes.find(request));
-        found.unwrap_or_default()
+        self.0.find(request.host).find_map(|routes| routes.find(request)).unwrap_or_default()
     }
 }
 

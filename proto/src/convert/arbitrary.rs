@@ -101,12 +101,14 @@ fn range(subnet: Option<IpNet>) -> Option<Ipv4Net> {
 }
 
 fn reserved(subnet: Option<IpNet>) -> BTreeMap<Ipv4Addr, Name> {
-    let last = subnet.map(|net| net.broadcast());
-    let last = last.and_then(|addr| match addr {
-        IpAddr::V4(addr) => Some((addr, "printer".parse().unwrap())),
-        IpAddr::V6(_) => None,
-    });
-    last.into_iter().collect()
+    subnet
+        .map(|net| net.broadcast())
+        .and_then(|addr| match addr {
+            IpAddr::V4(addr) => Some((addr, "printer".parse().unwrap())),
+            IpAddr::V6(_) => None,
+        })
+        .into_iter()
+        .collect()
 }
 
 /// None for IPv4-only networks.

@@ -29,8 +29,10 @@ pub(super) fn image() -> impl Strategy<Value = Image> {
 pub(super) fn mounts() -> impl Strategy<Value = Vec<Mount>> {
     let sources = prop_oneof![bind(), volume(), tmpfs()];
     btree_map("/[a-z]{1,4}", (any::<bool>(), sources), 0..3).prop_map(|mounts| {
-        let mounts = mounts.into_iter();
-        mounts.map(|(target, (read_only, source))| Mount { target, read_only, source }).collect()
+        mounts
+            .into_iter()
+            .map(|(target, (read_only, source))| Mount { target, read_only, source })
+            .collect()
     })
 }
 
@@ -101,7 +103,8 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
             cap_add: texts(rights.1),
             cap_drop: texts(rights.2),
             security_opt: rights.3,
-            ulimits: { limits.into_iter() }
+            ulimits: limits
+                .into_iter()
                 .map(|(name, soft)| Ulimit { name: name.to_owned(), soft, hard: -1 })
                 .collect(),
             sysctls,
@@ -110,14 +113,16 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
             disk_bytes,
             host_network,
             oom_score_adj,
-            devices: { devices.into_iter() }
+            devices: devices
+                .into_iter()
                 .map(|path| Device {
                     source: path.clone(),
                     target: path,
                     permissions: "rw".to_owned(),
                 })
                 .collect(),
-            extra_hosts: { addrs.into_iter() }
+            extra_hosts: addrs
+                .into_iter()
                 .map(|addr| ExtraHost { name: "db".to_owned(), addr })
                 .collect(),
             dns: DnsOptions { servers, search: words.clone(), options: words },

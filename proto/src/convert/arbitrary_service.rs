@@ -42,8 +42,10 @@ fn restart() -> impl Strategy<Value = RestartPolicy> {
 fn networks() -> impl Strategy<Value = Vec<NetworkRef>> {
     let more = (vec(dns_name(), 0..3), option::of(ip()));
     btree_map(network_id(), more, 0..3).prop_map(|networks| {
-        let refs = networks.into_iter();
-        refs.map(|(id, (aliases, address))| NetworkRef { id, aliases, address }).collect()
+        networks
+            .into_iter()
+            .map(|(id, (aliases, address))| NetworkRef { id, aliases, address })
+            .collect()
     })
 }
 

@@ -48,8 +48,7 @@ pub fn encode_results(results: Vec<Vec<u8>>) -> Vec<u8> {
 /// # Errors
 /// The bytes are corrupt.
 pub fn decode_results(bytes: &[u8]) -> Result<Vec<Vec<u8>>, ConvertError> {
-    let results = message::<wire::CommandBatchResult>(bytes);
-    Ok(results.map_err(|error| error.within("results"))?.results)
+    Ok(message::<wire::CommandBatchResult>(bytes).map_err(|error| error.within("results"))?.results)
 }
 
 #[cfg(test)]

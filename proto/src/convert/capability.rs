@@ -56,8 +56,7 @@ pub fn capability_name(text: &str) -> Option<&'static str> {
         return Some(ALL_CAPABILITIES);
     }
     let short = upper.strip_prefix("CAP_").unwrap_or(&upper);
-    let mut known = CAPABILITIES.into_iter();
-    known.find(|name| name.strip_prefix("CAP_") == Some(short))
+    CAPABILITIES.into_iter().find(|name| name.strip_prefix("CAP_") == Some(short))
 }
 
 /// The number of a capability by its full name.

@@ -31,8 +31,7 @@ pub(super) fn read(wire: wire::NodeCertificate) -> Result<NodeCertificate, Conve
 try_from_wire!(NodeCertificate => NodeCertificate, read, "certificate");
 
 pub(super) fn fingerprint(name: &str, bytes: &[u8]) -> Result<Fingerprint, ConvertError> {
-    let print = bytes.try_into().map(Fingerprint::from_bytes);
-    print.map_err(|_| {
+    bytes.try_into().map(Fingerprint::from_bytes).map_err(|_| {
         let len = bytes.len();
         ConvertError::at(name, format!("has {len} bytes: a SHA-256 has 32"))
     })

@@ -56,7 +56,9 @@ impl From<&ContainerOptions> for wire::ContainerOptions {
             cap_drop: options.cap_drop.clone(),
             security_opt: options.security_opt.clone(),
             privileged: options.privileged,
-            ulimits: { options.ulimits.iter() }
+            ulimits: options
+                .ulimits
+                .iter()
                 .map(|limit| wire::Ulimit {
                     name: limit.name.clone(),
                     soft: limit.soft,
@@ -66,7 +68,9 @@ impl From<&ContainerOptions> for wire::ContainerOptions {
             sysctls: field::wire_labels(&options.sysctls),
             pids_limit: options.pids_limit,
             shm_bytes: options.shm_bytes,
-            devices: { options.devices.iter() }
+            devices: options
+                .devices
+                .iter()
                 .map(|device| wire::Device {
                     source: device.source.clone(),
                     target: device.target.clone(),
@@ -74,7 +78,9 @@ impl From<&ContainerOptions> for wire::ContainerOptions {
                 })
                 .collect(),
             oom_score_adj: options.oom_score_adj,
-            extra_hosts: { options.extra_hosts.iter() }
+            extra_hosts: options
+                .extra_hosts
+                .iter()
                 .map(|host| wire::ExtraHost {
                     name: host.name.clone(),
                     addr: host.addr.to_string(),
@@ -125,7 +131,8 @@ pub(super) fn read(wire: wire::ContainerOptions) -> Result<ContainerOptions, Con
             })
         })?,
         dns: read_dns(wire.dns.unwrap_or_default()).map_err(within("dns"))?,
-        log_driver: { wire.log_driver }
+        log_driver: wire
+            .log_driver
             .map(read_log_driver)
             .transpose()
             .map_err(within("log_driver"))?,

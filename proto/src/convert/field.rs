@@ -236,8 +236,10 @@ pub(super) fn wire_labels(labels: &Labels) -> Vec<wire::Label> {
 
 /// Converts generic resources to the wire.
 pub(super) fn wire_generic(generic: &GenericResources) -> Vec<wire::GenericResource> {
-    let pairs = generic.iter();
-    pairs.map(|(name, count)| wire::GenericResource { name: name.clone(), count: *count }).collect()
+    generic
+        .iter()
+        .map(|(name, count)| wire::GenericResource { name: name.clone(), count: *count })
+        .collect()
 }
 
 /// The inverse of [`wire_generic`]; resources with a count of zero are dropped.

@@ -27,7 +27,7 @@ pub(super) fn read_router(wire: wire::HttpRouterRecord) -> Result<HttpRouterReco
         trusted_proxies: field::list("trusted_proxies", wire.trusted_proxies, |net| {
             field::cidr("", &net)
         })?,
-        challenges: { wire.challenges.into_iter() }.map(acme::read_challenge).collect(),
+        challenges: wire.challenges.into_iter().map(acme::read_challenge).collect(),
         access_log: !wire.no_access_log,
     })
 }
@@ -51,7 +51,7 @@ pub(super) fn read_service(
     Ok(HttpServiceRecord {
         service: field::parse("service_id", &wire.service_id)?,
         name: field::parse("name", &wire.name)?,
-        labels: { wire.labels.into_iter() }.map(|label| (label.key, label.value)).collect(),
+        labels: wire.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         ports: field::list("ports", wire.ports, |port| field::port("", port))?,
         backends: field::list("backends", wire.backends, read_backend)?,
         secrets: field::list("secrets", wire.secrets, read_secret)?,

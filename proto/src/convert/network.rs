@@ -56,7 +56,9 @@ impl From<&NetworkSpec> for wire::NetworkSpec {
             subnet6: field::shown_or_empty(spec.subnet6),
             ipv4_only: spec.ipv4_only,
             ip_range: field::shown_or_empty(spec.ip_range),
-            reserved: { spec.reserved.iter() }
+            reserved: spec
+                .reserved
+                .iter()
                 .map(|(addr, name)| wire::ReservedAddress {
                     name: name.to_string(),
                     addr: addr.to_string(),

@@ -24,7 +24,9 @@ impl From<&Node> for wire::Node {
             manager: node.manager.as_ref().map(Into::into),
             certificate: node.certificate.as_ref().map(Into::into),
             tunnel_key: node.tunnel_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default(),
-            volume_removals: { node.volume_removals.iter() }
+            volume_removals: node
+                .volume_removals
+                .iter()
                 .map(|(id, name)| wire::VolumeRemoval {
                     volume_id: id.to_string(),
                     name: name.clone(),
@@ -56,7 +58,9 @@ pub(super) fn read(wire: wire::Node) -> Result<Node, ConvertError> {
             [] => None,
             bytes => Some(key_ring::tunnel_key("tunnel_key", bytes)?),
         },
-        volume_removals: { wire.volume_removals.into_iter() }
+        volume_removals: wire
+            .volume_removals
+            .into_iter()
             .map(|removal| Ok((field::parse("volume_removals", &removal.volume_id)?, removal.name)))
             .collect::<Result<_, ConvertError>>()?,
     })
@@ -120,7 +124,9 @@ impl From<&NodeDescription> for wire::NodeDescription {
             ipv6: description.ipv6,
             ipv6_addrs: field::texts(&description.ipv6_addrs),
             ipv4_nets: field::texts(&description.ipv4_nets),
-            features: { description.features.iter() }
+            features: description
+                .features
+                .iter()
                 .map(|feature| feature.name().to_owned())
                 .collect(),
             volumes: description.volumes.iter().cloned().collect(),
@@ -157,15 +163,21 @@ impl From<wire::NodeDescription> for NodeDescription {
             repairs: wire.repairs,
             ipv6: wire.ipv6,
             // Invalid addresses are dropped.
-            ipv6_addrs: { wire.ipv6_addrs.iter() }
+            ipv6_addrs: wire
+                .ipv6_addrs
+                .iter()
                 .filter_map(|addr| addr.parse().ok())
                 .take(MAX_ADDRS)
                 .collect(),
-            ipv4_nets: { wire.ipv4_nets.iter() }
+            ipv4_nets: wire
+                .ipv4_nets
+                .iter()
                 .filter_map(|net| net.parse().ok())
                 .take(MAX_ADDRS)
                 .collect(),
-            features: { wire.features.iter() }
+            features: wire
+                .features
+                .iter()
                 .filter_map(|name| Feature::ALL.into_iter().find(|known| known.name() == name))
                 .collect(),
             volumes: wire.volumes.into_iter().collect(),

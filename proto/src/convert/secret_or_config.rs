@@ -50,8 +50,8 @@ pub(super) fn read(wire: wire::Material) -> Result<SecretOrConfig, ConvertError>
             return Err(ConvertError::at(&format!("{item}.number"), problem));
         }
     }
-    let acme = wire.acme.map(acme::read_record).transpose();
-    let acme = acme.map_err(|error| error.within("acme"))?;
+    let acme =
+        wire.acme.map(acme::read_record).transpose().map_err(|error| error.within("acme"))?;
     // A certificate is there before it was issued.
     if versions.is_empty() && acme.is_none() {
         return Err(ConvertError::at("versions", "is empty"));

@@ -52,8 +52,7 @@ impl From<&TaskSpec> for wire::TaskSpec {
 }
 
 pub(super) fn read(wire: wire::TaskSpec) -> Result<TaskSpec, ConvertError> {
-    let image = wire.image.map(image::read).transpose();
-    let image = image.map_err(|e| e.within("image"))?;
+    let image = wire.image.map(image::read).transpose().map_err(|e| e.within("image"))?;
     let with_image = image.is_some();
     Ok(TaskSpec {
         runtime: read_runtime(wire.runtime, with_image)?,

@@ -15,7 +15,9 @@ impl From<&Volume> for wire::Volume {
             id: volume.id.to_string(),
             spec: Some((&volume.spec).into()),
             slot: volume.slot.clone().unwrap_or_default(),
-            copies: { volume.copies.iter() }
+            copies: volume
+                .copies
+                .iter()
                 .map(|(node, copy)| wire::VolumeCopy {
                     node_id: node.to_string(),
                     slots: wire_slots(&copy.slots),
@@ -31,8 +33,8 @@ fn wire_slots(slots: &BTreeSet<(ServiceId, u32)>) -> Vec<wire::VolumeSlots> {
     for (service, slot) in slots {
         services.entry(*service).or_default().push(*slot);
     }
-    let services = services.into_iter();
     services
+        .into_iter()
         .map(|(service, slots)| wire::VolumeSlots { service_id: service.to_string(), slots })
         .collect()
 }
@@ -44,8 +46,10 @@ pub(super) fn read(wire: wire::Volume) -> Result<Volume, ConvertError> {
         let slots = field::list("slots", copy.slots, |of| {
             let service: ServiceId = field::parse("service_id", &of.service_id)?;
             Ok(of.slots.into_iter().map(move |slot| (service, slot)))
-        })?;
-        let slots = slots.into_iter().flatten().collect();
+        })?
+        .into_iter()
+        .flatten()
+        .collect();
         Ok((node, VolumeCopy { slots }))
     })?;
     Ok(Volume {

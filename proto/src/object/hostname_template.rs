@@ -30,12 +30,13 @@ impl Task {
         let Ok(template) = Template::parse(text, TemplateContext::Spec) else {
             return text.to_owned();
         };
-        let filled = template.expand(|field| {
-            let value = self.placeholder(field, node, node_hostname);
-            value.map(String::into_bytes).ok_or(())
-        });
-        let filled = filled.ok().and_then(|bytes| String::from_utf8(bytes).ok());
-        filled.unwrap_or_else(|| text.to_owned())
+        template
+            .expand(|field| {
+                self.placeholder(field, node, node_hostname).map(String::into_bytes).ok_or(())
+            })
+            .ok()
+            .and_then(|bytes| String::from_utf8(bytes).ok())
+            .unwrap_or_else(|| text.to_owned())
     }
 
     /// Returns the value of a placeholder that needs no secret, config or environment variable.
@@ -44,8 +45,7 @@ impl Task {
             Field::ServiceId => self.service.to_string(),
             Field::ServiceName => self.service_name.to_string(),
             Field::ServiceLabel(key) => {
-                let label = self.spec.template_labels.get(key);
-                label.cloned().unwrap_or_default()
+                self.spec.template_labels.get(key).cloned().unwrap_or_default()
             }
             Field::NodeId => node.to_string(),
             Field::NodeHostname => node_hostname.to_owned(),

@@ -51,8 +51,9 @@ impl Network {
 
     /// Finds overlapping subnets: one of this network, one of the other.
     pub fn overlap(&self, other: &Network) -> Option<(IpNet, IpNet)> {
-        let pairs = self.subnets().flat_map(|own| other.subnets().map(move |theirs| (own, theirs)));
-        { pairs }.find(|(own, theirs)| own.contains(theirs) || theirs.contains(own))
+        let mut pairs =
+            self.subnets().flat_map(|own| other.subnets().map(move |theirs| (own, theirs)));
+        pairs.find(|(own, theirs)| own.contains(theirs) || theirs.contains(own))
     }
 
     /// The IPv6 address that belongs to this IPv4 address on the network.

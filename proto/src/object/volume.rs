@@ -39,9 +39,10 @@ impl Volume {
 
     /// Returns the node on which a slot keeps its data.
     pub fn home(&self, service: ServiceId, slot: u32) -> Option<NodeId> {
-        let mut copies = self.copies.iter();
-        let copy = copies.find(|(_, copy)| copy.slots.contains(&(service, slot)));
-        copy.map(|(node, _)| *node)
+        self.copies
+            .iter()
+            .find(|(_, copy)| copy.slots.contains(&(service, slot)))
+            .map(|(node, _)| *node)
     }
 }
 
@@ -49,14 +50,16 @@ impl Task {
     /// Returns the volumes that the spec mounts, with their names. `node`: the task's node and its host
     /// name; without it, volumes are left out whose names depend on the node.
     pub fn volumes(&self, node: Option<(NodeId, &str)>) -> Vec<(String, &VolumeSource)> {
-        let mounts = self.spec.mounts.iter();
-        let named = mounts.filter_map(|mount| match &mount.source {
-            MountSource::Volume(source) => {
-                Some((self.volume_name(source, &mount.target, node)?, source))
-            }
-            MountSource::Bind(_) | MountSource::Tmpfs(_) => None,
-        });
-        named.collect()
+        self.spec
+            .mounts
+            .iter()
+            .filter_map(|mount| match &mount.source {
+                MountSource::Volume(source) => {
+                    Some((self.volume_name(source, &mount.target, node)?, source))
+                }
+                MountSource::Bind(_) | MountSource::Tmpfs(_) => None,
+            })
+            .collect()
     }
 
     /// Returns the name of a volume on the node; `None` if it depends on a node that is not given.
@@ -98,9 +101,7 @@ impl Task {
     /// delete it later, with what the task has written.
     pub fn doomed_volume<'a>(&self, node: &'a Node) -> Option<&'a str> {
         let place = (node.id, node.description.hostname.as_str());
-        let mut doomed = node.volume_removals.values();
-        let found = doomed.find(|name| self.uses_volume(name, place));
-        found.map(String::as_str)
+        node.volume_removals.values().find(|name| self.uses_volume(name, place)).map(String::as_str)
     }
 
     /// Names a volume of its slot by its path in the task.
@@ -173,10 +174,7 @@ mod tests {
     fn names_are_known_before_the_node_unless_they_name_it() {
         let named = [Some("db-{{.Task.Slot}}"), Some("on-{{.Node.Hostname}}")];
         let task = mounted(&named, true);
-        let names = |node| {
-            let volumes = task.volumes(node).into_iter();
-            volumes.map(|(name, _)| name).collect::<Vec<_>>()
-        };
+        let names = |node| task.volumes(node).into_iter().map(|(name, _)| name).collect::<Vec<_>>();
         assert_eq!(names(None), ["db-3"]);
         assert_eq!(names(Some((NodeId::FIRST, "n1"))), ["db-3", "on-n1"]);
     }

@@ -91,8 +91,10 @@ fn subnet(text: &str) -> Option<IpNet> {
 impl Constraint {
     /// Checks whether a value of [`NODE_IP`] has one of the node's addresses.
     pub fn has_address(&self, addrs: &[IpAddr]) -> bool {
-        let mut subnets = self.values.iter().filter_map(|value| subnet(value));
-        subnets.any(|subnet| addrs.iter().any(|addr| subnet.contains(addr)))
+        self.values
+            .iter()
+            .filter_map(|value| subnet(value))
+            .any(|subnet| addrs.iter().any(|addr| subnet.contains(addr)))
     }
 }
 
@@ -103,8 +105,9 @@ impl FromStr for Constraint {
         let (key, equal, values) =
             split(text).ok_or_else(|| ParseConstraintError::Operator(text.to_owned()))?;
         let is_address = key == NODE_IP;
-        let known = known_key(key).or_else(|| is_address.then(|| key.to_owned()));
-        let key = known.ok_or_else(|| ParseConstraintError::Key(key.to_owned()))?;
+        let key = known_key(key)
+            .or_else(|| is_address.then(|| key.to_owned()))
+            .ok_or_else(|| ParseConstraintError::Key(key.to_owned()))?;
         if values.iter().any(|value| value.is_empty()) {
             return Err(ParseConstraintError::Value(text.to_owned()));
         }

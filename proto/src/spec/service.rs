@@ -157,8 +157,8 @@ impl ServiceSpec {
     /// Returns the ports of its tasks that are published over TCP, in either mode, without duplicates:
     /// HTTP routes that name no port lead to the only one.
     pub fn published_targets(&self) -> Vec<u16> {
-        let mesh = { self.ports.iter() }.map(|port| (port.protocol, port.target));
-        let hosts = { self.task.host_ports.iter() }.map(|port| (port.protocol, port.target));
+        let mesh = self.ports.iter().map(|port| (port.protocol, port.target));
+        let hosts = self.task.host_ports.iter().map(|port| (port.protocol, port.target));
         let mut targets = Vec::new();
         for (protocol, target) in mesh.chain(hosts) {
             if protocol == Protocol::Tcp && !targets.contains(&target) {

@@ -9,9 +9,7 @@ pub const DOCKER_STACK_LABEL: &str = "com.docker.stack.namespace";
 
 /// Name of the stack that an object belongs to; `None` if it has neither label.
 pub fn stack_of(labels: &Labels) -> Option<&str> {
-    let label = labels.get(STACK_LABEL);
-    let label = label.or_else(|| labels.get(DOCKER_STACK_LABEL));
-    label.map(String::as_str)
+    labels.get(STACK_LABEL).or_else(|| labels.get(DOCKER_STACK_LABEL)).map(String::as_str)
 }
 
 /// Checks whether an object belongs to `stack` alone: neither label may name another one. For
@@ -27,9 +25,10 @@ mod tests {
     use super::*;
 
     fn labels(weft: Option<&str>, docker: Option<&str>) -> Labels {
-        let pairs = [(STACK_LABEL, weft), (DOCKER_STACK_LABEL, docker)].into_iter();
-        let given = pairs.filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())));
-        given.collect()
+        [(STACK_LABEL, weft), (DOCKER_STACK_LABEL, docker)]
+            .into_iter()
+            .filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())))
+            .collect()
     }
 
     #[test]

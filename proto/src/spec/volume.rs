@@ -39,10 +39,9 @@ const REMOTE: &[&str] =
 pub fn is_kept_by_node(driver: Option<&str>, options: &Labels) -> bool {
     let kind = options.get("type").map(String::as_str).unwrap_or_default();
     let remote = REMOTE.contains(&kind)
-        || options.get("o").is_some_and(|text| {
-            let mut parts = text.split(',');
-            parts.any(|part| part.starts_with("addr="))
-        });
+        || options
+            .get("o")
+            .is_some_and(|text| text.split(',').any(|part| part.starts_with("addr=")));
     driver.is_none_or(|driver| driver == LOCAL) && !remote && kind != "tmpfs"
 }
 
@@ -63,8 +62,8 @@ mod tests {
     #[test]
     fn only_what_is_on_a_disk_of_the_node_binds_a_task_to_it() {
         let kept = |driver, options: &[(&str, &str)]| {
-            let options = options.iter();
-            let options = options.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+            let options =
+                options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
             is_kept_by_node(driver, &options.collect())
         };
         assert!(kept(None, &[]));

@@ -53,8 +53,7 @@ pub(crate) fn weft_binary(options: &Options) -> anyhow::Result<PathBuf> {
         let me = std::env::current_exe().ok()?;
         Some(me.parent()?.join("weft"))
     };
-    let weft = options.weft.clone().or_else(beside);
-    let weft = weft.context("where this program is")?;
+    let weft = options.weft.clone().or_else(beside).context("where this program is")?;
     ensure!(
         weft.exists(),
         "{} is not built: run cargo build --bin weft, with the same profile as this program",
@@ -111,8 +110,7 @@ impl Comparison {
         let etcd = if options.no_peers {
             None
         } else {
-            let started = Etcd::start(&rig, 3, object_size()).await;
-            Some(started.context("start etcd")?)
+            Some(Etcd::start(&rig, 3, object_size()).await.context("start etcd")?)
         };
         let time = options.time();
         Ok(Comparison { weft, etcd, disk: rig.layout().state, warm: time / 5, time, rig })

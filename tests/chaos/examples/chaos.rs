@@ -129,8 +129,8 @@ fn failover(asked: &Arguments) -> anyhow::Result<()> {
 }
 
 fn judge(asked: &Arguments) -> anyhow::Result<()> {
-    let path = asked.history.as_deref();
-    let path = path.ok_or_else(|| anyhow::anyhow!("which one? Say --history FILE"))?;
+    let path =
+        asked.history.as_deref().ok_or_else(|| anyhow::anyhow!("which one? Say --history FILE"))?;
     let count = weft_chaos::run::judge_file(path)?;
     println!("no acknowledged write is lost, and the history of {count} calls is linearizable");
     Ok(())
@@ -163,8 +163,10 @@ fn cycles(asked: &Arguments) -> anyhow::Result<()> {
 }
 
 fn upgrade(asked: &Arguments) -> anyhow::Result<()> {
-    let from = asked.from.as_deref();
-    let from = from.ok_or_else(|| anyhow::anyhow!("from which program? Say --from FILE"))?;
+    let from = asked
+        .from
+        .as_deref()
+        .ok_or_else(|| anyhow::anyhow!("from which program? Say --from FILE"))?;
     let programs = Programs { old: from.canonicalize()?, new: weft_tests::weft_binary()? };
     let report = weft_chaos::upgrade::upgrade(&programs, asked.workers_first)?;
     println!("{report}");

@@ -140,11 +140,16 @@ fn inventory(host: &Host) -> anyhow::Result<Inventory> {
     let mounts = fs::read_to_string("/proc/self/mountinfo")?;
     let places = mounts.lines().filter_map(|line| line.split(' ').nth(4));
     let own = run.parent().context("a run directory")?.to_string_lossy();
-    let ours = places.filter(|place| place.starts_with(&*own));
-    ours.for_each(|place| count(format!("mount {place}")));
+    places
+        .filter(|place| place.starts_with(&*own))
+        .for_each(|place| count(format!("mount {place}")));
     // Cgroups are named after the rig and the host.
-    let tag = run.ancestors().nth(2).and_then(Path::file_name);
-    let tag = tag.context("a rig's directory")?.to_string_lossy();
+    let tag = run
+        .ancestors()
+        .nth(2)
+        .and_then(Path::file_name)
+        .context("a rig's directory")?
+        .to_string_lossy();
     let group = format!("weft-{tag}-{}", host.name());
     files(Path::new("/sys/fs/cgroup"), &mut |path| {
         if path.contains(&group) {
@@ -157,8 +162,7 @@ fn inventory(host: &Host) -> anyhow::Result<Inventory> {
 /// The words of a line that identify an object, without counters and interface indexes.
 fn words(line: &str) -> impl Iterator<Item = &str> {
     let mut skip = false;
-    let words = line.split([' ', '\t', ',']).filter(|word| !word.is_empty());
-    words.filter_map(move |word| {
+    line.split([' ', '\t', ',']).filter(|word| !word.is_empty()).filter_map(move |word| {
         let skipped = std::mem::replace(&mut skip, matches!(word, "packets" | "bytes" | "expires"));
         (!skipped).then(|| word.split('@').next().unwrap_or(word))
     })

@@ -130,8 +130,7 @@ fn pairs() -> impl Iterator<Item = (usize, usize)> {
         let ordered = move |one: usize| network.iter().map(move |other| (one, *other));
         network.iter().flat_map(move |one| ordered(*one))
     };
-    let all = NETWORKS.into_iter().flat_map(on);
-    all.filter(|(one, other)| one < other)
+    NETWORKS.into_iter().flat_map(on).filter(|(one, other)| one < other)
 }
 
 fn newest(cluster: &Cluster) -> Option<u64> {
@@ -222,9 +221,9 @@ fn connect(cluster: &Cluster) -> anyhow::Result<()> {
 
 /// Pairs on a common network where one uses a key that the other does not have, by index.
 fn apart(nodes: &[FakeAgent]) -> BTreeSet<(usize, usize)> {
-    let pairs = pairs()
-        .filter(|(one, other)| !FakeAgent::apart(&[&nodes[*one], &nodes[*other]]).is_empty());
-    pairs.collect()
+    pairs()
+        .filter(|(one, other)| !FakeAgent::apart(&[&nodes[*one], &nodes[*other]]).is_empty())
+        .collect()
 }
 
 /// Checks need to know: each key was sent only to its two nodes, and only if they share a network.

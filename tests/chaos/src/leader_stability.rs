@@ -115,8 +115,7 @@ impl ElectionLog {
     pub(crate) fn of(hosts: &[Host]) -> ElectionLog {
         let logs: Vec<String> = hosts.iter().map(Host::log).collect();
         let count = |words: &str| -> usize {
-            let lines = logs.iter().flat_map(|log| log.lines());
-            lines.filter(|line| line.contains(words)).count()
+            logs.iter().flat_map(|log| log.lines()).filter(|line| line.contains(words)).count()
         };
         let terms: std::collections::BTreeSet<&str> = logs
             .iter()

@@ -99,8 +99,7 @@ impl Client {
     /// Runs one operation and records it. While its outcome is unknown, it is retried on the next
     /// manager, up to `times` attempts.
     pub async fn act(&self, key: u32, action: Action, times: u32) -> Outcome {
-        let request = action.value().map(|value| format!("v{value}"));
-        let request = request.unwrap_or_default();
+        let request = action.value().map(|value| format!("v{value}")).unwrap_or_default();
         let invoked = self.recorder.now();
         let nodes = self.nodes.iter().cycle().skip(self.place);
         let mut last = None;

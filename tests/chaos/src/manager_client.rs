@@ -90,36 +90,38 @@ impl ManagerClient {
                 let spec = Some(spec_of(key, value));
                 let request_id = request.to_owned();
                 let request = wire::CreateServiceRequest { spec, request_id };
-                let asked = control.create_service(request);
-                asked.await.map(|_| CallResult::of(Outcome::Done))
+                control.create_service(request).await.map(|_| CallResult::of(Outcome::Done))
             }
             Action::Write(value) | Action::Swap { value, .. } => {
                 let version = match action {
                     Action::Swap { version, .. } => version,
                     Action::Create(_) | Action::Write(_) | Action::Read => 0,
                 };
-                let asked = control.update_service(wire::UpdateServiceRequest {
-                    target,
-                    version,
-                    spec: Some(spec_of(key, value)),
-                    request_id: request.to_owned(),
-                    ..wire::UpdateServiceRequest::default()
-                });
-                asked.await.map(|_| CallResult::of(Outcome::Done))
+                control
+                    .update_service(wire::UpdateServiceRequest {
+                        target,
+                        version,
+                        spec: Some(spec_of(key, value)),
+                        request_id: request.to_owned(),
+                        ..wire::UpdateServiceRequest::default()
+                    })
+                    .await
+                    .map(|_| CallResult::of(Outcome::Done))
             }
             Action::Read => {
                 let read = None;
-                let asked = control.list_services(wire::ListServicesRequest { target, read });
-                asked.await.map(|answer| {
-                    let answer = answer.into_inner();
-                    let listed = answer.services.into_iter().next();
-                    let service = listed.and_then(|listing| listing.service);
-                    let content = service.and_then(|service| seen(&service));
-                    CallResult {
-                        outcome: content.map_or(Outcome::Unknown, Outcome::Read),
-                        revision: answer.shown.map_or(0, |shown| shown.revision),
-                    }
-                })
+                control.list_services(wire::ListServicesRequest { target, read }).await.map(
+                    |answer| {
+                        let answer = answer.into_inner();
+                        let service =
+                            answer.services.into_iter().next().and_then(|listing| listing.service);
+                        let content = service.and_then(|service| seen(&service));
+                        CallResult {
+                            outcome: content.map_or(Outcome::Unknown, Outcome::Read),
+                            revision: answer.shown.map_or(0, |shown| shown.revision),
+                        }
+                    },
+                )
             }
         };
         answered.unwrap_or_else(|status| CallResult::of(outcome_of(action, &status)))
@@ -132,8 +134,12 @@ impl ManagerClient {
     pub async fn all(&self) -> Result<Vec<(u32, VersionedValue)>, Status> {
         let request = wire::ListServicesRequest::default();
         let answer = self.control().list_services(request).await?.into_inner();
-        let services = answer.services.into_iter().filter_map(|l| l.service);
-        Ok(services.filter_map(|service| register(&service)).collect())
+        Ok(answer
+            .services
+            .into_iter()
+            .filter_map(|l| l.service)
+            .filter_map(|service| register(&service))
+            .collect())
     }
 }
 

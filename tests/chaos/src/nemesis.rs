@@ -109,8 +109,7 @@ impl Nemesis {
                 *votes.entry(*place).or_default() += 1;
             }
         }
-        let most = votes.into_iter().max_by_key(|(_, count)| *count);
-        most.map(|(place, _)| place)
+        votes.into_iter().max_by_key(|(_, count)| *count).map(|(place, _)| place)
     }
 
     /// Waits for a leader; returns its index.
@@ -251,8 +250,13 @@ impl Nemesis {
     /// # Errors
     /// The firewall rules cannot be created.
     pub fn isolate(&self, place: usize, direction: Direction) -> anyhow::Result<()> {
-        let others = self.hosts.iter().enumerate().filter(|(n, _)| *n != place);
-        let addrs: Vec<String> = others.map(|(_, host)| host.addr().to_string()).collect();
+        let addrs: Vec<String> = self
+            .hosts
+            .iter()
+            .enumerate()
+            .filter(|(n, _)| *n != place)
+            .map(|(_, host)| host.addr().to_string())
+            .collect();
         let addrs = addrs.join(", ");
         let input = format!(
             "chain in {{ type filter hook input priority -300; ip saddr {{ {addrs} }} drop; }}; "

@@ -168,8 +168,7 @@ impl Step {
             }
             Victims::Several(count) => {
                 let from = place(managers);
-                let turned = (0..managers).map(|n| (from + n) % managers.max(1));
-                turned.take(count).collect()
+                (0..managers).map(|n| (from + n) % managers.max(1)).take(count).collect()
             }
             Victims::All => {
                 let from = place(managers);

@@ -72,8 +72,8 @@ impl Report {
 
 /// Longest time between two acknowledged writes.
 fn longest_gap(operations: &[Operation]) -> Duration {
-    let done = operations.iter().filter(|op| op.outcome == Outcome::Done);
-    let mut ends: Vec<u64> = done.map(|op| op.returned).collect();
+    let mut ends: Vec<u64> =
+        operations.iter().filter(|op| op.outcome == Outcome::Done).map(|op| op.returned).collect();
     ends.sort_unstable();
     let gaps = ends.windows(2).map(|pair| pair[1] - pair[0]);
     Duration::from_nanos(gaps.max().unwrap_or(0))

@@ -256,8 +256,7 @@ fn check_logs(hosts: &[Host]) -> anyhow::Result<()> {
 /// Saves the history and the logs for debugging.
 fn keep(options: &Options, cluster: &Cluster, operations: &[Operation]) -> anyhow::Result<PathBuf> {
     let weft = weft_tests::weft_binary()?;
-    let target = weft.parent().and_then(|dir| dir.parent());
-    let target = target.context("no target directory")?;
+    let target = weft.parent().and_then(|dir| dir.parent()).context("no target directory")?;
     let dir = target.join("chaos").join(format!("seed-{}", options.seed));
     fs::create_dir_all(&dir)?;
     let mut file = std::io::BufWriter::new(fs::File::create(dir.join("history.jsonl"))?);

@@ -88,8 +88,12 @@ impl HashMonitor {
             let mut revisions = Vec::new();
             for node in &self.nodes {
                 let request = wire::StateHashRequest { revision: 0 };
-                let told = node.control().state_hash(request).await;
-                let told = told.context("the hash of a manager's state")?.into_inner();
+                let told = node
+                    .control()
+                    .state_hash(request)
+                    .await
+                    .context("the hash of a manager's state")?
+                    .into_inner();
                 revisions.push(told.revision);
                 self.known.lock().add(told);
             }

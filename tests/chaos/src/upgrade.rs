@@ -154,8 +154,7 @@ pub fn upgrade(programs: &Programs, workers_first: bool) -> anyhow::Result<Repor
     let load = load.stop()?;
     let elections = ElectionLog::of(&cluster.managers).elected - elections;
     let after = cluster.processes(&cluster.wait_running("web", TASKS)?)?;
-    let replaced = processes.into_iter().filter(|task| !after.contains(task));
-    let replaced = replaced.collect();
+    let replaced = processes.into_iter().filter(|task| !after.contains(task)).collect();
     let failed_calls = failed_calls(&cluster)?.split_off(calls);
     let afterwards = same_states(&cluster).and_then(|()| way_back(&cluster, programs));
     cluster.down()?;
@@ -229,7 +228,7 @@ fn next<'a>(
     workers_first: bool,
 ) -> Option<&'a String> {
     let left = |name: &&String| !done.contains(name);
-    let manager = { managers.iter() }.filter(left).min_by_key(|name| name.as_str() == leader);
+    let manager = managers.iter().filter(left).min_by_key(|name| name.as_str() == leader);
     let worker = workers.iter().find(left);
     if workers_first { worker.or(manager) } else { manager.or(worker) }
 }
@@ -255,8 +254,7 @@ fn whole(cluster: &Cluster, node: &Host) -> anyhow::Result<()> {
 fn reaches_all(manager: &Host) -> bool {
     let info = manager.weft_json(&["cluster", "info", "--format", "json"]);
     let Ok(info) = info else { return false };
-    let members = info.pointer("/cluster/members");
-    let members = members.and_then(serde_json::Value::as_array);
+    let members = info.pointer("/cluster/members").and_then(serde_json::Value::as_array);
     members.is_some_and(|members| members.iter().all(|member| member["reachable"] == true))
 }
 
@@ -310,8 +308,13 @@ fn way_back(cluster: &Cluster, programs: &Programs) -> anyhow::Result<WayBack> {
     let said = manager.log();
     ensure!(guarded, "the old program ended by itself: {said}");
     ensure!(contents(&log)? == before, "the old program changed the log before it ended");
-    let why = said.lines().rev().find(|line| !line.trim().is_empty());
-    let why = why.unwrap_or_default().trim().to_owned();
+    let why = said
+        .lines()
+        .rev()
+        .find(|line| !line.trim().is_empty())
+        .unwrap_or_default()
+        .trim()
+        .to_owned();
     replace(cluster, manager, &programs.new)?;
     same_states(cluster)?;
     Ok(WayBack::Refused(why))

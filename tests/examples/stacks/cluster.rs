@@ -50,7 +50,8 @@ impl Stacks {
 
     /// Makes one image with everything that the files expect of theirs, and gives it all their names.
     pub(crate) fn make_images(&self, needs: &[Needs]) -> anyhow::Result<()> {
-        let specs = { needs.iter() }
+        let specs = needs
+            .iter()
             .filter_map(|needs| needs.stack.as_ref())
             .flat_map(|stack| stack.services.iter().map(|service| &service.spec));
         let (mut names, mut ports) = (BTreeSet::new(), BTreeSet::new());
@@ -63,11 +64,13 @@ impl Stacks {
             let routed = spec.labels.iter().filter(|label| label.key.ends_with("port"));
             ports.extend(routed.filter_map(|label| label.value.parse::<u32>().ok()));
             users.extend(task.user.split(':').next().filter(|user| !user.is_empty()));
-            let check = task.health.iter().map(|health| health.command.as_slice());
-            let check = check.filter_map(|command| match command {
-                [_, flag, line] if flag == "-c" => line.split_whitespace().next(),
-                command => command.first().map(String::as_str),
-            });
+            let check =
+                task.health.iter().map(|health| health.command.as_slice()).filter_map(|command| {
+                    match command {
+                        [_, flag, line] if flag == "-c" => line.split_whitespace().next(),
+                        command => command.first().map(String::as_str),
+                    }
+                });
             programs.extend(check.map(|program| (program, "exit 0")));
             let entry = image.entrypoint.as_ref().and_then(|entry| entry.words.first());
             programs.extend(entry.map(|program| (program.as_str(), "exec serve")));
@@ -113,8 +116,7 @@ impl Stacks {
     }
 
     fn weft(&self, words: &[&str]) -> Result<String, String> {
-        let done = self.cluster.founder().weft_ok_within(LIMIT, words);
-        done.map_err(|error| {
+        self.cluster.founder().weft_ok_within(LIMIT, words).map_err(|error| {
             let text = error.to_string();
             if let weft_rig::RigError::Failed { said, .. } = error {
                 return said;
@@ -125,7 +127,7 @@ impl Stacks {
 
     fn weft_deploy(&self, needs: &Needs) -> Result<String, String> {
         let files: Vec<String> =
-            { needs.files.iter() }.map(|file| file.display().to_string()).collect();
+            needs.files.iter().map(|file| file.display().to_string()).collect();
         let mut words = vec!["stack", "deploy", "--quiet", "--wait-timeout", PATIENCE];
         words.extend(files.iter().flat_map(|file| ["-c", file.as_str()]));
         words.push(STACK);
@@ -151,9 +153,12 @@ impl Stacks {
             };
             let _ = self.weft(&[kind, "create", &file.spec.name, &word]);
         }
-        let tasks = stack.services.iter().filter_map(|service| service.spec.task.as_ref());
-        let labels = tasks.flat_map(|task| &task.constraints);
-        let labels = labels.filter_map(|text| text.strip_prefix("node.labels."));
+        let labels = stack
+            .services
+            .iter()
+            .filter_map(|service| service.spec.task.as_ref())
+            .flat_map(|task| &task.constraints)
+            .filter_map(|text| text.strip_prefix("node.labels."));
         for (key, value) in labels.filter_map(|text| text.split_once("==")) {
             for node in self.cluster.nodes() {
                 let label = format!("{}={}", key.trim(), value.trim());
@@ -182,8 +187,11 @@ impl Stacks {
                     let answers = |node: &weft_rig::Host| {
                         get_from(&self.cluster.client, &format!("http://{}:{from}/", node.addr()))
                     };
-                    let mut all = self.cluster.nodes().filter_map(|node| answers(node).ok());
-                    all.any(|text| text == said).then_some(())
+                    self.cluster
+                        .nodes()
+                        .filter_map(|node| answers(node).ok())
+                        .any(|text| text == said)
+                        .then_some(())
                 })?;
                 ports += 1;
             }
@@ -215,7 +223,8 @@ impl Stacks {
             return Ok(format!("docker refuses it: {said}"));
         }
         let after = self.tasks()?;
-        let new: Vec<&str> = { after.iter() }
+        let new: Vec<&str> = after
+            .iter()
             .filter(|(id, _)| !before.contains_key(*id))
             .map(|(_, name)| name.as_str())
             .collect();
@@ -246,8 +255,9 @@ impl Stacks {
             let left = self.docker.run(&["volume", "ls", "-q"]).ok()?;
             (!left.contains("demo_")).then_some(())
         };
-        let gone = self.cluster.wait("the end of all volumes", volumes);
-        gone.map_err(|error| format!("a volume is left behind: {error}"))
+        self.cluster
+            .wait("the end of all volumes", volumes)
+            .map_err(|error| format!("a volume is left behind: {error}"))
     }
 }
 

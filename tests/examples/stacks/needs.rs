@@ -48,7 +48,8 @@ impl Needs {
             files.push(to.join(name));
             fs::write(to.join(name), &bytes)?;
             let text = String::from_utf8_lossy(&bytes).into_owned();
-            let wanted = { wanted(&text).into_iter() }
+            let wanted = wanted(&text)
+                .into_iter()
                 .filter(|name| environment(name).is_none() && !set.contains(&format!("{name}=")));
             variables.extend(wanted.map(|name| (name.to_owned(), value(name))));
             sources.push(SourceFile { name: name.to_string_lossy().into_owned(), bytes });
@@ -71,8 +72,7 @@ impl Needs {
         };
         let reader = Sources { environment: &environment, read: &read };
         let project = Project::read(&sources, from, reader, false);
-        let stack = project.and_then(|project| project.stack(STACK, &[], reader));
-        let stack = stack.ok();
+        let stack = project.and_then(|project| project.stack(STACK, &[], reader)).ok();
         replace_volume_drivers(&files, stack.as_ref())?;
         let names = sources.iter().map(|source| source.name.as_str());
         Ok(Needs { name: names.collect::<Vec<_>>().join(" "), files, variables, stack })
@@ -81,10 +81,14 @@ impl Needs {
 
 /// Gives volumes of plugins, which are not here, to the driver that every engine has.
 fn replace_volume_drivers(files: &[PathBuf], stack: Option<&Stack>) -> anyhow::Result<()> {
-    let services = stack.iter().flat_map(|stack| &stack.services);
-    let tasks = services.filter_map(|service| service.spec.task.as_ref());
-    let drivers = tasks.flat_map(|task| &task.mounts).map(|mount| mount.driver.as_str());
-    let plugins: BTreeSet<&str> = drivers.filter(|name| !["", "local"].contains(name)).collect();
+    let plugins: BTreeSet<&str> = stack
+        .iter()
+        .flat_map(|stack| &stack.services)
+        .filter_map(|service| service.spec.task.as_ref())
+        .flat_map(|task| &task.mounts)
+        .map(|mount| mount.driver.as_str())
+        .filter(|name| !["", "local"].contains(name))
+        .collect();
     for (plugin, file) in plugins.iter().flat_map(|name| files.iter().map(move |file| (name, file)))
     {
         let text = fs::read_to_string(file)?;
@@ -109,8 +113,8 @@ fn wanted(text: &str) -> Vec<&str> {
         let name = rest.strip_prefix('{').unwrap_or(rest);
         let end = name.find(|c: char| c != '_' && !c.is_ascii_alphanumeric());
         let (name, after) = name.split_at(end.unwrap_or(name.len()));
-        let has_default = rest.starts_with('{') && { after.strip_prefix(':').unwrap_or(after) }
-            .starts_with(['-', '+']);
+        let has_default = rest.starts_with('{')
+            && after.strip_prefix(':').unwrap_or(after).starts_with(['-', '+']);
         (!has_default && !name.is_empty()).then_some(name)
     };
     text.match_indices('$').filter_map(|(at, _)| name(at)).collect()

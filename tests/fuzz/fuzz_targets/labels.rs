@@ -13,7 +13,7 @@ fuzz_target!(|text: &str| {
     let labels = labels.lines().filter_map(|line| line.split_once('='));
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let routes = read(&labels, &[80, 8080]).routes;
-    let entries: Vec<Entry<usize>> = { routes.into_iter().enumerate() }
+    let entries: Vec<Entry<usize>> = routes.into_iter().enumerate()
         .map(|(number, route)| Entry::new(route, number))
         .collect();
     let table = Table::new(entries.iter().cloned());

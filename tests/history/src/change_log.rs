@@ -47,12 +47,13 @@ impl ChangeLog {
         for stream in streams {
             for seen in &stream.seen {
                 if let WatchEvent::Changes { revision, changes } = seen {
-                    let entered = log.enter(*revision, changes.clone());
-                    entered.map_err(|truth| StreamProblem::Differs {
-                        watcher: stream.watcher,
-                        revision: *revision,
-                        told: changes.clone(),
-                        truth,
+                    log.enter(*revision, changes.clone()).map_err(|truth| {
+                        StreamProblem::Differs {
+                            watcher: stream.watcher,
+                            revision: *revision,
+                            told: changes.clone(),
+                            truth,
+                        }
                     })?;
                 }
             }

@@ -150,8 +150,10 @@ impl AgentLoop {
         let mut client = DispatcherClient::new(self.life.channel(manager));
         let (up, words) = mpsc::channel(64);
         say(&up, Up::Hello(self.hello())).await?;
-        let begun = timeout(TIMEOUT, client.session(ReceiverStream::new(words)));
-        let mut down = begun.await.map_err(|_| silent())??.into_inner();
+        let mut down = timeout(TIMEOUT, client.session(ReceiverStream::new(words)))
+            .await
+            .map_err(|_| silent())??
+            .into_inner();
         let Some(Down::Welcome(welcome)) = hear(&mut down).await? else {
             return Err(Status::internal("no welcome"));
         };
@@ -207,8 +209,7 @@ impl AgentLoop {
 
     fn wake_at(&self, beat: Instant) -> Instant {
         let tasks = self.tasks.lock();
-        let moving = tasks.values().filter(|mine| mine.moves());
-        moving.map(|mine| mine.next).fold(beat, Instant::min)
+        tasks.values().filter(|mine| mine.moves()).map(|mine| mine.next).fold(beat, Instant::min)
     }
 
     /// Applies an assignment update; returns the tasks whose status must be reported.
@@ -328,13 +329,11 @@ pub fn description(place: SimAddr) -> wire::NodeDescription {
 
 async fn say(up: &mpsc::Sender<wire::AgentMessage>, kind: Up) -> Result<(), Status> {
     let message = wire::AgentMessage { kind: Some(kind) };
-    let sent = timeout(TIMEOUT, up.send(message)).await;
-    sent.map_err(|_| silent())?.map_err(|_| silent())
+    timeout(TIMEOUT, up.send(message)).await.map_err(|_| silent())?.map_err(|_| silent())
 }
 
 async fn hear(down: &mut Streaming<wire::ManagerMessage>) -> Result<Option<Down>, Status> {
-    let message = timeout(TIMEOUT, down.message()).await;
-    let message = message.map_err(|_| silent())??;
+    let message = timeout(TIMEOUT, down.message()).await.map_err(|_| silent())??;
     Ok(message.and_then(|message| message.kind))
 }
 

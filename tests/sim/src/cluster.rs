@@ -75,8 +75,7 @@ impl Cluster {
         first.raft.bootstrap().await.map_err(|e| e.to_string())?;
         let workers: Vec<SimAddr> = self.agents.iter().map(|agent| agent.lock().place).collect();
         let changes = bootstrap_changes(&self.places, &workers).map_err(|e| e.to_string())?;
-        let founded = first.proposer.propose(changes).await;
-        founded.map_err(|error| error.to_string())?;
+        first.proposer.propose(changes).await.map_err(|error| error.to_string())?;
         for number in 1..self.places.len() {
             self.start(number).await;
         }
@@ -100,8 +99,7 @@ impl Cluster {
 
     /// All managers that run.
     pub fn all_running(&self) -> Vec<RunningManager> {
-        let running = self.running.iter();
-        running.filter_map(|one| one.lock().clone()).collect()
+        self.running.iter().filter_map(|one| one.lock().clone()).collect()
     }
 
     /// The leader by its own account; of several, the one with the highest term.
@@ -111,8 +109,7 @@ impl Cluster {
             let status = running.raft.status().borrow().clone();
             status.is_leader.then_some((status.term, *number))
         };
-        let leaders = (0..self.places.len()).filter_map(|number| leads(&number));
-        leaders.max().map(|(_, number)| number)
+        (0..self.places.len()).filter_map(|number| leads(&number)).max().map(|(_, number)| number)
     }
 
     /// Starts a manager, from what is on its disk.

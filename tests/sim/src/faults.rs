@@ -283,8 +283,7 @@ impl FaultInjector {
 
     fn everybody(&self) -> Vec<SimAddr> {
         let agents = (1..=self.cluster.agents() as u64).map(|n| SimAddr(100 + n));
-        let managers = self.cluster.places().iter().copied();
-        managers.chain(agents).collect()
+        self.cluster.places().iter().copied().chain(agents).collect()
     }
 
     /// Ends all faults: restarts everything, heals the network and the disks.

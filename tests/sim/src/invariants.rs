@@ -79,8 +79,10 @@ pub fn disagreement(cluster: &Cluster) -> Option<String> {
             return Some(format!("{other} and {} lead in one term", running.who));
         }
     }
-    let office = statuses.iter().filter(|(_, status)| status.holds_lease(now));
-    let newest = office.max_by_key(|(_, status)| status.term)?;
+    let newest = statuses
+        .iter()
+        .filter(|(_, status)| status.holds_lease(now))
+        .max_by_key(|(_, status)| status.term)?;
     // Applied entries are committed, so the newest leader must have them.
     let term = statuses.iter().map(|(_, status)| status.term).max();
     if Some(newest.1.term) == term && newest.1.last_log < applied {

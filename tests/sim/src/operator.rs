@@ -223,18 +223,21 @@ impl Operator {
     pub fn lost(&self, state: &State) -> Option<String> {
         let known = self.known.lock();
         let haunted = self.haunted.lock();
-        let sure = known.iter().filter(|(name, _)| !haunted.contains(*name));
-        sure.into_iter().find_map(|(name, known)| {
-            let wanted = (*known).ok()?;
-            let service = state.services().find(|one| one.spec.name.as_str() == name);
-            let found = service.map(|service| {
-                let spec = wire::ServiceSpec::from(&service.spec);
-                spec.replicated.map_or(0, |mode| mode.replicas)
-            });
-            (found != wanted).then(|| {
-                format!("service {name} has {found:?} replicas, acknowledged were {wanted:?} (I1)")
-            })
-        })
+        known.iter().filter(|(name, _)| !haunted.contains(*name)).into_iter().find_map(
+            |(name, known)| {
+                let wanted = (*known).ok()?;
+                let service = state.services().find(|one| one.spec.name.as_str() == name);
+                let found = service.map(|service| {
+                    let spec = wire::ServiceSpec::from(&service.spec);
+                    spec.replicated.map_or(0, |mode| mode.replicas)
+                });
+                (found != wanted).then(|| {
+                    format!(
+                        "service {name} has {found:?} replicas, acknowledged were {wanted:?} (I1)"
+                    )
+                })
+            },
+        )
     }
 }
 

@@ -161,8 +161,7 @@ fn keys(state: &State) -> impl Iterator<Item = ObjectKey> {
     let services = state.services().map(|one| ObjectKey::Service(one.id));
     let tasks = state.tasks().map(|task| ObjectKey::Task(task.id));
     let users = state.users().map(|user| ObjectKey::User(user.id));
-    let tokens = state.join_tokens();
-    let tokens = tokens.map(|token| ObjectKey::JoinToken(token.id));
+    let tokens = state.join_tokens().map(|token| ObjectKey::JoinToken(token.id));
     let secrets_and_configs =
         state.secrets_and_configs().map(|secret_or_config| secret_or_config.key());
     let volumes = state.volumes().map(|volume| ObjectKey::Volume(volume.id));

@@ -33,8 +33,10 @@ impl File {
         let bits = |block: &[u8]| {
             let mut counts = [0_u32; 256];
             block.iter().for_each(|byte| counts[usize::from(*byte)] += 1);
-            let shares = counts.iter().filter(|count| **count > 0);
-            let shares = shares.map(|count| f64::from(*count) / BLOCK as f64);
+            let shares = counts
+                .iter()
+                .filter(|count| **count > 0)
+                .map(|count| f64::from(*count) / BLOCK as f64);
             -shares.map(|share| share * share.log2()).sum::<f64>()
         };
         written.chunks_exact(BLOCK).map(bits).collect()

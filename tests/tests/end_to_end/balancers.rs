@@ -51,8 +51,7 @@ fn under_load(cluster: &Cluster, targets: &[SocketAddr]) -> anyhow::Result<Repor
     let load = cluster.load(targets)?;
     let start_first = [UPDATE, &["--update-order", "start-first"]].concat();
     let done = [UPDATE, &start_first, DRAIN].into_iter().try_for_each(|change| {
-        let said = cluster.founder().weft_ok_within(4 * cluster.ceiling(), change);
-        said.map(drop)
+        cluster.founder().weft_ok_within(4 * cluster.ceiling(), change).map(drop)
     });
     let report = load.stop()?;
     done?;

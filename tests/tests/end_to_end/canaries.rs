@@ -30,8 +30,7 @@ const HIDDEN: [&str; 11] = [
 type Named = Vec<(String, Vec<u8>)>;
 
 fn texts(texts: &[&str]) -> Named {
-    let named = texts.iter();
-    named.map(|text| ((*text).to_owned(), text.as_bytes().to_vec())).collect()
+    texts.iter().map(|text| ((*text).to_owned(), text.as_bytes().to_vec())).collect()
 }
 
 /// A file outside of all nodes' directories.
@@ -149,9 +148,11 @@ fn pair(cluster: &Cluster, worker: &Host) -> anyhow::Result<(Vec<FakeAgent>, Nam
         "1000",
     ])?;
     cluster.wait("keys of the pair", || pair.iter().all(|one| one.peers() == 1).then_some(()))?;
-    let keys = pair.iter().flat_map(FakeAgent::received);
-    let keys = keys.map(|(_, key)| ("a key of others' pair".to_owned(), key.to_vec()));
-    let keys: Vec<_> = keys.collect();
+    let keys: Vec<_> = pair
+        .iter()
+        .flat_map(FakeAgent::received)
+        .map(|(_, key)| ("a key of others' pair".to_owned(), key.to_vec()))
+        .collect();
     assert!(keys.len() >= 2, "{} keys", keys.len());
     Ok((pair, keys))
 }

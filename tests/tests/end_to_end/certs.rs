@@ -58,9 +58,12 @@ fn wait_for_root(cluster: &Cluster, root: &str) -> anyhow::Result<()> {
 }
 
 fn waits_for(ca: &Value) -> Vec<String> {
-    let waiting = ca.pointer("/rotation/waiting").and_then(Value::as_array);
-    let names = waiting.into_iter().flatten();
-    names.filter_map(|node| Some(node["hostname"].as_str()?.to_owned())).collect()
+    ca.pointer("/rotation/waiting")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .filter_map(|node| Some(node["hostname"].as_str()?.to_owned()))
+        .collect()
 }
 
 fn expires(host: &Host) -> Option<String> {
@@ -287,8 +290,8 @@ fn wait_for_step(cluster: &Cluster, step: Step, holding: &[&Host]) -> anyhow::Re
 fn kill_at(cluster: &Cluster, step: Step, all: bool) -> anyhow::Result<()> {
     let leader = cluster.leader()?.clone();
     let root = digest(&ca(cluster)?)?;
-    let dying = cluster.managers.iter();
-    let dying: Vec<&Host> = dying.filter(|host| all || host.name() == leader.name()).collect();
+    let dying: Vec<&Host> =
+        cluster.managers.iter().filter(|host| all || host.name() == leader.name()).collect();
     for host in &dying {
         host.kill_daemon()?;
     }
@@ -323,10 +326,11 @@ fn a_change_of_the_root_goes_on_whichever_step_its_leader_or_all_managers_die_at
     cluster.wait("all certificates are known", || held(&cluster).filter(|held| held.len() == 5))?;
     let first = digest(&ca(&cluster)?)?;
     let begin = || -> anyhow::Result<()> {
-        let managers = cluster.managers.iter();
-        let mut answers =
-            managers.map(|host| host.weft(&["cluster", "ca", "--rotate", "--detach"]));
-        let begun = answers.any(|answer| answer.is_ok_and(|answer| answer.success()));
+        let begun = cluster
+            .managers
+            .iter()
+            .map(|host| host.weft(&["cluster", "ca", "--rotate", "--detach"]))
+            .any(|answer| answer.is_ok_and(|answer| answer.success()));
         ensure!(begun, "no manager begins a change");
         Ok(())
     };

@@ -7,8 +7,7 @@ use weft_tests::{CEILING, Cluster};
 
 fn revision(host: &Host) -> anyhow::Result<u64> {
     let info = host.weft_json(&["cluster", "info", "--format", "json"])?;
-    let revision = info.pointer("/cluster/revision").and_then(Value::as_u64);
-    revision.context("no revision in cluster info")
+    info.pointer("/cluster/revision").and_then(Value::as_u64).context("no revision in cluster info")
 }
 
 /// The networks that were made between two revisions, as this manager tells it.
@@ -85,8 +84,7 @@ fn every_manager_tells_the_same_history_and_what_it_has_when_nobody_leads() -> a
         assert!(fresh.stderr.contains(remedy), "{}", fresh.stderr);
     }
     cluster.wait("a manager alone to know it", || {
-        let info = alone.weft_json(&["cluster", "info", "--format", "json"]);
-        let info = info.ok()?;
+        let info = alone.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
         let answering = &info["cluster"]["managers"]["answering"];
         (*answering == 1 && info["leader_node_id"].is_null()).then_some(())
     })?;

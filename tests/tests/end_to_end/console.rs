@@ -32,12 +32,16 @@ impl<'a> Page<'a> {
         let mut link = String::new();
         let told = console.stdout.take().context("no output")?;
         BufReader::new(told).read_line(&mut link)?;
-        let parts = link.trim().split_once("/#sign-in=");
-        let (address, code) = parts.with_context(|| format!("no link but {link:?}"))?;
+        let (address, code) = link
+            .trim()
+            .split_once("/#sign-in=")
+            .with_context(|| format!("no link but {link:?}"))?;
         let mut page = Page { host, console, address: address.to_owned(), cookie: String::new() };
         let entered = page.curl(&["-i", "-d", code], "/api/sign-in")?;
-        let cookie = entered.lines().find_map(|line| line.strip_prefix("set-cookie: "));
-        let cookie = cookie.with_context(|| format!("no cookie in {entered}"))?;
+        let cookie = entered
+            .lines()
+            .find_map(|line| line.strip_prefix("set-cookie: "))
+            .with_context(|| format!("no cookie in {entered}"))?;
         page.cookie = cookie.split(';').next().unwrap_or_default().to_owned();
         let again = page.curl(&["-d", code], "/api/sign-in")?;
         ensure!(again.contains("was opened before"), "{again}");
@@ -70,8 +74,7 @@ impl Drop for Page<'_> {
 }
 
 fn service<'a>(seen: &'a Value, name: &str) -> Option<&'a Value> {
-    let mut services = seen["services"]["put"].as_array()?.iter();
-    services.find(|service| service["name"] == name)
+    seen["services"]["put"].as_array()?.iter().find(|service| service["name"] == name)
 }
 
 fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyhow::Result<()> {

@@ -215,8 +215,12 @@ fn log_in(node: &Host, password: &str) -> anyhow::Result<()> {
 /// Waits until a task of a service says this.
 fn wait_error(cluster: &Cluster, service: &str, words: &str) -> anyhow::Result<()> {
     cluster.wait(words, || {
-        let tasks = cluster.ask(&["service", "ps", service, "--format", "json"]);
-        tasks.ok()?.to_string().contains(words).then_some(())
+        cluster
+            .ask(&["service", "ps", service, "--format", "json"])
+            .ok()?
+            .to_string()
+            .contains(words)
+            .then_some(())
     })
 }
 

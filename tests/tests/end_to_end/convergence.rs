@@ -41,8 +41,7 @@ fn create_at(
 }
 
 fn targets(cluster: &Cluster) -> Vec<SocketAddr> {
-    let nodes = cluster.nodes();
-    nodes.map(|node| (node.addr(), PORT).into()).collect()
+    cluster.nodes().map(|node| (node.addr(), PORT).into()).collect()
 }
 
 /// Asks a service by name from inside a task, again and again, until the file `/tmp/stop` is there;
@@ -74,16 +73,19 @@ fn updates_scaling_and_draining_under_load_cost_no_request() -> anyhow::Result<(
     })?;
     let report = load.stop()?;
     done?;
-    let impatient = cluster.nodes().map(|node| node.log());
-    let impatient: usize = impatient.map(|log| log.matches("stopped although").count()).sum();
+    let impatient: usize = cluster
+        .nodes()
+        .map(|node| node.log())
+        .map(|log| log.matches("stopped although").count())
+        .sum();
     println!(
         "outside: {} answered, inside: {inside}; {impatient} tasks were stopped before everybody agreed",
         report.answered
     );
     assert_eq!(report.failed, Vec::<String>::new());
     ensure!(report.answered > 1_000, "only {} were answered", report.answered);
-    let answered = inside.trim().strip_prefix("answered ");
-    let answered: usize = answered.and_then(|n| n.parse().ok()).unwrap_or(0);
+    let answered: usize =
+        inside.trim().strip_prefix("answered ").and_then(|n| n.parse().ok()).unwrap_or(0);
     ensure!(answered > 50, "inside: {inside}");
     cluster.down()
 }

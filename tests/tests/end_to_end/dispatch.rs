@@ -64,8 +64,12 @@ fn agents_spread_over_managers_again_when_one_returns_and_no_node_is_called_down
     let after = states(&cluster)?;
     let stayed = |states: &[(Value, Value, Value)]| -> Vec<(Value, Value, Value)> {
         // The node whose daemon was stopped may have been down meanwhile.
-        let kept = states.iter().enumerate().filter(|(at, _)| *at != 2);
-        kept.map(|(_, state)| state.clone()).collect()
+        states
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| *at != 2)
+            .map(|(_, state)| state.clone())
+            .collect()
     };
     assert_eq!(stayed(&after), stayed(&before), "of {workers:?} and managers");
     cluster.down()
@@ -312,8 +316,8 @@ impl Drop for Busy {
 #[test]
 #[ignore = "takes all of the machine for minutes: run it alone, WEFT_SOAK_SECONDS says for how long"]
 fn no_node_is_called_down_on_a_saturated_machine() -> anyhow::Result<()> {
-    let seconds = std::env::var_os("WEFT_SOAK_SECONDS");
-    let seconds = seconds.and_then(|text| text.to_str()?.parse().ok());
+    let seconds =
+        std::env::var_os("WEFT_SOAK_SECONDS").and_then(|text| text.to_str()?.parse().ok());
     let cluster = Cluster::start("saturated", 1, 3)?;
     let before = states(&cluster)?;
     let cores = std::thread::available_parallelism()?.get();

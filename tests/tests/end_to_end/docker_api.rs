@@ -138,8 +138,7 @@ fn drain_and_return(rig: &Rig, n1: &Node, n2: &Node) -> anyhow::Result<()> {
 
 #[test]
 fn dockers_tutorial_for_swarm_mode_works_with_dockers_own_command_line() -> anyhow::Result<()> {
-    let clients = CLIENTS.into_iter().filter(|path| Path::new(path).exists());
-    let clients: Vec<&str> = clients.collect();
+    let clients: Vec<&str> = CLIENTS.into_iter().filter(|path| Path::new(path).exists()).collect();
     let older = clients.first().context("docker is missing")?;
     let newer = clients.last().context("docker is missing")?;
     let rig = Rig::new("docker-api", &weft_binary()?)?;

@@ -163,8 +163,8 @@ fn a_stack_comes_and_goes(client: &Client<'_>, dir: &Path) -> anyhow::Result<()>
         text.contains("hunter2").then_some(())
     })?;
     let tasks = || {
-        let tasks = client.docker("stack ps -q --no-trunc shop")?;
-        let mut tasks: Vec<String> = tasks.lines().map(str::to_owned).collect();
+        let mut tasks: Vec<String> =
+            client.docker("stack ps -q --no-trunc shop")?.lines().map(str::to_owned).collect();
         tasks.sort();
         anyhow::Ok(tasks)
     };
@@ -249,9 +249,11 @@ fn a_service_moves_over_from_swarm(cluster: &Cluster, docker: &Docker) -> anyhow
 #[test]
 fn services_and_stacks_live_and_end_by_dockers_own_command_lines() -> anyhow::Result<()> {
     let (cluster, docker) = with_docker()?;
-    let clients = CLIENTS.into_iter().filter(|path| Path::new(path).exists());
-    let clients: Vec<Client<'_>> =
-        clients.map(|program| Client { cluster: &cluster, program }).collect();
+    let clients: Vec<Client<'_>> = CLIENTS
+        .into_iter()
+        .filter(|path| Path::new(path).exists())
+        .map(|program| Client { cluster: &cluster, program })
+        .collect();
     let last = clients.last().context("docker is missing")?;
     let dir = cluster.rig.layout().host_dir("n1");
     for client in &clients {

@@ -39,12 +39,13 @@ fn wait_graded(
     part: &str,
 ) -> anyhow::Result<()> {
     let mut last = Value::Null;
-    let found = cluster.wait(&format!("{what} to be a {grade} on {}", host.name()), || {
-        last = doctor(host).ok()?;
-        let (graded, says) = about(&last, what)?;
-        (graded == grade && says.contains(part)).then_some(())
-    });
-    found.with_context(|| format!("it was said: {last:#}"))
+    cluster
+        .wait(&format!("{what} to be a {grade} on {}", host.name()), || {
+            last = doctor(host).ok()?;
+            let (graded, says) = about(&last, what)?;
+            (graded == grade && says.contains(part)).then_some(())
+        })
+        .with_context(|| format!("it was said: {last:#}"))
 }
 
 #[test]

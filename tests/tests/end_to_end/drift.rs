@@ -40,8 +40,7 @@ fn what_another_program_takes_away_is_made_again_and_the_node_says_so() -> anyho
             .wait(&format!("a repair after {theft:?}"), || (repairs() > before).then_some(()))?;
         cluster.wait_answers(cluster.nodes(), 8000)?;
         let log = founder.log();
-        let mut news = log[said..].lines();
-        let told = news.any(|line| {
+        let told = log[said..].lines().any(|line| {
             line.contains("another program deleted network configuration") && line.contains(named)
         });
         assert!(told, "{theft:?}: {}", &log[said..]);

@@ -105,8 +105,7 @@ fn vip(cluster: &Cluster, task: &str) -> anyhow::Result<String> {
 /// What a node says of itself.
 fn description(cluster: &Cluster, host: &Host) -> anyhow::Result<Value> {
     let node = cluster.founder().weft_json(&["node", "inspect", host.name()])?;
-    let described = node.pointer("/0/description");
-    Ok(described.unwrap_or(&node["description"]).clone())
+    Ok(node.pointer("/0/description").unwrap_or(&node["description"]).clone())
 }
 
 fn tasks(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
@@ -129,9 +128,13 @@ fn networks_are_encrypted_unless_somebody_says_no_and_nothing_is_readable_betwee
     manager.weft_ok(&["network", "create", "--opt", "encrypted=false", "open"])?;
     let networks = manager.weft_json(&["network", "ls", "--format", "json"])?;
     let encrypted = |name: &str| {
-        let networks = networks.as_array().into_iter().flatten();
-        let mut found = networks.filter(|network| network["name"] == name);
-        found.next().and_then(|network| network["encrypted"].as_bool())
+        networks
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter(|network| network["name"] == name)
+            .next()
+            .and_then(|network| network["encrypted"].as_bool())
     };
     assert_eq!((encrypted("safe"), encrypted("open")), (Some(true), Some(false)));
 
@@ -203,8 +206,8 @@ fn requests_go_on_unreadable_while_keys_change_every_second_and_daemons_and_lead
     talk(&cluster, "safe", 4)?;
     let asking = tasks(&cluster)?;
     let vip = vip(&cluster, &asking[0])?;
-    let taps = cluster.nodes().map(|node| Tap::on(&cluster, node));
-    let taps = taps.collect::<anyhow::Result<Vec<_>>>()?;
+    let taps =
+        cluster.nodes().map(|node| Tap::on(&cluster, node)).collect::<anyhow::Result<Vec<_>>>()?;
     for task in &asking {
         cluster.wait("a first answer", || ask(&cluster, task, &vip).ok())?;
     }

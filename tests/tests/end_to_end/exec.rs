@@ -148,8 +148,8 @@ impl Screen {
 
     fn wait(&self, wanted: &str) -> anyhow::Result<()> {
         let shown = || self.text().contains(wanted).then_some(());
-        let shown = weft_rig::poll::until(weft_tests::CEILING, shown);
-        shown.with_context(|| format!("the terminal does not show {wanted:?}"))
+        weft_rig::poll::until(weft_tests::CEILING, shown)
+            .with_context(|| format!("the terminal does not show {wanted:?}"))
     }
 }
 

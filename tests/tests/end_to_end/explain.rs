@@ -69,15 +69,16 @@ fn wait_broken_on(
     mut plant: impl FnMut() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let mut last = Value::Null;
-    let found = cluster.wait(&format!("{hop} to be named on {connection:?}"), || {
-        plant().ok()?;
-        last = said_of(cluster.founder(), connection).ok()?;
-        let findings = last["findings"].as_array()?;
-        let broken = findings.iter().find(|one| one["grade"] == "problem")?;
-        let says = broken["says"].as_str()?;
-        (last["broken"] == hop && says.contains(part)).then_some(())
-    });
-    found.with_context(|| format!("it was said: {last:#}"))
+    cluster
+        .wait(&format!("{hop} to be named on {connection:?}"), || {
+            plant().ok()?;
+            last = said_of(cluster.founder(), connection).ok()?;
+            let findings = last["findings"].as_array()?;
+            let broken = findings.iter().find(|one| one["grade"] == "problem")?;
+            let says = broken["says"].as_str()?;
+            (last["broken"] == hop && says.contains(part)).then_some(())
+        })
+        .with_context(|| format!("it was said: {last:#}"))
 }
 
 /// Waits until nothing is broken on the way to `to`.
@@ -87,20 +88,19 @@ fn wait_works(cluster: &Cluster, to: &str) -> anyhow::Result<Value> {
 
 fn wait_works_on(cluster: &Cluster, connection: &[&str]) -> anyhow::Result<Value> {
     let mut last = Value::Null;
-    let works = cluster.wait(&format!("nothing to be broken on {connection:?}"), || {
-        last = said_of(cluster.founder(), connection).ok()?;
-        last["broken"].is_null().then(|| last.clone())
-    });
-    works.with_context(|| format!("it was said: {last:#}"))
+    cluster
+        .wait(&format!("nothing to be broken on {connection:?}"), || {
+            last = said_of(cluster.founder(), connection).ok()?;
+            last["broken"].is_null().then(|| last.clone())
+        })
+        .with_context(|| format!("it was said: {last:#}"))
 }
 
 /// Runs a program in the namespace of a network on a node.
 fn in_network(cluster: &Cluster, host: &Host, name: &str, words: &[&str]) -> anyhow::Result<()> {
     let networks = cluster.ask(&["network", "ls", "--format", "json"])?;
-    let networks = contract::rows(&networks).iter();
-    let network = networks.clone().find(|network| network["name"] == name);
-    let id = network.and_then(|network| network["id"].as_str());
-    let id = id.context("no such network")?;
+    let network = contract::rows(&networks).iter().clone().find(|network| network["name"] == name);
+    let id = network.and_then(|network| network["id"].as_str()).context("no such network")?;
     in_netns(host, &format!("net-{id}"), words)
 }
 

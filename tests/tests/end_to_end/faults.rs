@@ -71,9 +71,11 @@ fn killing_the_leaders_daemon_costs_no_request_and_it_comes_back_with_its_tasks(
         let outcome = (|| {
             leader.kill_daemon()?;
             // The others elect and accept writes again.
-            let writer =
-                others.iter().find(|n| cluster.managers.iter().any(|m| m.name() == n.name()));
-            let writer = writer.copied().expect("two managers are left");
+            let writer = others
+                .iter()
+                .find(|n| cluster.managers.iter().any(|m| m.name() == n.name()))
+                .copied()
+                .expect("two managers are left");
             cluster.wait("a write after the leader's death", || {
                 writer.weft_ok(&["network", "create", "after"]).ok()
             })?;

@@ -156,8 +156,7 @@ fn blow(
 /// How many machines of the storm are nodes.
 fn let_in(manager: &Host) -> anyhow::Result<usize> {
     let nodes = manager.weft_json(&contract::node_ls())?;
-    let nodes = contract::rows(&nodes).iter();
-    Ok(nodes.filter(|node| node["hostname"] == "storm").count())
+    Ok(contract::rows(&nodes).iter().filter(|node| node["hostname"] == "storm").count())
 }
 
 #[test]

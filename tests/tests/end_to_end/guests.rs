@@ -49,8 +49,7 @@ fn a_cluster_of_guests_serves_and_takes_one_back_after_a_power_failure() -> anyh
 
     // The plug of one is pulled, and put in again.
     let leader = cluster.leader()?;
-    let lost = cluster.nodes().find(|node| node.name() != leader.name());
-    let lost = lost.expect("three managers");
+    let lost = cluster.nodes().find(|node| node.name() != leader.name()).expect("three managers");
     lost.power_off()?;
     let others: Vec<&Host> = cluster.nodes().filter(|node| node.name() != lost.name()).collect();
     cluster.wait("three tasks on the guests that live", || {
@@ -84,8 +83,7 @@ fn nodes_that_balance_by_ipvs_and_by_nftables_serve_one_cluster() -> anyhow::Res
     cluster.wait_for_nodes(2)?;
     let backend = |node: &str| -> anyhow::Result<String> {
         let shown = cluster.ask(&["node", "inspect", node])?;
-        let shown = shown[0]["description"]["vip_backend"].as_str();
-        Ok(shown.unwrap_or_default().to_owned())
+        Ok(shown[0]["description"]["vip_backend"].as_str().unwrap_or_default().to_owned())
     };
     assert_eq!(backend("n1")?, "ipvs", "the guest's kernel has it");
     let other = backend("n2")?;
@@ -231,8 +229,7 @@ fn a_machine_whose_kernel_has_no_ipv6_serves_over_ipv4() -> anyhow::Result<()> {
 fn a_published_port_of_sctp_answers_on_every_guest_and_the_task_sees_the_client()
 -> anyhow::Result<()> {
     let cluster = Cluster::start_on(&Machines::guests()?, "guestsctp", 1, 1, &[])?;
-    let program = weft_binary()?.with_file_name("examples").join("sctp");
-    let program = program.display().to_string();
+    let program = weft_binary()?.with_file_name("examples").join("sctp").display().to_string();
     let create = ["service", "create", "--name", "calls", "--publish", "9000:9000/sctp"];
     let serve = ["--", &program, "serve", "9000"];
     let manager = cluster.founder();
@@ -240,8 +237,7 @@ fn a_published_port_of_sctp_answers_on_every_guest_and_the_task_sees_the_client(
     let tasks = cluster.wait_running("calls", 1)?;
     let (task, home) = tasks.first().context("no task")?;
     let elsewhere = |node: &&Host| node.name() != home.as_str();
-    let other = { cluster.nodes() }.find(elsewhere);
-    let other = other.context("no other node")?;
+    let other = cluster.nodes().find(elsewhere).context("no other node")?;
     for node in cluster.nodes() {
         for at in [IpAddr::from(node.addr()), IpAddr::from(node.addr6())] {
             // From the node where the task is not: its own address is a client's like any other.

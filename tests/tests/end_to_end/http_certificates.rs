@@ -50,9 +50,10 @@ fn create(cluster: &Cluster, name: &str, hosts: &str) -> anyhow::Result<()> {
 /// What `weft route ls` says of the certificate of a service.
 fn told(cluster: &Cluster, service: &str) -> anyhow::Result<String> {
     let routes = cluster.ask(&["route", "ls", "--format", "json"])?;
-    let mut rows = contract::rows(&routes).iter();
-    let row = rows.find(|row| row["service"] == service);
-    let row = row.with_context(|| format!("no route of {service}"))?;
+    let row = contract::rows(&routes)
+        .iter()
+        .find(|row| row["service"] == service)
+        .with_context(|| format!("no route of {service}"))?;
     Ok(row["certificate"].as_str().unwrap_or_default().to_owned())
 }
 

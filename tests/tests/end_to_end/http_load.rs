@@ -16,8 +16,7 @@ fn requests_survive_updates_drains_and_crashes() -> anyhow::Result<()> {
     words.push("--");
     words.extend(SLOW_TO_LISTEN);
     founder.weft_ok(&words)?;
-    let targets: Vec<SocketAddr> =
-        { cluster.nodes() }.map(|node| (node.addr(), 80).into()).collect();
+    let targets: Vec<SocketAddr> = cluster.nodes().map(|node| (node.addr(), 80).into()).collect();
     let load = cluster.load(&targets)?;
     let change = || {
         for step in ROLLING_UPDATE_STEPS {

@@ -162,8 +162,8 @@ fn clients_stay_with_their_task(cluster: &Cluster) -> anyhow::Result<()> {
     let strangers = tasks(cluster, url, &[])?;
     ensure!(strangers.len() > 1, "all went to {strangers:?}");
     let first = ask(cluster, &cluster.workers[0], url)?;
-    let cookie = first.header("set-cookie").context("no cookie")?;
-    let cookie = cookie.split(';').next().unwrap_or_default();
+    let cookie =
+        first.header("set-cookie").context("no cookie")?.split(';').next().unwrap_or_default();
     let again = tasks(cluster, url, &["-H", &format!("Cookie: {cookie}")])?;
     assert_eq!(again, [Whoami::parse(&first.text)?.task], "on another node");
     Ok(())
@@ -306,9 +306,8 @@ fn the_access_log_can_be_turned_off(cluster: &Cluster) -> anyhow::Result<()> {
 fn without_routes_nobody_listens(cluster: &Cluster) -> anyhow::Result<()> {
     let founder = cluster.founder();
     let services = founder.weft_json(&["service", "ls", "--format", "json"])?;
-    let names: Vec<&str> = { contract::rows(&services).iter() }
-        .filter_map(|service| service["name"].as_str())
-        .collect();
+    let names: Vec<&str> =
+        contract::rows(&services).iter().filter_map(|service| service["name"].as_str()).collect();
     founder.weft_ok(&[&["service", "rm"], names.as_slice()].concat())?;
     for node in cluster.nodes() {
         cluster.wait("closed ports", || {

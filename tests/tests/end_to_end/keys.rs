@@ -20,13 +20,16 @@ fn keys(cluster: &Cluster) -> anyhow::Result<Value> {
 
 fn newest(keys: &Value) -> u64 {
     let epochs = keys["epochs"].as_array();
-    let last = epochs.and_then(|epochs| epochs.last());
-    last.and_then(|epoch| epoch["number"].as_u64()).unwrap_or(0)
+    epochs.and_then(|epochs| epochs.last()).and_then(|epoch| epoch["number"].as_u64()).unwrap_or(0)
 }
 
 fn phases(keys: &Value) -> Vec<&str> {
-    let epochs = keys["epochs"].as_array().into_iter().flatten();
-    epochs.filter_map(|epoch| epoch["phase"].as_str()).collect()
+    keys["epochs"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|epoch| epoch["phase"].as_str())
+        .collect()
 }
 
 /// Until every two of them share the keys they use; the same worker may lag for so long only.
@@ -55,8 +58,7 @@ fn a_new_key_is_used_when_it_was_asked_for_and_no_command_shows_it() -> anyhow::
     assert_eq!(phases(&keys(&cluster)?), ["retired", "active"]);
     let leader = cluster.leader()?;
     leader.kill_daemon()?;
-    let others = cluster.managers.iter().filter(|m| m.name() != leader.name());
-    let other: Vec<&Host> = others.collect();
+    let other: Vec<&Host> = cluster.managers.iter().filter(|m| m.name() != leader.name()).collect();
     other[0].weft_ok(&["cluster", "keys", "--rotate"])?;
     other[1].weft_ok(&["cluster", "keys", "--every", "1s"])?;
     cluster.wait("keys that change by themselves", || {
@@ -81,8 +83,7 @@ fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_sleeps() -
     }
     let manager = cluster.founder();
     cluster.wait("a network that is encrypted", || {
-        let made = manager.weft_ok(&["network", "create", "--opt", "encrypted=true", "safe"]);
-        made.ok()
+        manager.weft_ok(&["network", "create", "--opt", "encrypted=true", "safe"]).ok()
     })?;
     manager.weft_ok(&["network", "create", "--opt", "encrypted=false", "plain"])?;
     manager.weft_ok(&["cluster", "keys", "--every", "1s"])?;
@@ -148,8 +149,10 @@ fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_sleeps() -
         }
     }
     assert!(holders.len() > 20, "{} keys", holders.len());
-    let outside = consumers.iter().find(|c| members.iter().all(|m| m.node != c.node));
-    let outside = outside.context("a worker that is not on the network")?;
+    let outside = consumers
+        .iter()
+        .find(|c| members.iter().all(|m| m.node != c.node))
+        .context("a worker that is not on the network")?;
     assert_eq!(outside.received(), BTreeSet::new());
     drop(consumers);
     cluster.down()

@@ -63,8 +63,7 @@ fn managers_and_workers_leave_and_may_come_back() -> anyhow::Result<()> {
 fn leaves_unattended(cluster: &Cluster, node: &Host) -> anyhow::Result<()> {
     let listed = || {
         let nodes = cluster.ask(&["node", "ls", "--format", "json"]).ok()?;
-        let mut nodes = contract::rows(&nodes).iter();
-        Some(nodes.any(|row| row["hostname"] == node.name()))
+        Some(contract::rows(&nodes).iter().any(|row| row["hostname"] == node.name()))
     };
     let mut leave = Command::new(weft_binary()?);
     leave.args(contract::socket_option(&node.socket()));
@@ -139,9 +138,7 @@ fn addresses(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
         cluster.in_task_ok(task, &["hostname", "-I"]).map(|text| text.trim().to_owned())
     };
     let lines: Result<Vec<String>, _> = tasks.iter().map(address).collect();
-    let words = lines?;
-    let words = words.iter().flat_map(|line| line.split(' '));
-    Ok(words.map(str::to_owned).collect())
+    Ok(lines?.iter().flat_map(|line| line.split(' ')).map(str::to_owned).collect())
 }
 
 /// Whether any task has a process on the node, by its records.
@@ -174,12 +171,14 @@ fn raft_ids(cluster: &Cluster) -> anyhow::Result<std::collections::BTreeMap<Stri
     let mut args = vec!["node", "inspect"];
     args.extend(names.iter().map(String::as_str));
     let nodes = cluster.ask(&args)?;
-    let managers = contract::rows(&nodes).iter().filter_map(|node| {
-        let id = node.pointer("/manager/raft_id")?.as_u64()?;
-        let name = node.pointer("/description/hostname")?.as_str()?;
-        Some((name.to_owned(), id))
-    });
-    Ok(managers.collect())
+    Ok(contract::rows(&nodes)
+        .iter()
+        .filter_map(|node| {
+            let id = node.pointer("/manager/raft_id")?.as_u64()?;
+            let name = node.pointer("/description/hostname")?.as_str()?;
+            Some((name.to_owned(), id))
+        })
+        .collect())
 }
 
 #[test]
@@ -214,9 +213,12 @@ fn nodes_become_managers_and_workers_again_while_their_tasks_go_on() -> anyhow::
 
     // Of two neither is to be spared while the other is silent.
     let other = cluster.leader()?.clone();
-    let silent =
-        cluster.managers.iter().find(|m| m.name() != other.name() && m.name() != leader.name());
-    let silent = silent.expect("three managers").clone();
+    let silent = cluster
+        .managers
+        .iter()
+        .find(|m| m.name() != other.name() && m.name() != leader.name())
+        .expect("three managers")
+        .clone();
     other.weft_ok(&["node", "promote", leader.name()])?;
     cluster.wait_for_voters(3)?;
     let again = raft_ids(&cluster)?;

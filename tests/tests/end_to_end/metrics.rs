@@ -49,14 +49,15 @@ fn scrape(cluster: &Cluster, host: &Host) -> anyhow::Result<String> {
 
 /// Adds up the samples of a metric whose labels contain all of these.
 fn sum(page: &str, metric: &str, labels: &[&str]) -> f64 {
-    let samples = page.lines().filter_map(|line| {
-        let (name, value) = line.rsplit_once(' ')?;
-        let rest = name.strip_prefix(metric)?;
-        let fits = rest.is_empty() || rest.starts_with('{');
-        let fits = fits && labels.iter().all(|label| rest.contains(label));
-        fits.then(|| value.parse::<f64>().ok())?
-    });
-    samples.sum()
+    page.lines()
+        .filter_map(|line| {
+            let (name, value) = line.rsplit_once(' ')?;
+            let rest = name.strip_prefix(metric)?;
+            let fits = rest.is_empty() || rest.starts_with('{');
+            let fits = fits && labels.iter().all(|label| rest.contains(label));
+            fits.then(|| value.parse::<f64>().ok())?
+        })
+        .sum()
 }
 
 /// Waits until a sum on a node's page is greater than this.
@@ -68,11 +69,12 @@ fn wait_above(
 ) -> anyhow::Result<()> {
     let what = format!("{metric}{labels:?} above {than} on {}", host.name());
     let mut last = String::new();
-    let found = cluster.wait(&what, || {
-        last = scrape(cluster, host).ok()?;
-        (sum(&last, metric, labels) > than).then_some(())
-    });
-    found.with_context(|| last)
+    cluster
+        .wait(&what, || {
+            last = scrape(cluster, host).ok()?;
+            (sum(&last, metric, labels) > than).then_some(())
+        })
+        .with_context(|| last)
 }
 
 #[test]
@@ -132,19 +134,22 @@ fn every_node_tells_prometheus_what_happens_and_no_secret() -> anyhow::Result<()
 
 /// Expressions of the dashboard's panels.
 fn expressions(dashboard: &Value) -> Vec<String> {
-    let panels = dashboard["panels"].as_array().into_iter().flatten();
-    let targets = panels.flat_map(|panel| panel["targets"].as_array().into_iter().flatten());
-    let expressions = targets.filter_map(|target| target["expr"].as_str());
-    expressions
+    dashboard["panels"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .flat_map(|panel| panel["targets"].as_array().into_iter().flatten())
+        .filter_map(|target| target["expr"].as_str())
         .map(|text| text.replace("$__rate_interval", "5m").replace("$service", ".*"))
         .collect()
 }
 
 /// Names of metrics in a text, without the endings of histograms.
 fn metrics(text: &str) -> BTreeSet<String> {
-    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-    let names = words.filter(|word| word.starts_with("weft_") && *word != "weft_");
-    names.map(|name| name.trim_end_matches("_bucket").to_owned()).collect()
+    text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+        .filter(|word| word.starts_with("weft_") && *word != "weft_")
+        .map(|name| name.trim_end_matches("_bucket").to_owned())
+        .collect()
 }
 
 /// Names of the metrics that the source writes.
@@ -163,8 +168,7 @@ fn written_in(file: &Path) -> anyhow::Result<BTreeSet<String>> {
     let text = fs::read_to_string(file)?;
     let product = text.split("#[cfg(test)]").next().unwrap_or_default();
     let texts = product.split('"').skip(1).step_by(2);
-    let names = texts.filter(|text| text.starts_with("weft_"));
-    Ok(names.map(Into::into).collect())
+    Ok(texts.filter(|text| text.starts_with("weft_")).map(Into::into).collect())
 }
 
 /// Fails unless a page of the manual has these metrics, and no others.

@@ -16,9 +16,13 @@ fn create(manager: &Host, name: &str, flags: &[&str], command: &str) -> anyhow::
 /// The row of `service ls`.
 fn listed(cluster: &Cluster, name: &str) -> anyhow::Result<Value> {
     let all = cluster.ask(&["service", "ls", "--format", "json"])?;
-    let mut rows = all.as_array().into_iter().flatten();
-    let row = rows.find(|row| row["name"] == name);
-    Ok(row.cloned().unwrap_or_default())
+    Ok(all
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|row| row["name"] == name)
+        .cloned()
+        .unwrap_or_default())
 }
 
 fn inspected(cluster: &Cluster, name: &str) -> anyhow::Result<Value> {
@@ -115,10 +119,8 @@ fn a_job_completes_after_a_retry_and_a_scheduled_one_waits_for_its_time() -> any
     ];
     create(manager, "sum", &flags, &command)?;
     cluster.wait("a task that failed", || {
-        let tasks = cluster.ask(&["service", "ps", "sum", "--format", "json"]);
-        let tasks = tasks.ok()?;
-        let mut rows = tasks.as_array().into_iter().flatten();
-        rows.any(|task| task["exit_code"] == 3).then_some(())
+        let tasks = cluster.ask(&["service", "ps", "sum", "--format", "json"]).ok()?;
+        tasks.as_array().into_iter().flatten().any(|task| task["exit_code"] == 3).then_some(())
     })?;
     std::fs::write(&go.0, "")?;
     cluster.wait("both slots to complete", || {

@@ -56,8 +56,12 @@ fn a_daemon_that_can_never_start_is_given_up() -> anyhow::Result<()> {
     let unit = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/weft.service");
     let unit = fs::read_to_string(unit)?;
     let number = |before: &str, after: &str| -> anyhow::Result<f64> {
-        let found = unit.split_once(before).and_then(|(_, rest)| rest.split_once(after));
-        Ok(found.with_context(|| format!("no {before}"))?.0.parse()?)
+        Ok(unit
+            .split_once(before)
+            .and_then(|(_, rest)| rest.split_once(after))
+            .with_context(|| format!("no {before}"))?
+            .0
+            .parse()?)
     };
     let pause = number("RestartSec=", "ms")? / 1000.0 + number("|| sleep ", "'")?;
     let attempts = number("StartLimitBurst=", "\n")?;

@@ -185,8 +185,11 @@ fn placeholders_are_filled_in_where_the_task_runs() -> anyhow::Result<()> {
         "-c",
         "hostname; echo $WHERE; cat /site; sleep 1000",
     ])?;
-    let name = cluster.ask(&["node", "ls", "--format", "json"])?[0]["hostname"].clone();
-    let name = name.as_str().context("a host name")?.to_owned();
+    let name = cluster.ask(&["node", "ls", "--format", "json"])?[0]["hostname"]
+        .clone()
+        .as_str()
+        .context("a host name")?
+        .to_owned();
     reads(&cluster, "web", "/site", &format!("web {name} 1 hunter2\n"))?;
     let logs = cluster.wait("its output", || {
         let logs = manager.weft_ok(&["service", "logs", "web"]).ok()?;

@@ -83,11 +83,9 @@ fn a_machine_waits_until_it_is_let_in_also_while_the_leader_changes() -> anyhow:
             let leader = cluster.leader()?;
             leader.kill_daemon()?;
             cluster.wait("another leader", || {
-                let others = cluster.managers.iter();
-                let mut others = others.filter(|host| host.name() != leader.name());
-                others.find_map(|host| {
-                    host.weft(&["node", "accept", "n4"]).ok().filter(|run| run.success())
-                })
+                cluster.managers.iter().filter(|host| host.name() != leader.name()).find_map(
+                    |host| host.weft(&["node", "accept", "n4"]).ok().filter(|run| run.success()),
+                )
             })?;
             leader.start_daemon()?;
             leader.wait_ready(weft_tests::CEILING)?;
@@ -178,8 +176,11 @@ fn a_revoked_node_is_cut_off_at_every_manager_and_by_every_peer() -> anyhow::Res
     ])?;
     let tasks = cluster.wait_running("web", 5)?;
     let task_on = |host: &Host| {
-        let found = tasks.iter().find(|(_, node)| node == host.name());
-        found.map(|(task, _)| task.clone()).unwrap_or_default()
+        tasks
+            .iter()
+            .find(|(_, node)| node == host.name())
+            .map(|(task, _)| task.clone())
+            .unwrap_or_default()
     };
     let (theirs, ours) = (task_on(bad), task_on(good));
     let addr = cluster.in_task_ok(&ours, &["dig", "+short", &theirs])?;
@@ -242,8 +243,11 @@ fn of_two_machines_with_one_identity_the_second_is_refused_and_told_of() -> anyh
     cluster.wait_for_nodes(3)?;
     manager.weft_ok(&["node", "revoke", victim.name()])?;
     cluster.wait("both are out", || {
-        let out = [victim, &thief].map(|host| cluster.state_of(host));
-        out.iter().all(|state| state.as_deref() == Some("none")).then_some(())
+        [victim, &thief]
+            .map(|host| cluster.state_of(host))
+            .iter()
+            .all(|state| state.as_deref() == Some("none"))
+            .then_some(())
     })?;
     cluster.down()
 }

@@ -30,8 +30,12 @@ impl Data<'_> {
         let node = self.home.name();
         let words = format!("waits for node {node}, which has volume db and is {why}");
         self.cluster.wait(&words, || {
-            let tasks = self.cluster.ask(&["service", "ps", "db", "--format", "json"]);
-            tasks.ok()?.to_string().contains(&words).then_some(())
+            self.cluster
+                .ask(&["service", "ps", "db", "--format", "json"])
+                .ok()?
+                .to_string()
+                .contains(&words)
+                .then_some(())
         })
     }
 }

@@ -152,8 +152,8 @@ fn delete(
         socket.bind_auto()?;
         Ok(socket)
     };
-    let socket = netns.run_in(open).map_err(ConntrackError::Namespace)?;
-    let socket = socket.map_err(ConntrackError::Open)?;
+    let socket =
+        netns.run_in(open).map_err(ConntrackError::Namespace)?.map_err(ConntrackError::Open)?;
     let mut picked = Vec::new();
     for (seq, family) in (1..).zip(families) {
         ask(&socket, (GET, wire::DUMP, seq, *family), &filter, |message| {
@@ -251,15 +251,13 @@ fn read(attributes: Attributes<'_>) -> Option<Flow> {
 
 fn status(attributes: Attributes<'_>) -> u32 {
     let bytes = attributes.get(STATUS);
-    let bytes = bytes.and_then(|bytes| bytes.try_into().ok());
-    bytes.map_or(0, u32::from_be_bytes)
+    bytes.and_then(|bytes| bytes.try_into().ok()).map_or(0, u32::from_be_bytes)
 }
 
 /// Reads a port of a tuple.
 fn port(tuple: Attributes<'_>, kind: u16) -> u16 {
     let bytes = tuple.nested(2).and_then(|protocol| protocol.get(kind));
-    let bytes = bytes.and_then(|bytes| bytes.try_into().ok());
-    bytes.map_or(0, u16::from_be_bytes)
+    bytes.and_then(|bytes| bytes.try_into().ok()).map_or(0, u16::from_be_bytes)
 }
 
 /// Reads an address of a tuple, given the attributes for IPv4 and IPv6.

@@ -62,8 +62,7 @@ impl EchoSocket {
                 SockProtocol::Icmp,
             )
         };
-        let socket = netns.run_in(open).map_err(EchoError::Namespace)?;
-        let socket = socket.map_err(EchoError::Open)?;
+        let socket = netns.run_in(open).map_err(EchoError::Namespace)?.map_err(EchoError::Open)?;
         Ok(Self { socket, identifier })
     }
 
@@ -74,8 +73,7 @@ impl EchoSocket {
     pub fn send_request(&self, whom: Ipv4Addr, number: u16, words: &[u8]) -> Result<(), Errno> {
         let message = request(self.identifier, number, words);
         let to = SockaddrIn::from(SocketAddrV4::new(whom, 0));
-        let sent = sendto(self.socket.as_raw_fd(), &message, &to, MsgFlags::empty());
-        sent.map(drop)
+        sendto(self.socket.as_raw_fd(), &message, &to, MsgFlags::empty()).map(drop)
     }
 
     /// Returns the next waiting message and its sender; `None` without one.
@@ -126,11 +124,13 @@ fn request(identifier: u16, number: u16, words: &[u8]) -> Vec<u8> {
 
 /// Internet checksum (RFC 1071).
 fn checksum(bytes: &[u8]) -> u16 {
-    let words = bytes.chunks(2).map(|pair| {
-        let [high, low] = [0, 1].map(|at| pair.get(at).copied().unwrap_or(0));
-        u32::from(u16::from_be_bytes([high, low]))
-    });
-    let mut sum: u32 = words.sum();
+    let mut sum: u32 = bytes
+        .chunks(2)
+        .map(|pair| {
+            let [high, low] = [0, 1].map(|at| pair.get(at).copied().unwrap_or(0));
+            u32::from(u16::from_be_bytes([high, low]))
+        })
+        .sum();
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);
     }

@@ -89,11 +89,13 @@ impl Netns {
             .truncate(false)
             .open(path)
             .map_err(|cause| NetnsError::PreparePath { path: path.into(), cause })?;
-        let made = on_own_thread(|| make_here(path)).and_then(|made| made);
-        made.and_then(|()| Self::open(path)).inspect_err(|_| {
-            // The first error tells more than a failed clean-up could.
-            let _ = Self::delete(path);
-        })
+        on_own_thread(|| make_here(path))
+            .and_then(|made| made)
+            .and_then(|()| Self::open(path))
+            .inspect_err(|_| {
+                // The first error tells more than a failed clean-up could.
+                let _ = Self::delete(path);
+            })
     }
 
     /// [`Netns::open`] where a namespace is mounted at `path`, [`Netns::create`] where none is.

@@ -43,20 +43,20 @@ pub fn set(
     attribute: &'static str,
     value: u32,
 ) -> Result<(), SysfsError> {
-    let written = netns.run_in(|| {
-        let path = format!("class/net/{link}/{attribute}");
-        let file = openat(mount()?, path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
-        File::from(file).write_all(value.to_string().as_bytes())
-    });
-    written.map_err(|cause| SysfsError::Enter { link: link.clone(), cause })?.map_err(|cause| {
-        SysfsError::Write {
+    netns
+        .run_in(|| {
+            let path = format!("class/net/{link}/{attribute}");
+            let file = openat(mount()?, path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
+            File::from(file).write_all(value.to_string().as_bytes())
+        })
+        .map_err(|cause| SysfsError::Enter { link: link.clone(), cause })?
+        .map_err(|cause| SysfsError::Write {
             link: link.clone(),
             attribute,
             value,
             location: netns.location().clone(),
             cause,
-        }
-    })
+        })
 }
 
 /// Mounts the sysfs of the calling thread's namespace; it is unmounted with the handle.

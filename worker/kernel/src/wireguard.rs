@@ -125,13 +125,12 @@ impl Wireguard {
             socket.bind_auto()?;
             Ok(socket)
         };
-        let socket = netns.run_in(open).map_err(WireguardError::Namespace)?;
-        let socket = socket.map_err(WireguardError::Open)?;
+        let socket =
+            netns.run_in(open).map_err(WireguardError::Namespace)?.map_err(WireguardError::Open)?;
         let mut found = None;
         let name = |wire: &mut Wire| wire.text(FAMILY_NAME, "wireguard");
         let asked = talk(&socket, (CONTROL, GET_FAMILY, wire::ACK), 1, name, |message| {
-            let object = message.object();
-            let id = object.and_then(|(_, attributes)| attributes.get(FAMILY_ID));
+            let id = message.object().and_then(|(_, attributes)| attributes.get(FAMILY_ID));
             found = id.and_then(|id| id.try_into().ok()).map(u16::from_ne_bytes);
         });
         match (asked.map_err(WireguardError::Talk)?, found) {
@@ -349,8 +348,10 @@ fn socket_address(address: SocketAddr) -> Vec<u8> {
 fn read_peer(peer: Attributes<'_>) -> Option<PeerState> {
     let public_key = peer.get(PEER_PUBLIC_KEY)?.try_into().ok()?;
     let allowed = peer.nested(PEER_ALLOWED);
-    let addresses = allowed.into_iter().flatten();
-    let addresses = addresses.filter_map(|(_, one)| address(attributes(one).get(ALLOWED_ADDRESS)?));
+    let addresses = allowed
+        .into_iter()
+        .flatten()
+        .filter_map(|(_, one)| address(attributes(one).get(ALLOWED_ADDRESS)?));
     Some(PeerState {
         public_key,
         addresses: addresses.collect(),

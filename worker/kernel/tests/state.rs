@@ -244,8 +244,7 @@ async fn a_change_of_a_link_is_told() {
     let bed = Bed::new();
     let mut monitor = Monitor::open(&bed.netns("one")).unwrap();
     let (_, device) = wired(&bed).await;
-    let told = tokio::time::timeout(CEILING, monitor.readable());
-    told.await.unwrap();
+    tokio::time::timeout(CEILING, monitor.readable()).await.unwrap();
     let link = KernelObject::Link(device.name().to_string());
     let events = monitor.take();
     let of_link = |notice: &KernelEvent| *notice == KernelEvent::Added(link.clone());

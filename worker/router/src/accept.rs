@@ -141,10 +141,8 @@ impl Edge {
     async fn serve(&self, scheme: Scheme, stream: TcpStream, client: SocketAddr) -> io::Result<()> {
         let mut opening = Opening::new(stream, client)?;
         let client = opening.client.ip();
-        let trusts = |state: &State| {
-            let mut proxies = state.settings.trusted_proxies.iter();
-            proxies.any(|net| net.contains(&client))
-        };
+        let trusts =
+            |state: &State| state.settings.trusted_proxies.iter().any(|net| net.contains(&client));
         if trusts(&self.shared.state.load()) {
             timeout(FIRST_BYTE, opening.read_proxy_header()).await??;
         }

@@ -153,8 +153,7 @@ struct Stamp {
 impl Stamp {
     fn at(&mut self, now: SystemTime) -> &str {
         const MILLISECONDS: usize = "2026-12-22T05:30:00.".len();
-        let since = now.duration_since(SystemTime::UNIX_EPOCH);
-        let since = since.unwrap_or_default();
+        let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let since = since.as_secs() * 1000 + u64::from(since.subsec_millis());
         let before = std::mem::replace(&mut self.millisecond, since);
         if self.text.is_empty() || since / 1000 != before / 1000 {

@@ -24,8 +24,7 @@ fn exchange(target: &str) -> Exchange<'_> {
 
 fn read(path: &Path) -> Vec<serde_json::Value> {
     let text = fs::read_to_string(path).unwrap();
-    let lines = text.lines().map(serde_json::from_str);
-    lines.collect::<Result<_, _>>().unwrap()
+    text.lines().map(serde_json::from_str).collect::<Result<_, _>>().unwrap()
 }
 
 #[test]
@@ -34,8 +33,7 @@ fn each_request_has_a_line_once_the_log_has_ended() {
     let path = dir.path().join("access.log");
     let log = AccessLog::start(path.clone(), now).unwrap();
     for _ in 0..2 {
-        let lines = log.lines();
-        lines.add(&exchange("/a?b=\"c\"\n"));
+        log.lines().add(&exchange("/a?b=\"c\"\n"));
     }
     log.end();
     let lines = read(&path);

@@ -37,8 +37,7 @@ impl Drains {
             let waited = now.saturating_duration_since(gone.since);
             waited < if idle { SETTLE } else { PATIENCE }
         });
-        let first = self.0.iter().map(|gone| gone.revision.saturating_sub(1));
-        first.min().unwrap_or(revision)
+        self.0.iter().map(|gone| gone.revision.saturating_sub(1)).min().unwrap_or(revision)
     }
 
     /// Returns after what time to look again; `None`: all tasks are drained.

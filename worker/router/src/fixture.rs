@@ -27,7 +27,7 @@ pub(crate) fn service(number: u128, labels: &[(&str, &str)], tasks: &[u128]) -> 
         name: format!("s{number}.{task}"),
         addr: Ipv4Addr::LOCALHOST,
     };
-    let labels = { labels.iter() }.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+    let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
     HttpServiceRecord {
         service: ServiceId::from_entropy(number),
         name: format!("s{number}").parse().unwrap(),

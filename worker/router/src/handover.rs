@@ -56,8 +56,7 @@ pub(crate) async fn take(path: &Path) -> io::Result<Option<(Vec<TcpListener>, Pr
     let receiving = async {
         let mut sockets = Vec::new();
         loop {
-            let received = stream.async_io(Interest::READABLE, || receive(&stream));
-            let (said, batch) = received.await?;
+            let (said, batch) = stream.async_io(Interest::READABLE, || receive(&stream)).await?;
             sockets.extend(batch.into_iter().map(TcpListener::from));
             match said {
                 SOCKETS => {}

@@ -82,16 +82,19 @@ impl Ports {
 
     /// Describes all wanted ports.
     pub(crate) fn report(&self) -> Vec<wire::RouterPort> {
-        let open = self.open.values().map(|open| (open.port, String::new()));
-        let all: BTreeMap<u16, String> = open.chain(self.failed.values().cloned()).collect();
+        let all: BTreeMap<u16, String> = self
+            .open
+            .values()
+            .map(|open| (open.port, String::new()))
+            .chain(self.failed.values().cloned())
+            .collect();
         let port = |(port, error): (u16, String)| wire::RouterPort { port: port.into(), error };
         all.into_iter().map(port).collect()
     }
 
     /// Returns all listening sockets.
     pub(crate) fn sockets(&self) -> Vec<BorrowedFd<'_>> {
-        let sockets = self.open.values().flat_map(|open| &open.sockets);
-        sockets.map(AsFd::as_fd).collect()
+        self.open.values().flat_map(|open| &open.sockets).map(AsFd::as_fd).collect()
     }
 }
 

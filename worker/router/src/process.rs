@@ -29,8 +29,8 @@ const CONNECTIONS_MAX: u64 = 65_536;
 /// It cannot use the directory, or start its threads.
 pub fn run(dir: &Path, clock: Clock) -> Result<(), RouterError> {
     // Private keys stay out of core dumps and other people's debuggers.
-    let hidden = set_dumpable_behavior(DumpableBehavior::NotDumpable);
-    hidden.map_err(|error| RouterError::Start(error.into()))?;
+    set_dumpable_behavior(DumpableBehavior::NotDumpable)
+        .map_err(|error| RouterError::Start(error.into()))?;
     // Signals of the daemon's terminal do not reach a session of its own. An error means that it has one.
     let _ = setsid();
     // It faces strangers, and is back at once if it is killed. So the OOM killer must not choose tasks before
@@ -39,21 +39,22 @@ pub fn run(dir: &Path, clock: Clock) -> Result<(), RouterError> {
     let room = connections(raise_descriptors());
     // Best effort: without it, the table grows when it has to.
     let _ = grow_descriptor_table(2 * room);
-    let runtime = Builder::new_current_thread().enable_all().build();
-    runtime.map_err(RouterError::Start)?.block_on(async {
-        let stop = CancellationToken::new();
-        let mut terminate = signal(SignalKind::terminate()).map_err(RouterError::Start)?;
-        let mut interrupt = signal(SignalKind::interrupt()).map_err(RouterError::Start)?;
-        let stopped = stop.clone();
-        tokio::spawn(async move {
-            tokio::select! {
-                _ = terminate.recv() => {}
-                _ = interrupt.recv() => {}
-            }
-            stopped.cancel();
-        });
-        Router::start(dir, clock, room)?.serve(&stop).await
-    })
+    Builder::new_current_thread().enable_all().build().map_err(RouterError::Start)?.block_on(
+        async {
+            let stop = CancellationToken::new();
+            let mut terminate = signal(SignalKind::terminate()).map_err(RouterError::Start)?;
+            let mut interrupt = signal(SignalKind::interrupt()).map_err(RouterError::Start)?;
+            let stopped = stop.clone();
+            tokio::spawn(async move {
+                tokio::select! {
+                    _ = terminate.recv() => {}
+                    _ = interrupt.recv() => {}
+                }
+                stopped.cancel();
+            });
+            Router::start(dir, clock, room)?.serve(&stop).await
+        },
+    )
 }
 
 /// Raises the limit of open files, as far as this process may, and returns it.

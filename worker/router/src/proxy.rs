@@ -81,8 +81,7 @@ where
         drive(served, finish, &client).await;
     } else {
         let service = service_fn(move |request| handle(served.clone(), request));
-        let served = limits::http1().serve_connection(io, service);
-        let served = served.with_upgrades();
+        let served = limits::http1().serve_connection(io, service).with_upgrades();
         drive(served, http1::UpgradeableConnection::graceful_shutdown, &client).await;
     }
     client.wait_for_tunnel().await;

@@ -103,8 +103,11 @@ impl Router {
     /// # Errors
     /// `dir` cannot be used, or the process lacks something.
     pub(crate) fn start(dir: &Path, clock: Clock, room: usize) -> Result<Self, RouterError> {
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-        made.and_then(|()| fs::set_permissions(dir, Permissions::from_mode(0o700)))
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(dir)
+            .and_then(|()| fs::set_permissions(dir, Permissions::from_mode(0o700)))
             .map_err(|source| RouterError::Directory { path: dir.to_owned(), source })?;
         let shared = Shared::new(room).map_err(io::Error::other);
         let shared = Arc::new(shared.map_err(RouterError::Start)?);
@@ -113,8 +116,7 @@ impl Router {
         let threads = available_parallelism().map_or(1, usize::from);
         let requests = vec![(); threads];
         let requests: Vec<_> = requests.iter().map(|()| RequestCounts::default()).collect();
-        let notes =
-            { requests.iter() }.map(|counts| Notes::new(access_log.lines(), counts.clone()));
+        let notes = requests.iter().map(|counts| Notes::new(access_log.lines(), counts.clone()));
         let metrics = Metrics {
             shared: Arc::clone(&shared),
             requests: requests.clone(),
@@ -215,8 +217,7 @@ impl Router {
         let retry = self.ports.incomplete().then(|| until(self.retry));
         let retired = self.retired.as_ref().map(|_| RETRY);
         let sooner = [retry, retired, self.drains.look_again()];
-        let sooner = sooner.into_iter().flatten().min();
-        sooner.unwrap_or(REVIEW).min(until(self.review))
+        sooner.into_iter().flatten().min().unwrap_or(REVIEW).min(until(self.review))
     }
 
     async fn update(&mut self, update: Assignments) -> Result<(), RouterError> {
@@ -227,8 +228,7 @@ impl Router {
             return Ok(());
         }
         // From here on requests can be answered, so this is the time to take the sockets over.
-        let taken = handover::take(&self.dir.join(HANDOVER)).await;
-        let taken = taken.unwrap_or_else(|error| {
+        let taken = handover::take(&self.dir.join(HANDOVER)).await.unwrap_or_else(|error| {
             warn!(%error, "the earlier HTTP router does not hand its sockets over");
             None
         });

@@ -51,8 +51,10 @@ pub(crate) struct Changes {
 impl Changes {
     fn leave(&mut self, earlier: &Served, now: Option<&Served>) {
         let stays = |task: &&Arc<Backend>| {
-            let tasks = now.into_iter().flat_map(|served| &served.service.backends);
-            tasks.into_iter().any(|there| Arc::ptr_eq(there, task))
+            now.into_iter()
+                .flat_map(|served| &served.service.backends)
+                .into_iter()
+                .any(|there| Arc::ptr_eq(there, task))
         };
         let gone = earlier.service.backends.iter();
         self.gone.extend(gone.filter(|task| !stays(task)).cloned());
@@ -179,11 +181,12 @@ impl Services {
         };
         let with_tls = self.routes().any(tls);
         let settings = self.settings.iter();
-        let ports = settings.flat_map(|settings| {
-            let https = with_tls.then_some((Scheme::Https, settings.tls_port));
-            [(Scheme::Http, settings.port)].into_iter().chain(https)
-        });
-        ports.collect()
+        settings
+            .flat_map(|settings| {
+                let https = with_tls.then_some((Scheme::Https, settings.tls_port));
+                [(Scheme::Http, settings.port)].into_iter().chain(https)
+            })
+            .collect()
     }
 
     /// Lists the names of all services.
@@ -199,12 +202,17 @@ impl Services {
         now: SystemTime,
     ) -> Vec<wire::RouteProblem> {
         let of_service = |served: &Served| {
-            let missing = served.routes.iter().flat_map(|route| ordered(route));
-            let missing = missing.filter(|scope| !certificates.covers(scope));
-            let missing =
-                missing.map(|scope| format!("there is no certificate for {}", show(&scope)));
-            let own = served.problems.iter().cloned();
-            own.chain(served.certificates.problems(now))
+            let missing = served
+                .routes
+                .iter()
+                .flat_map(|route| ordered(route))
+                .filter(|scope| !certificates.covers(scope))
+                .map(|scope| format!("there is no certificate for {}", show(&scope)));
+            served
+                .problems
+                .iter()
+                .cloned()
+                .chain(served.certificates.problems(now))
                 .chain(missing)
                 .map(|message| wire::RouteProblem {
                     service_id: served.record.service.to_string(),
@@ -216,8 +224,7 @@ impl Services {
     }
 
     fn routes(&self) -> impl Iterator<Item = &Route> {
-        let services = self.served.values();
-        services.flat_map(|served| served.routes.iter().map(|route| &**route))
+        self.served.values().flat_map(|served| served.routes.iter().map(|route| &**route))
     }
 
     fn service_cluster(&self) -> Option<String> {
@@ -230,11 +237,14 @@ impl Services {
         earlier: Option<&Served>,
         now: SystemTime,
     ) -> Served {
-        let known = record.secrets.iter().filter_map(|secret| {
-            let data = self.secrets.get((secret.id, secret.version))?;
-            Some((secret.name.clone(), data.clone()))
-        });
-        let secrets: BTreeMap<_, _> = known.collect();
+        let secrets: BTreeMap<_, _> = record
+            .secrets
+            .iter()
+            .filter_map(|secret| {
+                let data = self.secrets.get((secret.id, secret.version))?;
+                Some((secret.name.clone(), data.clone()))
+            })
+            .collect();
         let tasks = earlier.map_or(&[][..], |earlier| &earlier.service.backends);
         let cluster = self.service_cluster();
         let reading = weft_routes::read(&record.labels, &record.ports);
@@ -242,7 +252,9 @@ impl Services {
         routes.retain(|route| route.service_cluster == cluster);
         // Warnings are about the labels of other proxies, and were given when the service was made.
         let problems = reading.problems.iter().filter(|problem| problem.fatal);
-        let versions = { record.secrets.iter() }
+        let versions = record
+            .secrets
+            .iter()
             .map(|secret| (secret.name.as_str(), (secret.id, secret.version)))
             .collect();
         let before = earlier.map(|earlier| &earlier.certificates);
@@ -252,7 +264,7 @@ impl Services {
             service: Arc::new(RoutedService {
                 id: record.service,
                 name: record.name.to_string(),
-                backends: { record.backends.iter() }.map(|task| backend(task, tasks)).collect(),
+                backends: record.backends.iter().map(|task| backend(task, tasks)).collect(),
                 secrets,
             }),
             routes: routes.into_iter().map(Arc::new).collect(),
@@ -265,8 +277,7 @@ impl Services {
 
 impl Served {
     fn entries(&self) -> impl Iterator<Item = Entry<Arc<RoutedService>>> {
-        let routes = self.routes.iter();
-        routes.map(|route| Entry::new(Arc::clone(route), Arc::clone(&self.service)))
+        self.routes.iter().map(|route| Entry::new(Arc::clone(route), Arc::clone(&self.service)))
     }
 }
 
@@ -285,23 +296,23 @@ fn has_certificate(route: &Route) -> bool {
 fn ordered(route: &Route) -> impl Iterator<Item = Scope> {
     let certificate = route.tls.as_ref().map(|tls| &tls.certificate);
     let ordered = certificate == Some(&Certificate::Automatic);
-    let hosts = ordered.then_some(&route.matches.hosts);
-    hosts.into_iter().flatten().cloned().map(Some)
+    ordered.then_some(&route.matches.hosts).into_iter().flatten().cloned().map(Some)
 }
 
 /// Returns the task as it is known, with its open requests, or a new one.
 fn backend(task: &HttpBackend, known: &[Arc<Backend>]) -> Arc<Backend> {
-    let same = known
+    known
         .iter()
-        .find(|one| one.task == task.task && one.addr == task.addr && one.name == task.name);
-    same.cloned().unwrap_or_else(|| {
-        Arc::new(Backend {
-            task: task.task,
-            name: task.name.clone(),
-            addr: task.addr,
-            open: AtomicUsize::new(0),
+        .find(|one| one.task == task.task && one.addr == task.addr && one.name == task.name)
+        .cloned()
+        .unwrap_or_else(|| {
+            Arc::new(Backend {
+                task: task.task,
+                name: task.name.clone(),
+                addr: task.addr,
+                open: AtomicUsize::new(0),
+            })
         })
-    })
 }
 
 #[cfg(test)]

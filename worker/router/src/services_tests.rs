@@ -47,8 +47,11 @@ fn a_router_serves_the_routes_of_its_own_service_cluster() {
     let all = vec![settings(None), host(1, "a.test", &[1]), blue];
     services.update(update(true, all, vec![]), now());
     let served = |services: &Services| -> Vec<String> {
-        let hosts = services.routes().flat_map(|route| &route.matches.hosts);
-        hosts.map(|host| show(&Some(host.clone()))).collect()
+        services
+            .routes()
+            .flat_map(|route| &route.matches.hosts)
+            .map(|host| show(&Some(host.clone())))
+            .collect()
     };
     assert_eq!(served(&services), ["a.test"]);
     services.update(update(false, vec![settings(Some("blue"))], vec![]), now());
@@ -69,8 +72,7 @@ fn https_needs_its_port_once_a_route_has_a_certificate_which_may_arrive_later() 
     assert_eq!(services.ports(), [(Scheme::Http, 80), (Scheme::Https, 443)].into());
     let problems = |services: &Services| {
         let problems = services.problems(&services.certificates(now()), now());
-        let messages = problems.into_iter().map(|problem| problem.message);
-        messages.collect::<Vec<_>>()
+        problems.into_iter().map(|problem| problem.message).collect::<Vec<_>>()
     };
     assert_eq!(
         problems(&services),

@@ -76,8 +76,12 @@ pub(crate) async fn start(program: &Path, order: HelperOrder) -> Result<OpenProg
         HelperOrder::Files { order, .. } => (matches!(order, FilesOrder::Write { .. }), false),
     };
     let begun = tokio::task::spawn_blocking(move || begin(socket, &order, terminal));
-    let begun = begun.await.map_err(io::Error::other).and_then(|begun| begun);
-    let begun = begun.map_err(failed)?.map_err(AccessError)?;
+    let begun = begun
+        .await
+        .map_err(io::Error::other)
+        .and_then(|begun| begun)
+        .map_err(failed)?
+        .map_err(AccessError)?;
     open(child, begun, input).map_err(failed)
 }
 
@@ -129,10 +133,8 @@ fn open(child: Child, begun: Begun, input: bool) -> io::Result<OpenProgram> {
         None => Some(begun.output.try_clone()?),
     };
     // Unchecked, since a terminal is read and written like a pipe.
-    let source = |fd| {
-        let receiver = pipe::Receiver::from_owned_fd_unchecked(non_blocking(fd)?);
-        receiver.map(ByteSource::new)
-    };
+    let source =
+        |fd| pipe::Receiver::from_owned_fd_unchecked(non_blocking(fd)?).map(ByteSource::new);
     let program = HelperProgram {
         _child: child,
         socket: UnixStream::from_std(begun.socket)?,

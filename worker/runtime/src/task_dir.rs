@@ -147,8 +147,10 @@ impl TaskDir {
         let launch_record = fs::read_link(&here).ok();
         let records = [SHIM, RUNNING, EXIT].map(|name| self.fallback_path(name));
         ignore_missing(fs::remove_file(&here))?;
-        let mut aside = launch_record.into_iter().chain(records.into_iter().flatten());
-        aside.try_for_each(|path| ignore_missing(fs::remove_file(path)))
+        launch_record
+            .into_iter()
+            .chain(records.into_iter().flatten())
+            .try_for_each(|path| ignore_missing(fs::remove_file(path)))
     }
 
     pub(crate) fn shim(&self) -> io::Result<Option<ProcessRecord>> {
@@ -210,8 +212,10 @@ impl TaskDir {
 
 /// An empty record is none: a power failure came between its name and its contents.
 fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
-    let bytes = if_exists(fs::read(path))?.filter(|bytes| !bytes.is_empty());
-    Ok(bytes.map(|it| serde_json::from_slice(&it)).transpose()?)
+    Ok(if_exists(fs::read(path))?
+        .filter(|bytes| !bytes.is_empty())
+        .map(|it| serde_json::from_slice(&it))
+        .transpose()?)
 }
 
 #[cfg(test)]

@@ -68,8 +68,7 @@ pub(crate) fn receive(pipe: &mut impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut head = [0; 8];
     pipe.read_exact(&mut head)?;
     let body = u64::from_le_bytes(head);
-    let room = usize::try_from(body).ok().filter(|_| body <= MOST);
-    let room = room.ok_or_else(damaged)?;
+    let room = usize::try_from(body).ok().filter(|_| body <= MOST).ok_or_else(damaged)?;
     let mut bytes = Zeroizing::new(vec![0; 8 + room]);
     let (start, rest) = bytes.split_at_mut(8);
     start.copy_from_slice(&head);

@@ -41,9 +41,10 @@ pub async fn connect_to_port(
     let failed = |error: io::Error| AccessError::new(format!("port {port}: {error}"));
     let listeners = tcp_listeners(pid);
     let addr = address(&listeners, port).ok_or_else(|| nothing_there(&listeners, port))?;
-    let stream = timeout(CONNECT_TIMEOUT, open(pid, addr)).await;
-    let stream = stream.map_err(|_| failed(io::ErrorKind::TimedOut.into()))?;
-    let stream = stream.map_err(failed)?;
+    let stream = timeout(CONNECT_TIMEOUT, open(pid, addr))
+        .await
+        .map_err(|_| failed(io::ErrorKind::TimedOut.into()))?
+        .map_err(failed)?;
     // What is forwarded is as interactive as what it is used for.
     stream.set_nodelay(true).map_err(failed)?;
     let greeting = access.map_or_else(Vec::new, |access| access.greeting(task, port));
@@ -60,11 +61,14 @@ pub async fn connect_to_port(
 async fn open(pid: u32, to: SocketAddr) -> io::Result<TcpStream> {
     let netns = Path::new("/proc").join(pid.to_string()).join("ns/net");
     let netns = Netns::open(netns).map_err(io::Error::other)?;
-    let made = netns.run_in(|| match to {
-        SocketAddr::V4(_) => TcpSocket::new_v4(),
-        SocketAddr::V6(_) => TcpSocket::new_v6(),
-    });
-    made.map_err(io::Error::other)??.connect(to).await
+    netns
+        .run_in(|| match to {
+            SocketAddr::V4(_) => TcpSocket::new_v4(),
+            SocketAddr::V6(_) => TcpSocket::new_v6(),
+        })
+        .map_err(io::Error::other)??
+        .connect(to)
+        .await
 }
 
 /// Returns the address where a port is reached from inside: most programs listen on all addresses, some
@@ -84,8 +88,8 @@ fn address(listeners: &[SocketAddr], port: u16) -> Option<SocketAddr> {
 fn nothing_there(listeners: &[SocketAddr], port: u16) -> AccessError {
     // The task's resolver has a loopback address of its own, and is not the program's.
     let own = |ip: IpAddr| !ip.is_loopback() || ip == Ipv4Addr::LOCALHOST || ip.is_ipv6();
-    let others = listeners.iter().filter(|addr| own(addr.ip()));
-    let mut others: Vec<u16> = others.map(SocketAddr::port).collect();
+    let mut others: Vec<u16> =
+        listeners.iter().filter(|addr| own(addr.ip())).map(SocketAddr::port).collect();
     others.sort_unstable();
     others.dedup();
     let others: Vec<String> = others.iter().map(ToString::to_string).collect();

@@ -92,8 +92,9 @@ async fn serve(
     places: &Semaphore,
 ) -> Result<(), Status> {
     let (up, mut down) = answer(channel, request).await?;
-    let start = timeout(START_TIMEOUT, start(&mut down)).await;
-    let start = start.map_err(|_| Status::deadline_exceeded("nothing was asked for"))??;
+    let start = timeout(START_TIMEOUT, start(&mut down))
+        .await
+        .map_err(|_| Status::deadline_exceeded("nothing was asked for"))??;
     let ending = match places.try_acquire() {
         Err(_) => {
             let full =

@@ -42,8 +42,9 @@ impl Dispatcher for Service {
     ) -> Result<Response<Self::SessionStream>, Status> {
         let (down, stream) = mpsc::channel(16);
         let up = request.into_inner();
-        let session = self.0.send(ManagerSession { up, down });
-        session.map_err(|_| Status::unavailable("this manager is going down"))?;
+        self.0
+            .send(ManagerSession { up, down })
+            .map_err(|_| Status::unavailable("this manager is going down"))?;
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 
@@ -108,8 +109,8 @@ impl Drop for FakeManager {
 
 impl ManagerSession {
     pub(crate) async fn next(&mut self) -> Up {
-        let message = timeout(CEILING, self.up.message()).await;
-        let message = message.expect("a message in time").unwrap();
+        let message =
+            timeout(CEILING, self.up.message()).await.expect("a message in time").unwrap();
         message.expect("a message").kind.unwrap()
     }
 

@@ -181,14 +181,17 @@ fn before(until_ms: i64, tail: Tail, lines: LogOutput) -> LogOutput {
     let Tail::Last(count) = tail else {
         return lines.boxed();
     };
-    let last = lines.fold(VecDeque::new(), move |mut last, line| {
-        last.push_back(line);
-        if last.len() > count {
-            last.pop_front();
-        }
-        ready(last)
-    });
-    last.map(stream::iter).flatten_stream().boxed()
+    lines
+        .fold(VecDeque::new(), move |mut last, line| {
+            last.push_back(line);
+            if last.len() > count {
+                last.pop_front();
+            }
+            ready(last)
+        })
+        .map(stream::iter)
+        .flatten_stream()
+        .boxed()
 }
 
 /// Sends the lines, as fast as the manager's reader takes them.

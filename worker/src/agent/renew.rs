@@ -150,8 +150,9 @@ impl Renewal {
                     continue;
                 }
                 Ok(Err(error)) => {
-                    let causes = std::iter::successors(error.source(), |e| (*e).source());
-                    let causes: Vec<_> = causes.map(ToString::to_string).collect();
+                    let causes: Vec<_> = std::iter::successors(error.source(), |e| (*e).source())
+                        .map(ToString::to_string)
+                        .collect();
                     warn!(%error, ?causes, "the certificate is not renewed yet");
                     let pause = RETRY_MIN.min(lifetime / 20) * 2_u32.pow(failures.min(10));
                     failures = failures.saturating_add(1);
@@ -188,8 +189,8 @@ impl Renewal {
         let answer = self.request_certificate(request, rng).await?;
         let chain = CertificateChain::from_der(answer.chain_der).map_err(RenewError::Chain)?;
         let current = self.live.current();
-        let policy = answer.certificates.map(Policy::read).transpose();
-        let policy = policy.map_err(RenewError::Trust)?;
+        let policy =
+            answer.certificates.map(Policy::read).transpose().map_err(RenewError::Trust)?;
         let trust = match &policy {
             Some(policy) => policy.trust.clone(),
             None => current.trust().clone(),
@@ -224,8 +225,8 @@ impl Renewal {
     ) -> Result<wire::RenewResponse, RenewError> {
         let mut managers = self.desired.borrow().managers.clone();
         managers.shuffle(rng);
-        let rest = self.configured.iter().filter(|addr| !managers.contains(addr));
-        let rest: Vec<_> = rest.copied().collect();
+        let rest: Vec<_> =
+            self.configured.iter().filter(|addr| !managers.contains(addr)).copied().collect();
         managers.extend(rest);
         let limit = REQUEST_TIMEOUT.min(lifetime(&self.live.current()) / 4);
         let mut last = RenewError::NoManager;
@@ -245,8 +246,7 @@ impl Renewal {
 
 /// Returns the total lifetime of a certificate.
 fn lifetime(held: &Credentials) -> Duration {
-    let lifetime = held.not_after().duration_since(held.not_before());
-    lifetime.unwrap_or_default()
+    held.not_after().duration_since(held.not_before()).unwrap_or_default()
 }
 
 /// Applies a newer policy, and returns true if it was one.

@@ -342,10 +342,13 @@ impl<'a> Session<'a> {
                 Ok(())
             }
             Some(Down::VolumeRemovals(removals)) => {
-                let removals = removals.volumes.into_iter();
-                let removals =
-                    removals.filter_map(|one| Some((one.volume_id.parse().ok()?, one.name)));
-                let removals: Option<VolumeRemovals> = Some(removals.collect());
+                let removals: Option<VolumeRemovals> = Some(
+                    removals
+                        .volumes
+                        .into_iter()
+                        .filter_map(|one| Some((one.volume_id.parse().ok()?, one.name)))
+                        .collect(),
+                );
                 self.agent.volumes.removals.send_if_modified(|known| {
                     let changed = *known != removals;
                     *known = removals;
@@ -446,8 +449,9 @@ impl<'a> Session<'a> {
         up: &mpsc::Sender<wire::AgentMessage>,
     ) -> Result<(), SessionEnd> {
         let now = outbox.borrow().clone();
-        let fresh = now.iter().filter(|(task, status)| self.sent.get(*task) != Some(*status));
-        let tasks: Vec<_> = fresh
+        let tasks: Vec<_> = now
+            .iter()
+            .filter(|(task, status)| self.sent.get(*task) != Some(*status))
             .map(|(task, status)| wire::TaskReport {
                 task_id: task.to_string(),
                 status: Some(status.into()),
@@ -516,8 +520,7 @@ fn heartbeat_period(welcome: &wire::Welcome) -> Duration {
 
 /// Parses manager addresses, and skips invalid ones.
 fn addresses(texts: &[String]) -> Vec<SocketAddr> {
-    let parsed = texts.iter().filter_map(|text| text.parse().ok());
-    parsed.collect()
+    texts.iter().filter_map(|text| text.parse().ok()).collect()
 }
 
 /// Queues a message. Times out when the manager reads nothing (backpressure).

@@ -266,9 +266,8 @@ struct EndedSession {
 
 /// Chooses the manager to move to, and the delay before that.
 fn pick(order: &wire::Move, rng: &mut impl Rng) -> (Option<SocketAddr>, Duration) {
-    let addrs = order.manager_addrs.iter();
-    let addrs: Vec<SocketAddr> = addrs.filter_map(|addr| addr.parse().ok()).collect();
-    let within = Duration::from_millis(order.within_ms).min(MOVE_WITHIN);
-    let wait = within.mul_f64(rng.random());
+    let addrs: Vec<SocketAddr> =
+        order.manager_addrs.iter().filter_map(|addr| addr.parse().ok()).collect();
+    let wait = Duration::from_millis(order.within_ms).min(MOVE_WITHIN).mul_f64(rng.random());
     (addrs.choose(rng).copied(), wait)
 }

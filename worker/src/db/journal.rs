@@ -43,8 +43,7 @@ pub(super) fn frame(key: Option<&LocalKey>, context: &[u8], message: &[u8]) -> i
         Some(key) => key.seal(context, message).map_err(io::Error::other)?,
         None => [message, &checksum(context, message)].concat(),
     };
-    let length = u32::try_from(body.len()).map_err(io::Error::other)?;
-    let length = length.to_le_bytes();
+    let length = u32::try_from(body.len()).map_err(io::Error::other)?.to_le_bytes();
     Ok([&length, &checksum(&[], &length), body.as_slice()].concat())
 }
 

@@ -37,8 +37,10 @@ pub fn listeners(
     metrics: Option<SocketAddr>,
 ) -> impl Iterator<Item = (SocketAddr, bool)> {
     let alone = metrics.filter(|_| metrics != health);
-    let health = health.map(|addr| (addr, metrics == Some(addr)));
-    health.into_iter().chain(alone.map(|addr| (addr, true)))
+    health
+        .map(|addr| (addr, metrics == Some(addr)))
+        .into_iter()
+        .chain(alone.map(|addr| (addr, true)))
 }
 
 /// Reasons for a node to be not ready.

@@ -27,7 +27,9 @@ fn secrets(desired: &Desired) -> BTreeMap<(SecretOrConfigId, u64), &SecretOrConf
 }
 
 fn named(desired: &Desired) -> impl Iterator<Item = (SecretOrConfigId, u64)> {
-    let services = desired.http_services.values();
-    let secrets = services.flat_map(|service| &service.secrets);
-    secrets.map(|secret| (secret.id, secret.version))
+    desired
+        .http_services
+        .values()
+        .flat_map(|service| &service.secrets)
+        .map(|secret| (secret.id, secret.version))
 }

@@ -77,7 +77,7 @@ mod tests {
         // An empty one has no byte but its length.
         let sent = [report(300), report(0), report(7)];
         let bytes: Vec<u8> =
-            { sent.iter() }.flat_map(Message::encode_length_delimited_to_vec).collect();
+            sent.iter().flat_map(Message::encode_length_delimited_to_vec).collect();
         let (mut buffer, mut read) = (BytesMut::new(), Vec::new());
         for byte in bytes {
             buffer.extend_from_slice(&[byte]);

@@ -71,8 +71,7 @@ fn problems(report: &wire::RouterReport, desired: &Desired) -> BTreeSet<String> 
     });
     let routes = report.problems.iter().map(|problem| {
         let id = &problem.service_id;
-        let service = id.parse().ok();
-        let service = service.and_then(|id| desired.http_services.get(&id));
+        let service = id.parse().ok().and_then(|id| desired.http_services.get(&id));
         let service = service.map_or(id.as_str(), |service| service.name.as_str());
         format!("HTTP routes of service {service}: {}", problem.message)
     });

@@ -58,8 +58,7 @@ impl RouterProcess {
 
     /// Connects to the process that runs, if one does.
     pub(super) async fn connect(&self) -> Option<Link> {
-        let stream = UnixStream::connect(self.config.dir.join(SOCKET)).await;
-        let stream = stream.ok()?;
+        let stream = UnixStream::connect(self.config.dir.join(SOCKET)).await.ok()?;
         let pid = stream.peer_cred().ok()?.pid()?;
         let pid = u32::try_from(pid).ok()?;
         let process = Process::open(pid).ok()??;
@@ -141,8 +140,11 @@ pub async fn clear(config: CompanionConfig) -> Vec<String> {
         Ok(processes) => join_all(processes.iter().map(end)).await,
         Err(error) => vec![Err(error)],
     };
-    let failed = ended.into_iter().filter_map(Result::err);
-    let mut problems: Vec<_> = failed.map(|e| format!("the HTTP router: {e}")).collect();
+    let mut problems: Vec<_> = ended
+        .into_iter()
+        .filter_map(Result::err)
+        .map(|e| format!("the HTTP router: {e}"))
+        .collect();
     match fs::remove_dir_all(&dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             problems.push(format!("{}: {error}", dir.display()));

@@ -103,9 +103,10 @@ impl Progress {
 
     /// Returns when the router counts as hung.
     pub(super) fn hangs_at(&self) -> Option<Instant> {
-        let mut unanswered = self.open.iter();
-        let first = unanswered.find(|change| change.revision > self.routes_by);
-        first.map(|change| change.sent + HUNG)
+        self.open
+            .iter()
+            .find(|change| change.revision > self.routes_by)
+            .map(|change| change.sent + HUNG)
     }
 }
 

@@ -170,8 +170,7 @@ async fn tell(
 }
 
 fn silent(peers: &PeerHealth) -> BTreeSet<NodeId> {
-    let silent = peers.iter().filter(|(_, state)| !state.answers);
-    silent.map(|(node, _)| *node).collect()
+    peers.iter().filter(|(_, state)| !state.answers).map(|(node, _)| *node).collect()
 }
 
 /// Takes note of what the process reports, until it ends.

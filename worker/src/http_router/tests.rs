@@ -179,7 +179,9 @@ async fn an_adopted_router_keeps_what_it_knows_until_a_manager_says_more() {
     complete.secrets_and_configs.insert((other.id, other.version), other);
     node.want(complete);
     let snapshot = router.told().await;
-    let secrets: Vec<_> = { snapshot.upserts.iter() }
+    let secrets: Vec<_> = snapshot
+        .upserts
+        .iter()
         .filter(|one| matches!(one, Assignment::SecretOrConfig(_)))
         .collect();
     assert_eq!(secrets, [&Assignment::SecretOrConfig(record)]);

@@ -52,12 +52,12 @@ pub fn own_key(state_dir: &Path) -> Result<TunnelSecret, OwnKeyError> {
         return Ok(key);
     }
     let key = TunnelSecret::generate()?;
-    let written = DirBuilder::new()
+    DirBuilder::new()
         .recursive(true)
         .mode(0o700)
         .create(&dir)
-        .and_then(|()| durable::replace(&path, key.expose().expose()));
-    written.map_err(|source| OwnKeyError::Write { path, source })?;
+        .and_then(|()| durable::replace(&path, key.expose().expose()))
+        .map_err(|source| OwnKeyError::Write { path, source })?;
     Ok(key)
 }
 

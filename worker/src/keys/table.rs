@@ -66,8 +66,10 @@ impl KeyTable {
 }
 
 fn concerned(step: &Assignments) -> bool {
-    let told = step.upserts.iter().map(Assignment::key);
-    told.chain(step.removals.iter().copied())
+    step.upserts
+        .iter()
+        .map(Assignment::key)
+        .chain(step.removals.iter().copied())
         .any(|key| matches!(key, AssignmentKey::Tunnel(_) | AssignmentKey::Epochs))
 }
 
@@ -101,23 +103,20 @@ mod tests {
     #[test]
     fn a_new_key_is_used_only_when_it_is_active() {
         let first = vec![epochs(1, 1), tunnel(2, &[1])];
-        let table = KeyTable::default().after(&step(true, first, vec![]));
-        let table = table.unwrap();
+        let table = KeyTable::default().after(&step(true, first, vec![])).unwrap();
         assert!(table.active(peer(2)).is_some());
         assert!(table.active(peer(3)).is_none());
         let next = vec![epochs(1, 2), tunnel(2, &[1, 2])];
         let table = table.after(&step(false, next, vec![])).unwrap();
         assert_eq!(table.epochs.active, 1);
-        let table = table.after(&step(false, vec![epochs(2, 2)], vec![]));
-        let table = table.unwrap();
+        let table = table.after(&step(false, vec![epochs(2, 2)], vec![])).unwrap();
         assert_eq!(table.active(peer(2)), table.peers[&peer(2)].keys.get(&2));
     }
 
     #[test]
     fn what_is_not_told_any_more_is_forgotten() {
         let first = vec![epochs(1, 1), tunnel(2, &[1]), tunnel(3, &[1])];
-        let table = KeyTable::default().after(&step(true, first, vec![]));
-        let table = table.unwrap();
+        let table = KeyTable::default().after(&step(true, first, vec![])).unwrap();
         let gone = step(false, vec![], vec![AssignmentKey::Tunnel(peer(3))]);
         let table = table.after(&gone).unwrap();
         assert_eq!(table.peers.len(), 1);

@@ -151,8 +151,7 @@ mod tests {
         ] {
             assert!(text.lines().any(|found| found == line), "{line}: {text}");
         }
-        let peer = text.lines().find(|line| line.starts_with("weft_peer_up{"));
-        let peer = peer.unwrap();
+        let peer = text.lines().find(|line| line.starts_with("weft_peer_up{")).unwrap();
         assert!(peer.contains("peer=\"n4\"") && peer.ends_with(" 0"), "{peer}");
     }
 }

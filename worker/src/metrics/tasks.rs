@@ -38,8 +38,8 @@ impl Source for TaskMetrics {
             // Reads some files of the kernel for each task.
             let written = spawn_blocking(move || {
                 if counts.ends.get().len() > ENDS_MAX {
-                    let tasks = desired.tasks.values();
-                    let here: BTreeSet<_> = tasks.map(|task| task.service_name.as_str()).collect();
+                    let here: BTreeSet<_> =
+                        desired.tasks.values().map(|task| task.service_name.as_str()).collect();
                     let stays =
                         |(service, _): &(String, TaskState)| here.contains(service.as_str());
                     counts.ends.retain(stays);

@@ -50,9 +50,11 @@ impl Source for TrafficMetrics {
 impl TrafficMetrics {
     async fn networks(&self, desired: &Desired) -> BTreeMap<String, Counters> {
         let places = NetnsPaths::below(&self.run_dir);
-        let networks = desired.networks.values();
-        let networks: Vec<_> =
-            networks.map(|network| (network.name.to_string(), network.id)).collect();
+        let networks: Vec<_> = desired
+            .networks
+            .values()
+            .map(|network| (network.name.to_string(), network.id))
+            .collect();
         let read = |(name, id): (String, NetworkId)| {
             let places = &places;
             async move {
@@ -82,9 +84,11 @@ impl TrafficMetrics {
                 return debug!(error = error_chain(&error), "no tunnels are known");
             }
         };
-        let nodes = desired.peers.values();
-        let nodes: BTreeMap<_, _> =
-            nodes.map(|peer| (IpAddr::V4(tunnel_address(peer.number)), peer)).collect();
+        let nodes: BTreeMap<_, _> = desired
+            .peers
+            .values()
+            .map(|peer| (IpAddr::V4(tunnel_address(peer.number)), peer))
+            .collect();
         let now = self.clock.now();
         let mut family = page.family(
             Kind::Gauge,

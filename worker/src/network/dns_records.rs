@@ -86,8 +86,10 @@ fn task_names<'a>(
             addresses.extend(service_view::addresses(desired, network, endpoint));
         }
     }
-    let names = names.into_iter();
-    names.map(|(name, (_, hostname, addresses))| (name, (hostname, addresses))).collect()
+    names
+        .into_iter()
+        .map(|(name, (_, hostname, addresses))| (name, (hostname, addresses)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -108,11 +110,17 @@ mod tests {
         let Outcome::Answer(answer) = view.names.resolve(&Query::query(name, kind), 0) else {
             return Vec::new();
         };
-        let records = answer.records.iter().map(|record| {
-            let addr = record.data.ip_addr().map(|addr| addr.to_string());
-            addr.unwrap_or_else(|| record.data.to_string())
-        });
-        records.collect()
+        answer
+            .records
+            .iter()
+            .map(|record| {
+                record
+                    .data
+                    .ip_addr()
+                    .map(|addr| addr.to_string())
+                    .unwrap_or_else(|| record.data.to_string())
+            })
+            .collect()
     }
 
     fn addresses(cluster: &Cluster, networks: &[u8], name: &str) -> Vec<String> {

@@ -111,13 +111,11 @@ impl Cluster {
     }
 
     pub(crate) fn task(&self, name: &str) -> TaskId {
-        let mut tasks = self.desired.tasks.values();
-        tasks.find(|task| task.name() == name).unwrap().id
+        self.desired.tasks.values().find(|task| task.name() == name).unwrap().id
     }
 
     pub(crate) fn endpoint(&mut self, name: &str) -> &mut EndpointRecord {
-        let mut endpoints = self.desired.endpoints.values_mut();
-        endpoints.find(|endpoint| endpoint.name == name).unwrap()
+        self.desired.endpoints.values_mut().find(|endpoint| endpoint.name == name).unwrap()
     }
 }
 

@@ -447,8 +447,8 @@ mod tests {
             let link = task.links[1].clone();
             let own = link.addresses.iter().map(ToString::to_string);
             let seen: Vec<_> = task.services.vips[&ip("10.5.1.100")].backends.clone();
-            let elsewhere = wanted.overlays[&network(1)].remotes.keys();
-            let elsewhere = elsewhere.copied().collect::<Vec<_>>();
+            let elsewhere =
+                wanted.overlays[&network(1)].remotes.keys().copied().collect::<Vec<_>>();
             (own.collect::<Vec<_>>(), seen.len(), elsewhere)
         };
         let (own, seen, elsewhere) = ips(&cluster);

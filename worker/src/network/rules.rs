@@ -80,8 +80,7 @@ impl Ruleset {
     /// its name carries a fingerprint of the rules, which differs for another version of this
     /// program or another node number.
     pub fn expected_chains(&self) -> impl Iterator<Item = String> {
-        let chains = self.chains.iter().map(|chain| chain.name.clone());
-        chains.chain([self.fingerprint()])
+        self.chains.iter().map(|chain| chain.name.clone()).chain([self.fingerprint()])
     }
 
     fn fingerprint(&self) -> String {

@@ -47,17 +47,19 @@ impl<'a> ServiceViews<'a> {
         if let Some(view) = self.known.get(&ids) {
             return view.clone();
         }
-        let all = self.desired.services.values();
-        let reachable = all.filter(|service| ids.contains(&service.network));
-        let vips = reachable.flat_map(|service| {
-            let ready = self.ready.get(&(service.network, service.service));
-            let vip = Vip {
-                scheduler: service.scheduler,
-                backends: ready.into_iter().flatten().copied().collect(),
-            };
-            let addresses = virtual_addresses(self.networks, service);
-            addresses.map(move |addr| (addr, vip.clone()))
-        });
+        let vips = self
+            .desired
+            .services
+            .values()
+            .filter(|service| ids.contains(&service.network))
+            .flat_map(|service| {
+                let ready = self.ready.get(&(service.network, service.service));
+                let vip = Vip {
+                    scheduler: service.scheduler,
+                    backends: ready.into_iter().flatten().copied().collect(),
+                };
+                virtual_addresses(self.networks, service).map(move |addr| (addr, vip.clone()))
+            });
         let vips = Arc::new(vips.collect());
         let names = ids.iter().filter_map(|id| self.names_of(*id)).collect();
         let view = ServiceView { vips, names: Arc::new(DnsTable::in_order(names)) };

@@ -64,10 +64,8 @@ impl MachineStop {
             if timeout(limit, exited).await.is_err() {
                 warn!(waited = ?limit, "some tasks have not ended; the machine stops all the same");
             }
-            let recorded = |now: &Arc<Desired>| {
-                let mut tasks = now.tasks.values();
-                tasks.all(|task| task.status.state.is_terminal())
-            };
+            let recorded =
+                |now: &Arc<Desired>| now.tasks.values().all(|task| task.status.state.is_terminal());
             drop(timeout(REPORT_TIMEOUT, desired.wait_for(recorded)).await);
             self.done.cancel();
         };
@@ -77,9 +75,7 @@ impl MachineStop {
 }
 
 fn longest_grace(desired: &Desired) -> Duration {
-    let tasks = desired.tasks.values();
-    let grace = tasks.map(|task| stop_policy(task).grace).max();
-    grace.unwrap_or_default()
+    desired.tasks.values().map(|task| stop_policy(task).grace).max().unwrap_or_default()
 }
 
 /// Returns the state that a stopping machine works towards: the same without running tasks. Nobody

@@ -195,10 +195,10 @@ impl<N: Network> Reconciler<N> {
         self.advance_all(desired, &seen, None).await;
         let reported = |task| self.tasks.get(&task).map(|record| record.reported);
         let busy: BTreeSet<_> = self.controller.busy().collect();
-        let active = active_tasks::active_tasks(desired, &seen, reported, &busy);
-        let (in_nodes_network, active) = active
-            .into_iter()
-            .partition::<BTreeSet<_>, _>(|task| has_nodes_network(desired, *task));
+        let (in_nodes_network, active) =
+            active_tasks::active_tasks(desired, &seen, reported, &busy)
+                .into_iter()
+                .partition::<BTreeSet<_>, _>(|task| has_nodes_network(desired, *task));
         let mut round = self.configure_networks(desired, active).await;
         let nodes_own = |task| (task, Ok(PathBuf::from(NODES_NETNS)));
         round.tasks.extend(in_nodes_network.into_iter().map(nodes_own));
@@ -211,11 +211,15 @@ impl<N: Network> Reconciler<N> {
             self.controller.begin(*task, Job::Remove(policy));
         }
 
-        let broken = round.tasks.iter().filter_map(|(task, netns)| {
-            let reason = netns.as_ref().err()?;
-            Some(format!("network of task {task}: {reason}"))
-        });
-        let mut now: BTreeSet<_> = broken.chain(round.problems).collect();
+        let mut now: BTreeSet<_> = round
+            .tasks
+            .iter()
+            .filter_map(|(task, netns)| {
+                let reason = netns.as_ref().err()?;
+                Some(format!("network of task {task}: {reason}"))
+            })
+            .chain(round.problems)
+            .collect();
         // Tasks that fail to stop do not delay this: others only wait for this node's load
         // balancing.
         if now.is_empty() {
@@ -454,8 +458,9 @@ impl<N: Network> Reconciler<N> {
     fn next_drain_timeout(&self, seen: &BTreeMap<TaskId, TaskObservation>) -> Option<Instant> {
         let timeout = self.config.drain_timeout;
         let runs = |task| matches!(seen.get(task), Some(TaskObservation::Running { .. }));
-        let ending = self.tasks.iter().filter(|(task, _)| runs(*task));
-        ending
+        self.tasks
+            .iter()
+            .filter(|(task, _)| runs(*task))
             .filter_map(|(_, record)| Some(record.stopping_since? + timeout))
             .filter(|at| *at > Instant::now())
             .min()

@@ -21,16 +21,16 @@ pub(super) fn find(
     if task.spec.mounts.is_empty() && task.spec.image.is_none() {
         return None;
     }
-    let live = seen().into_iter();
-    let mut live = live.filter(|(id, seen)| *id != task.id && seen.exit().is_none());
-    live.find_map(|(id, _)| match desired.tasks.get(&id) {
-        None => Some(format!("task {}", id.short())),
-        Some(other) => {
-            let same = (other.service, other.slot) == (task.service, task.slot);
-            (same && other.desired != DesiredState::Running)
-                .then(|| format!("{} of before", other.name()))
-        }
-    })
+    seen().into_iter().filter(|(id, seen)| *id != task.id && seen.exit().is_none()).find_map(
+        |(id, _)| match desired.tasks.get(&id) {
+            None => Some(format!("task {}", id.short())),
+            Some(other) => {
+                let same = (other.service, other.slot) == (task.service, task.slot);
+                (same && other.desired != DesiredState::Running)
+                    .then(|| format!("{} of before", other.name()))
+            }
+        },
+    )
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ pub(super) fn container(task: &Task, image: &Image, node: &NodeFacts) -> ImageLa
         working_dir: spec.working_dir.clone(),
         stop_signal: spec.stop_signal.clone(),
         stop_grace: spec.stop_grace,
-        mounts: { spec.mounts.iter() }.map(|mount| expand_mount(mount, task, node)).collect(),
+        mounts: spec.mounts.iter().map(|mount| expand_mount(mount, task, node)).collect(),
         slot: task.volume_prefix(),
         options,
         login: None,

@@ -128,17 +128,19 @@ impl Controller {
 
     /// Lists the errors of jobs that are being retried.
     pub fn problems(&self) -> impl Iterator<Item = String> + '_ {
-        let retried = self.failures.iter().filter(|(_, failure)| !failure.start);
-        retried.map(|(task, failure)| format!("task {task}: {}", failure.error))
+        self.failures
+            .iter()
+            .filter(|(_, failure)| !failure.start)
+            .map(|(task, failure)| format!("task {task}: {}", failure.error))
     }
 
     /// Returns the time of the next retry.
     pub fn retry_at(&self) -> Option<Instant> {
-        let retried = self
-            .failures
+        self.failures
             .iter()
-            .filter(|(task, failure)| !failure.start && !self.busy.contains_key(task));
-        retried.map(|(_, failure)| failure.retry_at).min()
+            .filter(|(task, failure)| !failure.start && !self.busy.contains_key(task))
+            .map(|(_, failure)| failure.retry_at)
+            .min()
     }
 
     /// Removes the failures of tasks for which `known` returns false.
@@ -180,8 +182,10 @@ struct JobError {
 
 impl From<&RuntimeError> for JobError {
     fn from(error: &RuntimeError) -> Self {
-        let causes = std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
-        let words: Vec<_> = causes.map(ToString::to_string).collect();
+        let words: Vec<_> =
+            std::iter::successors(Some(error as &dyn Error), |error| (*error).source())
+                .map(ToString::to_string)
+                .collect();
         JobError { text: words.join(": "), permanent: matches!(error, RuntimeError::Launch { .. }) }
     }
 }
@@ -248,9 +252,10 @@ mod tests {
         let mut controller = Controller::new(runtime.clone());
         let task = start(&mut controller);
         let mut changes = runtime.changes();
-        let starting =
-            changes.wait_for(|_| runtime.observe().get(&task) == Some(&TaskObservation::Starting));
-        starting.await.unwrap();
+        changes
+            .wait_for(|_| runtime.observe().get(&task) == Some(&TaskObservation::Starting))
+            .await
+            .unwrap();
         controller.begin(task, Job::Stop(POLICY));
         controller.finished().await;
         controller.finished().await;

@@ -151,8 +151,11 @@ pub fn add_hosts(hosts: &mut String, task: &Task) {
 pub fn set_dns_options(resolv_conf: &mut String, task: &Task) {
     let dns = &task.spec.options.dns;
     if !dns.search.is_empty() {
-        let kept = resolv_conf.lines().filter(|line| !line.starts_with("search "));
-        let mut text: String = kept.map(|line| format!("{line}\n")).collect();
+        let mut text: String = resolv_conf
+            .lines()
+            .filter(|line| !line.starts_with("search "))
+            .map(|line| format!("{line}\n"))
+            .collect();
         let _ = writeln!(text, "search {}", dns.search.join(" "));
         *resolv_conf = text;
     }

@@ -59,8 +59,7 @@ impl PortReadiness {
 
     /// Returns the health of a task; `Unchecked` if it is not tracked.
     pub fn health(&self, task: TaskId) -> &TaskHealth {
-        let known = self.tasks.get(&task);
-        known.map_or(&TaskHealth::Unchecked, |(health, _)| health)
+        self.tasks.get(&task).map_or(&TaskHealth::Unchecked, |(health, _)| health)
     }
 
     /// Removes the tasks for which `known` returns false.
@@ -141,9 +140,7 @@ impl PortWait {
 
 /// Formats ports like `80/tcp, 53/udp`.
 fn format_ports(ports: &BTreeSet<Port>) -> String {
-    let ports = ports.iter();
-    let texts = ports.map(|(protocol, port)| format!("{port}/{protocol}"));
-    texts.collect::<Vec<_>>().join(", ")
+    ports.iter().map(|(protocol, port)| format!("{port}/{protocol}")).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

@@ -72,8 +72,7 @@ fn expand_file(
             (false, SecretOrConfigKind::Secret) => format!("{}/{target}", defaults::SECRETS_DIR),
             (false, SecretOrConfigKind::Config) => format!("/{target}"),
         };
-        let mut files = task.spec.files.iter();
-        let file = files.find(|file| file.kind == kind && file.target == whole)?;
+        let file = task.spec.files.iter().find(|file| file.kind == kind && file.target == whole)?;
         Some(lookup(file)?.data.bytes().to_vec())
     };
     let mut length = text.len();

@@ -28,11 +28,12 @@ pub(super) async fn test_connection(netns: &Netns, to: IpAddr, port: Option<u16>
 
 async fn open(netns: &Netns, to: SocketAddr) -> io::Result<()> {
     // A socket stays in the network namespace that it was created in.
-    let made = netns.run_in(|| match to {
-        SocketAddr::V4(_) => TcpSocket::new_v4(),
-        SocketAddr::V6(_) => TcpSocket::new_v6(),
-    });
-    let socket = made.map_err(io::Error::other)??;
+    let socket = netns
+        .run_in(|| match to {
+            SocketAddr::V4(_) => TcpSocket::new_v4(),
+            SocketAddr::V6(_) => TcpSocket::new_v6(),
+        })
+        .map_err(io::Error::other)??;
     socket.connect(to).await.map(drop)
 }
 

@@ -55,8 +55,10 @@ impl KernelTracer {
         }
         let port_targets = port_targets(&known.desired, self.me, order);
         let peers = self.peers(port_targets.iter().map(|task| &task.location)).await;
-        let ways = port_targets.into_iter().take(super::WAYS_MAX);
-        let ways = ways.map(|task| self.trace_target(task, order.protocol, known, &host, &peers));
+        let ways = port_targets
+            .into_iter()
+            .take(super::WAYS_MAX)
+            .map(|task| self.trace_target(task, order.protocol, known, &host, &peers));
         trace.ways = stream::iter(ways).buffered(WAYS_AT_ONCE).collect().await;
         trace
     }
@@ -118,13 +120,18 @@ impl KernelTracer {
 /// Lists the tasks behind a port that accept connections; only this node's own unless clients
 /// connect to it. Pure.
 fn port_targets(desired: &Desired, me: NodeId, order: &PortQuery) -> Vec<PortTarget> {
-    let published = desired.published.get(&(order.protocol, order.port));
-    let backends = published.into_iter().flat_map(|port| &port.backends);
-    let meshed = backends.map(|to| (to.task, SocketAddrV4::new(to.addr, to.port)));
+    let meshed = desired
+        .published
+        .get(&(order.protocol, order.port))
+        .into_iter()
+        .flat_map(|port| &port.backends)
+        .map(|to| (to.task, SocketAddrV4::new(to.addr, to.port)));
     let own = desired.tasks.values().flat_map(|task| {
-        let mut ports = task.spec.host_ports.iter();
-        let port =
-            ports.find(|port| (port.protocol, port.published) == (order.protocol, order.port));
+        let port = task
+            .spec
+            .host_ports
+            .iter()
+            .find(|port| (port.protocol, port.published) == (order.protocol, order.port));
         Some((task.id, SocketAddrV4::new(task.ingress_addr?, port?.target)))
     });
     let all = meshed.chain(own).filter_map(|(task, to)| {
@@ -140,8 +147,7 @@ fn location(desired: &Desired, me: NodeId, task: TaskId, to: SocketAddrV4) -> Op
         return Some(Location::Local(task));
     }
     let pool = desired.peers.get(&me)?.ingress_pool;
-    let mut peers = desired.peers.values();
-    let peer = peers.find(|peer| {
+    let peer = desired.peers.values().find(|peer| {
         let slice = IngressSlice::of(pool, peer.number);
         slice.is_some_and(|slice| slice.net().contains(to.ip()))
     })?;
@@ -203,8 +209,10 @@ mod tests {
         called: bool,
     ) -> Vec<(String, Location)> {
         let order = PortQuery { protocol, port, called };
-        let port_targets = port_targets(desired, node_id(), &order).into_iter();
-        port_targets.map(|task| (task.to.to_string(), task.location)).collect()
+        port_targets(desired, node_id(), &order)
+            .into_iter()
+            .map(|task| (task.to.to_string(), task.location))
+            .collect()
     }
 
     #[test]

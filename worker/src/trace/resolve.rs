@@ -30,8 +30,9 @@ pub(super) async fn resolve(netns: &Netns, name: &str) -> NameAnswer {
 
 /// Queries A and AAAA records, as programs do.
 async fn query_both(netns: &Netns, name: &str) -> io::Result<NameAnswer> {
-    let bound = netns.run_in(|| std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)));
-    let socket = bound.map_err(io::Error::other)??;
+    let socket = netns
+        .run_in(|| std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)))
+        .map_err(io::Error::other)??;
     socket.set_nonblocking(true)?;
     let socket = UdpSocket::from_std(socket)?;
     socket.connect((RESOLVER_ADDRESS, DNS)).await?;
@@ -66,8 +67,8 @@ async fn query(
     let mut buffer = vec![0; REPLY_MAX];
     loop {
         let length = socket.recv(&mut buffer).await?;
-        let answer = Message::from_vec(buffer.get(..length).unwrap_or_default());
-        let answer = answer.map_err(io::Error::other)?;
+        let answer = Message::from_vec(buffer.get(..length).unwrap_or_default())
+            .map_err(io::Error::other)?;
         if answer.metadata.id != question.metadata.id {
             continue;
         }

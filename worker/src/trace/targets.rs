@@ -56,8 +56,7 @@ impl Location {
 /// Lists the client's own addresses by network.
 fn own(desired: &Desired, task: TaskId) -> impl Iterator<Item = (NetworkId, IpAddr)> {
     let task = desired.tasks.get(&task);
-    let addresses = task.into_iter().flat_map(|task| &task.addresses);
-    addresses.map(|(network, addr)| (*network, *addr))
+    task.into_iter().flat_map(|task| &task.addresses).map(|(network, addr)| (*network, *addr))
 }
 
 /// Returns those of `addrs` that are service VIPs on the client's networks.
@@ -67,9 +66,11 @@ pub(super) fn virtual_addresses(
     addrs: &[IpAddr],
 ) -> BTreeSet<IpAddr> {
     let networks: BTreeSet<_> = own(desired, task).map(|(network, _)| network).collect();
-    let services = desired.services.values();
-    let seen = services.filter(|service| networks.contains(&service.network));
-    seen.flat_map(|service| network::virtual_addresses(&desired.networks, service))
+    desired
+        .services
+        .values()
+        .filter(|service| networks.contains(&service.network))
+        .flat_map(|service| network::virtual_addresses(&desired.networks, service))
         .filter(|vip| addrs.contains(vip))
         .collect()
 }
@@ -89,14 +90,15 @@ pub(super) fn targets(
         let Some(record) = desired.networks.get(&id) else {
             continue;
         };
-        let services = desired.services.values();
-        let services = services.filter(|service| service.network == id);
-        let meant = services.flat_map(|service| {
-            let vips = network::virtual_addresses(&desired.networks, service);
-            let meant = vips.filter(|vip| addrs.contains(vip));
-            meant.map(|vip| (service.service, vip.is_ipv6()))
-        });
-        let meant: BTreeSet<_> = meant.collect();
+        let meant: BTreeSet<_> = desired
+            .services
+            .values()
+            .filter(|service| service.network == id)
+            .flat_map(|service| {
+                let vips = network::virtual_addresses(&desired.networks, service);
+                vips.filter(|vip| addrs.contains(vip)).map(|vip| (service.service, vip.is_ipv6()))
+            })
+            .collect();
         let own6 = network::derived_ipv6(desired, record, me, own).map(IpAddr::V6);
         let on = desired.endpoints.values();
         for endpoint in on.filter(|endpoint| endpoint.network == id) {

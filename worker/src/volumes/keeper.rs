@@ -72,8 +72,8 @@ impl VolumeKeeper {
         let mut done = true;
         if let Some(wanted) = wanted {
             report.removed.retain(|id| wanted.contains_key(id));
-            let left = wanted.iter();
-            let left: Vec<_> = left.filter(|(id, _)| !report.removed.contains(id)).collect();
+            let left: Vec<_> =
+                wanted.iter().filter(|(id, _)| !report.removed.contains(id)).collect();
             for (id, name) in left {
                 if self.is_used(name) {
                     done = false;
@@ -147,8 +147,7 @@ impl VolumeKeeper {
         let desired = Arc::clone(&self.desired.borrow());
         let place = (self.node.0, self.node.1.as_str());
         let seen = self.runtime.observe();
-        let mut live = seen.iter().filter(|(_, seen)| seen.exit().is_none());
-        live.any(|(id, _)| {
+        seen.iter().filter(|(_, seen)| seen.exit().is_none()).any(|(id, _)| {
             let task = desired.tasks.get(id);
             task.is_none_or(|task| task.uses_volume(name, place))
         })

@@ -22,8 +22,8 @@ async fn tasks_and_services_answer_at_both_their_addresses() {
     let world = vip::world().await;
     let from = world.netns("ask.1");
     for (to, caller) in [("10.5.1.101", "10.5.1.2"), ("fd05:1::65", "fd05:1::2")] {
-        let answers = (0..20).map(|_| ask(&mut connect(&from, ip(to)).unwrap()));
-        let seen: BTreeSet<_> = answers.collect();
+        let seen: BTreeSet<_> =
+            (0..20).map(|_| ask(&mut connect(&from, ip(to)).unwrap())).collect();
         let both = ["web.1", "web.2"].map(|name| format!("{name} {caller}"));
         assert_eq!(seen, BTreeSet::from(both));
     }
@@ -94,8 +94,7 @@ async fn what_a_task_sends_under_another_ipv6_address_arrives_nowhere() {
     let bind = |at: &'static str| liar.run_in(move || UdpSocket::bind((at, 0))).unwrap();
     let (honest, lying) = (bind("fd05:1::2").unwrap(), bind("fd05:1::66").unwrap());
     for (name, at) in [("near.1", "[fd05:1::3]:7001"), ("far.1", "[fd05:1::4]:7001")] {
-        let receiver = world.netns(name).run_in(|| UdpSocket::bind(at));
-        let receiver = receiver.unwrap().unwrap();
+        let receiver = world.netns(name).run_in(|| UdpSocket::bind(at)).unwrap().unwrap();
         receiver.set_read_timeout(Some(SHORT)).unwrap();
         let truth = honest.local_addr().unwrap();
         let mut buffer = [0; 16];

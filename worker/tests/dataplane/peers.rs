@@ -52,8 +52,7 @@ async fn until_web_is(world: &mut World, tasks: &[&str]) {
 
 fn who_answers(world: &World) -> BTreeSet<String> {
     let from = world.netns("ask.1");
-    let answers = (0..24).map(|_| ask(&mut connect(&from, ip("10.5.1.101")).unwrap()));
-    answers.collect()
+    (0..24).map(|_| ask(&mut connect(&from, ip("10.5.1.101")).unwrap())).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -64,8 +63,7 @@ async fn a_silent_node_gets_no_new_connections_until_it_answers_and_keeps_open_o
     assert_eq!(who_answers(&world), both);
     let mut open = connect(&from, ip("10.5.1.4")).unwrap();
     assert_eq!(ask(&mut open), "web.2 10.5.1.2");
-    let near = world.netns("web.1").run_in(|| UdpSocket::bind("0.0.0.0:7000"));
-    let near = near.unwrap().unwrap();
+    let near = world.netns("web.1").run_in(|| UdpSocket::bind("0.0.0.0:7000")).unwrap().unwrap();
     near.set_read_timeout(Some(PATIENCE)).unwrap();
     let flows: Vec<_> =
         (0..4).map(|_| from.run_in(|| UdpSocket::bind("0.0.0.0:0")).unwrap().unwrap()).collect();

@@ -170,8 +170,7 @@ async fn a_caller_stays_with_one_backend_where_the_service_asks_for_that() {
     world.reconcile().await;
     let from = world.netns("ask.1");
     let answers = || -> BTreeSet<String> {
-        let answers = (0..30).map(|_| ask(&mut connect(&from, ip("10.5.1.101")).unwrap()));
-        answers.collect()
+        (0..30).map(|_| ask(&mut connect(&from, ip("10.5.1.101")).unwrap())).collect()
     };
     let first = answers();
     assert_eq!(first.len(), 1, "{first:?}");

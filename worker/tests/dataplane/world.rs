@@ -125,8 +125,9 @@ pub(crate) const BACKEND: &str = "WEFT_TEST_VIP_BACKEND";
     reason = "the same program runs in guests, which are told so by a variable"
 )]
 pub(crate) fn vip_backend() -> VipBackend {
-    let named = std::env::var(BACKEND).ok();
-    named.map_or(VipBackend::Nftables, |name| VipBackend::from_name(&name).unwrap())
+    std::env::var(BACKEND)
+        .ok()
+        .map_or(VipBackend::Nftables, |name| VipBackend::from_name(&name).unwrap())
 }
 
 pub(crate) struct World {
@@ -392,8 +393,7 @@ impl World {
     }
 
     pub(crate) fn active(&self, node: usize) -> BTreeSet<TaskId> {
-        let own = self.tasks.iter().filter(|task| task.node == node);
-        own.map(Placed::id).collect()
+        self.tasks.iter().filter(|task| task.node == node).map(Placed::id).collect()
     }
 
     /// One round on each node; nothing may fail.

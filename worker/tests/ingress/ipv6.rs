@@ -133,8 +133,7 @@ async fn a_task_that_lies_about_its_ipv6_address_is_not_heard() {
     let stolen = in_mesh(two.addr);
     let add = format!("addr add {stolen}/128 dev lo nodad");
     ip(&one.netns, &add);
-    let socket = one.netns.run_in(|| UdpSocket::bind((stolen, 0)));
-    let socket = socket.unwrap().unwrap();
+    let socket = one.netns.run_in(|| UdpSocket::bind((stolen, 0))).unwrap().unwrap();
     socket.send_to(b"lie", to(client(), 80)).unwrap();
     let (_, seen) = ask(&one.netns, to(client(), 80), PATIENCE).unwrap();
     assert_eq!(seen.ip(), IpAddr::from(world.hosts[B].ip6));

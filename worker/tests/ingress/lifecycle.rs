@@ -23,8 +23,11 @@ fn dump(netns: &Netns) -> String {
     ];
     let text = questions.map(|question| ip(netns, question)).join("----\n");
     // A host that forwards IPv6 has these, and it continues to forward.
-    let lines = text.lines().filter(|line| !line.starts_with("anycast "));
-    let mut text: String = lines.map(|line| format!("{line}\n")).collect();
+    let mut text: String = text
+        .lines()
+        .filter(|line| !line.starts_with("anycast "))
+        .map(|line| format!("{line}\n"))
+        .collect();
     text.push_str(&oracle(netns, "nft", "list ruleset"));
     text
 }

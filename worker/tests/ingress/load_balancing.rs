@@ -96,8 +96,7 @@ async fn a_udp_flow_of_a_removed_task_goes_to_another_with_its_next_packet() {
     serve(&b.netns, 8000, "b");
     serve(&c.netns, 8000, "c");
     let any = (Ipv4Addr::UNSPECIFIED, 0);
-    let socket = world.client.run_in(|| UdpSocket::bind(any).unwrap());
-    let socket = socket.unwrap();
+    let socket = world.client.run_in(|| UdpSocket::bind(any).unwrap()).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     socket.connect(to(world.hosts[A].ip, 8080)).unwrap();
     let answer = || {

@@ -164,8 +164,7 @@ async fn large_udp_answers_arrive_whole() {
             server.send_to(&buffer[..length], from).unwrap();
         }
     });
-    let client = world.client.run_in(|| socket("0.0.0.0:0").unwrap());
-    let client = client.unwrap();
+    let client = world.client.run_in(|| socket("0.0.0.0:0").unwrap()).unwrap();
     client.set_read_timeout(Some(PATIENCE)).unwrap();
     client.connect(to(world.hosts[A].ip, 8081)).unwrap();
     for size in [1000, 1400, 3000, 9000] {

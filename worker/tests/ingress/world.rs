@@ -95,33 +95,39 @@ impl World {
         let client = make("client");
         plug(&client, "client", [CLIENT, CLIENT6]);
         let mut desired = Desired::default();
-        let hosts = (1..=3u8).map(|n| {
-            let name = format!("host{n}");
-            let netns = make(&name);
-            let address = Ipv4Addr::new(192, 0, 2, n);
-            let address6: Ipv6Addr = format!("fd00:50::{n}").parse().unwrap();
-            plug(&netns, &name, [&address.to_string(), &address6.to_string()]);
-            let data_addr = data_addr(n);
-            write_sysctl(&netns, "net/ipv4/conf/all/rp_filter", "1");
-            let peer = PeerRecord {
-                ipv6_addrs: vec![address6],
-                ..PeerRecord::at(NodeId::from_entropy(n.into()), name.clone(), number(n), data_addr)
-            };
-            let run_dir = dir.path().join(format!("run{n}"));
-            desired.peers.insert(peer.node, peer.clone());
-            Host {
-                ingress: open(&run_dir, peer.node, data_addr, &netns),
-                netns,
-                ip: address,
-                ip6: address6,
-                data_addr,
-                slice: IngressSlice::of(peer.ingress_pool, peer.number).unwrap(),
-                run_dir,
-                id: peer.node,
-                tasks: BTreeMap::new(),
-            }
-        });
-        let hosts = hosts.collect();
+        let hosts = (1..=3u8)
+            .map(|n| {
+                let name = format!("host{n}");
+                let netns = make(&name);
+                let address = Ipv4Addr::new(192, 0, 2, n);
+                let address6: Ipv6Addr = format!("fd00:50::{n}").parse().unwrap();
+                plug(&netns, &name, [&address.to_string(), &address6.to_string()]);
+                let data_addr = data_addr(n);
+                write_sysctl(&netns, "net/ipv4/conf/all/rp_filter", "1");
+                let peer = PeerRecord {
+                    ipv6_addrs: vec![address6],
+                    ..PeerRecord::at(
+                        NodeId::from_entropy(n.into()),
+                        name.clone(),
+                        number(n),
+                        data_addr,
+                    )
+                };
+                let run_dir = dir.path().join(format!("run{n}"));
+                desired.peers.insert(peer.node, peer.clone());
+                Host {
+                    ingress: open(&run_dir, peer.node, data_addr, &netns),
+                    netns,
+                    ip: address,
+                    ip6: address6,
+                    data_addr,
+                    slice: IngressSlice::of(peer.ingress_pool, peer.number).unwrap(),
+                    run_dir,
+                    id: peer.node,
+                    tasks: BTreeMap::new(),
+                }
+            })
+            .collect();
         Self { dir, client, hosts, desired }
     }
 

@@ -193,10 +193,15 @@ impl Node {
     }
 
     async fn output(&self, task: TaskId) -> String {
-        let lines = self.runtime.logs(task, LogQuery::default()).await.unwrap();
-        let lines: Vec<_> = lines.map(|line| line.unwrap().bytes).collect().await;
-        let texts = lines.iter().map(|line| String::from_utf8_lossy(line));
-        texts.collect::<Vec<_>>().join("\n")
+        let lines: Vec<_> = self
+            .runtime
+            .logs(task, LogQuery::default())
+            .await
+            .unwrap()
+            .map(|line| line.unwrap().bytes)
+            .collect()
+            .await;
+        lines.iter().map(|line| String::from_utf8_lossy(line)).collect::<Vec<_>>().join("\n")
     }
 
     async fn until(&self, what: &str, condition: impl Fn(&Self) -> bool) {
@@ -205,8 +210,7 @@ impl Node {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        let waited = tokio::time::timeout(CEILING, wait).await;
-        waited.unwrap_or_else(|_| panic!("in time: {what}"));
+        tokio::time::timeout(CEILING, wait).await.unwrap_or_else(|_| panic!("in time: {what}"));
     }
 
     fn netns(&self, task: TaskId) -> PathBuf {

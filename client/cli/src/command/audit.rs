@@ -77,8 +77,12 @@ async fn fetch(
     client: &Client,
     request: &mut wire::ListAuditRequest,
 ) -> Result<Vec<AuditRow>, RequestError> {
-    let answer = client.control().list_audit(request.clone()).await;
-    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let answer = client
+        .control()
+        .list_audit(request.clone())
+        .await
+        .map_err(RequestError::from)?
+        .into_inner();
     request.after_revision = request.after_revision.max(answer.revision);
     Ok(render::rows(answer.records))
 }

@@ -60,8 +60,7 @@ pub(super) async fn run(context: &CliContext, args: &ConsoleArgs) -> anyhow::Res
 }
 
 async fn listen(port: u16) -> anyhow::Result<TcpListener> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
-    listener.map_err(|error| {
+    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(|error| {
         if error.kind() == io::ErrorKind::AddrInUse {
             return anyhow::anyhow!(
                 "port {port} of this machine is in use: choose another one with --port"

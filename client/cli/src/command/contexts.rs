@@ -93,8 +93,11 @@ pub(super) fn run(context: &CliContext, command: ContextCommand) -> anyhow::Resu
             let bundle = contexts.load(&args.name)?;
             contexts::write_for_docker(&args.dir, &bundle)?;
             let dir = std::path::absolute(&args.dir)?;
-            let manager = bundle.managers.first().map(|addr| addr.ip());
-            let host = manager.map_or_else(|| "MANAGER".to_owned(), host);
+            let host = bundle
+                .managers
+                .first()
+                .map(|addr| addr.ip())
+                .map_or_else(|| "MANAGER".to_owned(), host);
             output::text(&format!(
                 "export DOCKER_HOST=tcp://{host}:{DOCKER_PORT} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={}",
                 dir.display()

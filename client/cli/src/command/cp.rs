@@ -147,8 +147,8 @@ async fn read_files(
 ) -> anyhow::Result<()> {
     let order = AccessOrder::ReadFiles { path, prefix: String::new() };
     let mut stream = open(context, target, &order).await?;
-    let source = stream.begun.source.take();
-    let source = source.context("the task's node does not say what it sends")?;
+    let source =
+        stream.begun.source.take().context("the task's node does not say what it sends")?;
     let placement =
         weft_archive::place(to, weft_archive::existing(Path::new(to)), &source.try_into()?)?;
     let (reader, writer) = io::pipe().context("cannot make a pipe")?;

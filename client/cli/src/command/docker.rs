@@ -94,8 +94,9 @@ async fn serve(
     nix::sys::stat::umask(before);
     let listener = listener.with_context(|| format!("cannot listen on {}", path.display()))?;
     Ok(async move {
-        let served = weft_docker::serve(listener, cluster, CancellationToken::new());
-        served.await.context("the server of Docker's API failed")
+        weft_docker::serve(listener, cluster, CancellationToken::new())
+            .await
+            .context("the server of Docker's API failed")
     })
 }
 
@@ -135,8 +136,7 @@ async fn docker(socket: &Path, args: Vec<OsString>) -> anyhow::Result<ExitCode> 
 fn exit_code(ended: ExitStatus) -> ExitCode {
     let by_signal = || ended.signal().map(|signal| 128 + signal);
     let code = ended.code().or_else(by_signal);
-    let code = code.and_then(|code| u8::try_from(code).ok());
-    code.map_or(ExitCode::FAILURE, ExitCode::from)
+    code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from)
 }
 
 /// Folder that only this user can open, removed at the end.
@@ -146,8 +146,10 @@ impl PrivateDir {
     fn create() -> anyhow::Result<Self> {
         let name = format!("weft-docker-{:016x}", rand::random::<u64>());
         let dir = std::env::temp_dir().join(name);
-        let made = DirBuilder::new().mode(0o700).create(&dir);
-        made.with_context(|| format!("cannot create {}", dir.display()))?;
+        DirBuilder::new()
+            .mode(0o700)
+            .create(&dir)
+            .with_context(|| format!("cannot create {}", dir.display()))?;
         Ok(PrivateDir(dir))
     }
 }

@@ -177,8 +177,8 @@ async fn stream(client: &Client, args: &EventsArgs, state: &mut WatchState) -> a
         until_revision: args.until.unwrap_or_default(),
         since_ms: 0,
     };
-    let events = client.control().watch(request).await;
-    let mut events = events.map_err(RequestError::from)?.into_inner();
+    let mut events =
+        client.control().watch(request).await.map_err(RequestError::from)?.into_inner();
     loop {
         if args.until.is_some_and(|until| state.seen_revision() >= until) {
             return Ok(());

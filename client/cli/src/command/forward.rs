@@ -75,8 +75,7 @@ pub(super) async fn run(context: &CliContext, args: ForwardArgs) -> anyhow::Resu
     inside.sort_unstable();
     inside.dedup();
     let order = AccessOrder::Forward(inside);
-    let stream = TaskStream::open(&client, &args.target, &order).await;
-    let mut stream = stream.map_err(plain)?;
+    let mut stream = TaskStream::open(&client, &args.target, &order).await.map_err(plain)?;
     let mut serving = JoinSet::new();
     for (listener, inside) in listeners {
         let local = listener.local_addr().context("cannot read the port of this machine")?;
@@ -90,8 +89,7 @@ pub(super) async fn run(context: &CliContext, args: ForwardArgs) -> anyhow::Resu
 
 async fn listen(port: ForwardedPort) -> anyhow::Result<TcpListener> {
     let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port.local));
-    let listener = TcpListener::bind(addr).await;
-    listener.map_err(|error| {
+    TcpListener::bind(addr).await.map_err(|error| {
         if error.kind() == io::ErrorKind::AddrInUse {
             return anyhow::anyhow!(
                 "port {} of this machine is in use: choose another one, such as 0:{}",

@@ -160,7 +160,7 @@ fn spec(args: CreateArgs) -> anyhow::Result<wire::NetworkSpec> {
         }
     }
     let (v4, v6): (Vec<IpNet>, Vec<IpNet>) =
-        { args.subnet.iter() }.partition(|net| net.addr().is_ipv4());
+        args.subnet.iter().partition(|net| net.addr().is_ipv4());
     for (family, subnets) in [("IPv4", &v4), ("IPv6", &v6)] {
         if let [first, second, ..] = subnets.as_slice() {
             bail!(
@@ -176,7 +176,7 @@ fn spec(args: CreateArgs) -> anyhow::Result<wire::NetworkSpec> {
         subnet: text(&v4),
         subnet6: text(&v6),
         ipv4_only: !args.ipv6,
-        ip_range: { args.ip_range }.map_or_else(String::new, |range| range.to_string()),
+        ip_range: args.ip_range.map_or_else(String::new, |range| range.to_string()),
         reserved: args.aux_address.into_iter().map(Into::into).collect(),
         internal: args.internal,
         attachable: args.attachable,
@@ -201,8 +201,8 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
     let missing = each(&args.targets, async |target| {
         networks.extend(fetch::networks(&client, target).await?);
         Ok(())
-    });
-    let missing = missing.await;
+    })
+    .await;
     args.details.print(&networks, render::inspect)?;
     missing
 }

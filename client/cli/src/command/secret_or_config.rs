@@ -227,8 +227,8 @@ async fn inspect(
     let missing = each(&args.targets, async |target| {
         found.extend(fetch::secrets_or_configs(&client, kind, target).await?);
         Ok(())
-    });
-    let missing = missing.await;
+    })
+    .await;
     let details: Vec<_> = found.iter().map(render::details).collect();
     args.details.print(&details, render::inspect)?;
     missing

@@ -60,8 +60,7 @@ pub(super) async fn run(context: &CliContext) -> anyhow::Result<()> {
 }
 
 async fn read(context: &CliContext, client: &Client) -> anyhow::Result<Overview> {
-    let lists = Lists::read(client.control(), 0).await;
-    let lists = lists.map_err(RequestError::from)?;
+    let lists = Lists::read(client.control(), 0).await.map_err(RequestError::from)?;
     Ok(Overview::new(&lists, context.now()))
 }
 

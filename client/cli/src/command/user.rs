@@ -228,10 +228,8 @@ fn bundle_path(out: &Path, name: &Name) -> anyhow::Result<PathBuf> {
 }
 
 fn bundle(key: PrivateKey, certificate: wire::UserCertificate) -> anyhow::Result<Bundle> {
-    let roots = certificate.root_der.into_iter();
-    let roots = roots.map(|der| RootCert::from_der(der.into()));
-    let managers = certificate.manager_addrs.iter();
-    let managers = managers.map(|addr| addr.parse());
+    let roots = certificate.root_der.into_iter().map(|der| RootCert::from_der(der.into()));
+    let managers = certificate.manager_addrs.iter().map(|addr| addr.parse());
     Bundle::new(
         key,
         CertificateChain::from_der(certificate.chain_der)?,
@@ -243,8 +241,8 @@ fn bundle(key: PrivateKey, certificate: wire::UserCertificate) -> anyhow::Result
 
 async fn fetch(client: &Client, target: &str, stale: bool) -> anyhow::Result<Vec<User>> {
     let request = wire::ListUsersRequest { target: target.to_owned(), stale };
-    let answer = client.control().list_users(request).await;
-    let users = answer.map_err(RequestError::from)?.into_inner().users;
+    let users =
+        client.control().list_users(request).await.map_err(RequestError::from)?.into_inner().users;
     let users: Result<_, _> = users.into_iter().map(User::try_from).collect();
     Ok(users?)
 }
@@ -258,8 +256,8 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
         }
         users.extend(fetch(&client, target, false).await?);
         Ok(())
-    });
-    let missing = missing.await;
+    })
+    .await;
     args.details.print(&users, render::inspect)?;
     missing
 }
@@ -289,8 +287,7 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     each(args.targets, async |target: String| {
         let request = wire::RemoveUserRequest { target: target.clone() };
-        let answer = client.control().remove_user(request).await;
-        answer.map_err(RequestError::from)?;
+        client.control().remove_user(request).await.map_err(RequestError::from)?;
         output::text(&target)
     })
     .await

@@ -46,8 +46,8 @@ async fn daemon(context: &CliContext) -> anyhow::Result<String> {
     }
     let nodes = fetch::nodes(&client).await?;
     let answers = |node: &&Node| node.id.as_str() == nodes.own;
-    let node = nodes.all.iter().find(answers);
-    let node = node.context("the answering manager is not among the nodes")?;
+    let node =
+        nodes.all.iter().find(answers).context("the answering manager is not among the nodes")?;
     Ok(node.description.version.clone())
 }
 

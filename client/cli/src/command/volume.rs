@@ -92,8 +92,8 @@ impl Row for VolumeRow {
             "driver" => Fact::Equal(vec![&self.driver]),
             "name" => Fact::Contains(&self.name),
             "node" => {
-                let nodes = self.nodes.iter();
-                let names = nodes.flat_map(|node| [node.hostname.as_str(), node.id.as_str()]);
+                let names =
+                    self.nodes.iter().flat_map(|node| [node.hostname.as_str(), node.id.as_str()]);
                 Fact::Equal(names.collect())
             }
             _ => Fact::Labels(&self.labels),
@@ -150,8 +150,8 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
 async fn fetch(client: &Client, target: &str) -> anyhow::Result<Vec<VolumeRow>> {
     let request =
         wire::ListVolumesRequest { target: target.to_owned(), read: client.read_options() };
-    let answer = client.control().list_volumes(request).await;
-    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let answer =
+        client.control().list_volumes(request).await.map_err(RequestError::from)?.into_inner();
     client.report_revision(answer.shown.as_ref());
     let rows: Result<_, _> = answer.volumes.into_iter().map(render::row).collect();
     Ok(rows?)
@@ -163,8 +163,8 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
     let missing = each(&args.targets, async |target| {
         volumes.extend(fetch(&client, target).await?);
         Ok(())
-    });
-    let missing = missing.await;
+    })
+    .await;
     args.details.print(&volumes, render::inspect)?;
     missing
 }

@@ -18,8 +18,8 @@ pub(crate) struct Nodes {
 /// Fetches all nodes.
 pub(crate) async fn nodes(client: &Client) -> anyhow::Result<Nodes> {
     let request = wire::ListNodesRequest { read: client.read_options() };
-    let answer = client.control().list_nodes(request).await;
-    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let answer =
+        client.control().list_nodes(request).await.map_err(RequestError::from)?.into_inner();
     client.report_revision(answer.shown.as_ref());
     let all: Result<_, _> = answer.nodes.into_iter().map(Node::try_from).collect();
     Ok(Nodes {

@@ -26,8 +26,8 @@ pub(crate) async fn services_and_certificates(
 ) -> anyhow::Result<ListedServices> {
     let request =
         wire::ListServicesRequest { target: target.to_owned(), read: client.read_options() };
-    let answer = client.control().list_services(request).await;
-    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let answer =
+        client.control().list_services(request).await.map_err(RequestError::from)?.into_inner();
     client.report_revision(answer.shown.as_ref());
     let listings = answer.services;
     let mut services = Vec::with_capacity(listings.len());
@@ -40,8 +40,8 @@ pub(crate) async fn services_and_certificates(
         };
         services.push((service, counts));
     }
-    let certificates = answer.certificates.into_iter();
-    let certificates: Result<Vec<_>, _> = certificates.map(AcmeCertificate::try_from).collect();
+    let certificates: Result<Vec<_>, _> =
+        answer.certificates.into_iter().map(AcmeCertificate::try_from).collect();
     Ok((services, certificates?))
 }
 
@@ -78,8 +78,8 @@ pub(crate) async fn tasks_on_live_nodes(
     target: &str,
 ) -> anyhow::Result<Vec<Task>> {
     let (mut tasks, nodes, _) = tasks_and_nodes(client, target).await?;
-    let down = nodes.iter().filter(|n| n.status.state == NodeState::Down);
-    let down: BTreeSet<NodeId> = down.map(|node| node.id).collect();
+    let down: BTreeSet<NodeId> =
+        nodes.iter().filter(|n| n.status.state == NodeState::Down).map(|node| node.id).collect();
     tasks.retain(|task| task.node.is_none_or(|node| !down.contains(&node)));
     Ok(tasks)
 }
@@ -102,8 +102,8 @@ pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Re
         node: String::new(),
         read: client.read_options(),
     };
-    let answer = client.control().list_tasks(request).await;
-    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let answer =
+        client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
     client.report_revision(answer.shown.as_ref());
     let tasks: Result<Vec<_>, _> = answer.tasks.into_iter().map(Task::try_from).collect();
     let nodes: Result<Vec<_>, _> = answer.nodes.into_iter().map(Node::try_from).collect();

@@ -70,11 +70,11 @@ pub(crate) fn check(filters: &[Filter], keys: &[FilterKey]) -> Result<(), String
 pub(crate) fn fits<'a>(filters: &[Filter], fact: impl Fn(&str) -> Fact<'a>) -> bool {
     filters.iter().all(|filter| {
         let fact = fact(&filter.key);
-        let same = filters.iter().filter(|other| other.key == filter.key);
+        let mut same = filters.iter().filter(|other| other.key == filter.key);
         match fact {
             Fact::Labels(_) => fact.fits(&filter.value),
             Fact::Equal(_) | Fact::Begins(_) | Fact::Contains(_) => {
-                { same }.any(|other| fact.fits(&other.value))
+                same.any(|other| fact.fits(&other.value))
             }
         }
     })

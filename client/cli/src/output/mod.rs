@@ -82,13 +82,14 @@ impl DetailArgs {
                 text(&texts.join("\n\n"))
             }
             ListFormat::Template(template) => {
-                let formatter = template.formatter(&[], Missing::Shown);
-                let formatter = formatter.map_err(anyhow::Error::msg)?;
+                let formatter =
+                    template.formatter(&[], Missing::Shown).map_err(anyhow::Error::msg)?;
                 let formatted = found.iter().map(|one| {
-                    let formatted = formatter.format(&template::object(&value(one)?));
-                    formatted.map_err(|problem| match problem {
-                        Problem::NoField(key) => anyhow::anyhow!("there is no field {key}"),
-                        Problem::Other(why) => anyhow::anyhow!("{why}"),
+                    formatter.format(&template::object(&value(one)?)).map_err(|problem| {
+                        match problem {
+                            Problem::NoField(key) => anyhow::anyhow!("there is no field {key}"),
+                            Problem::Other(why) => anyhow::anyhow!("{why}"),
+                        }
                     })
                 });
                 lines(&formatted.collect::<anyhow::Result<Vec<_>>>()?)
@@ -142,8 +143,10 @@ impl FormatArgs {
             ListFormat::Template(template) => (template, false),
             ListFormat::TableOf(template) => (template, true),
         };
-        let rows = rows.iter().map(|row| Ok((value(row)?, shown(row))));
-        let rows = rows.collect::<anyhow::Result<Vec<_>>>()?;
+        let rows = rows
+            .iter()
+            .map(|row| Ok((value(row)?, shown(row))))
+            .collect::<anyhow::Result<Vec<_>>>()?;
         let formatted = row_format::lines(template, columns, &rows);
         lines(&formatted.map_err(anyhow::Error::msg)?)
     }

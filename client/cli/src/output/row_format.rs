@@ -47,9 +47,8 @@ pub(crate) fn lines(
     columns: bool,
     rows: &[(Value, ShownFields)],
 ) -> Result<Vec<String>, String> {
-    let kept: Vec<&str> = { rows.iter().take(1) }
-        .flat_map(|(_, shown)| shown.iter().map(|(name, _)| *name))
-        .collect();
+    let kept: Vec<&str> =
+        rows.iter().take(1).flat_map(|(_, shown)| shown.iter().map(|(name, _)| *name)).collect();
     let formatter = template.formatter(&kept, Missing::Refused)?;
     let formatted = rows
         .iter()

@@ -56,8 +56,7 @@ fn cells(row: &AuditRow) -> [String; 5] {
 /// Shortens an identity to `user/alice` or `local/uid/0`: the cluster is always this one.
 fn who(identity: &str) -> String {
     let inner = identity.strip_prefix("spiffe://");
-    let inner = inner.and_then(|inner| inner.split_once('/'));
-    inner.map_or(identity, |(_, who)| who).to_owned()
+    inner.and_then(|inner| inner.split_once('/')).map_or(identity, |(_, who)| who).to_owned()
 }
 
 #[cfg(test)]

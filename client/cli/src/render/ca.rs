@@ -84,8 +84,12 @@ pub(crate) fn progress(progress: &wire::RotationProgress) -> String {
     let all = usize::try_from(progress.nodes).unwrap_or(usize::MAX);
     let ready = all.saturating_sub(progress.waiting.len());
     let mut line = format!("{number}{}; {ready}/{all} nodes ready", meaning(stage));
-    let named = progress.waiting.iter().take(MAX_NAMES);
-    let named: Vec<_> = named.map(|node| format!("{} ({})", node.hostname, node.state)).collect();
+    let named: Vec<_> = progress
+        .waiting
+        .iter()
+        .take(MAX_NAMES)
+        .map(|node| format!("{} ({})", node.hostname, node.state))
+        .collect();
     if !named.is_empty() {
         line.push_str(&format!(", waiting for {}", named.join(", ")));
     }

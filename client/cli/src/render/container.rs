@@ -17,8 +17,8 @@ pub(crate) fn image(image: Option<&Image>) -> String {
         PullPolicy::Always => ", always pulled",
         PullPolicy::Never => ", never pulled",
     };
-    let entrypoint = image.entrypoint.as_ref();
-    let entrypoint = entrypoint.map(|words| format!(", entrypoint: {}", words.join(" ")));
+    let entrypoint =
+        image.entrypoint.as_ref().map(|words| format!(", entrypoint: {}", words.join(" ")));
     format!(
         "{}{}{pull}{}",
         image.reference,
@@ -55,10 +55,10 @@ pub(crate) fn options(task: &TaskSpec) -> String {
         ("network host", options.host_network),
     ];
     let switches = switches.into_iter().filter(|(_, on)| *on);
-    let limits = { options.ulimits.iter() }
-        .map(|limit| format!("{}={}:{}", limit.name, limit.soft, limit.hard));
-    let sysctls = { options.sysctls.iter() }.map(|(key, value)| format!("{key}={value}"));
-    let hosts = { options.extra_hosts.iter() }.map(|host| format!("{}:{}", host.name, host.addr));
+    let limits =
+        options.ulimits.iter().map(|limit| format!("{}={}:{}", limit.name, limit.soft, limit.hard));
+    let sysctls = options.sysctls.iter().map(|(key, value)| format!("{key}={value}"));
+    let hosts = options.extra_hosts.iter().map(|host| format!("{}:{}", host.name, host.addr));
     let pids = Some(options.pids_limit).filter(|limit| *limit > 0);
     let shm = Some(options.shm_bytes).filter(|bytes| *bytes > 0);
     let lists = [
@@ -76,9 +76,11 @@ pub(crate) fn options(task: &TaskSpec) -> String {
         ("log-driver", listed(options.log_driver.iter().map(|driver| &driver.name))),
     ];
     let lists = lists.into_iter().filter(|(_, values)| !values.is_empty());
-    let texts = switches.map(|(name, _)| name.to_owned());
-    let texts = texts.chain(lists.map(|(name, values)| format!("{name} {values}")));
-    texts.collect::<Vec<_>>().join("; ")
+    switches
+        .map(|(name, _)| name.to_owned())
+        .chain(lists.map(|(name, values)| format!("{name} {values}")))
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
 fn listed<T: ToString>(values: impl IntoIterator<Item = T>) -> String {

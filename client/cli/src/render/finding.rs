@@ -5,8 +5,7 @@ use weft_proto::finding::{Finding, Grade};
 
 /// Formats one line per finding, and one for its remedy.
 pub fn lines(findings: &[Finding]) -> String {
-    let about = findings.iter().map(|found| found.about.len()).max();
-    let about = about.unwrap_or(0);
+    let about = findings.iter().map(|found| found.about.len()).max().unwrap_or(0);
     let mut text = String::new();
     for found in findings {
         // Problems stand out.

@@ -96,9 +96,7 @@ fn whole_seconds(span: std::time::Duration) -> std::time::Duration {
 }
 
 fn labels(row: &TokenRow) -> String {
-    let labels = row.labels.iter();
-    let labels = labels.map(|(key, value)| format!("{key}={value}"));
-    labels.collect::<Vec<_>>().join(", ")
+    row.labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
 }
 
 /// Formats the details of a new token.
@@ -170,8 +168,7 @@ abcdefghijkl   -        manager   Expired   10 seconds ago   0      unlimited   
             [token(), spent, late].into_iter().map(|token| row(token, now)).collect();
         let text = table(&rows, now, false);
         let lines = |text: &str| -> Vec<String> {
-            let lines = text.lines().take(4);
-            lines.map(|line| line.trim_end().to_owned()).collect()
+            text.lines().take(4).map(|line| line.trim_end().to_owned()).collect()
         };
         assert_eq!(lines(&text), lines(TABLE), "{text}");
         assert!(text.contains("join-token --rotate worker|manager"));

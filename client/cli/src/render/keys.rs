@@ -44,8 +44,7 @@ pub(crate) fn info(answer: wire::GetKeysResponse) -> KeysInfo {
         born: Timestamp::from_millis(epoch.born_at_ms),
         since: Timestamp::from_millis(epoch.since_ms),
     };
-    let nodes = answer.awaited_node_ids.into_iter();
-    let nodes = nodes.zip(answer.awaited_hostnames);
+    let nodes = answer.awaited_node_ids.into_iter().zip(answer.awaited_hostnames);
     KeysInfo {
         rotation_ms: answer.rotation_ms,
         epochs: answer.epochs.iter().map(row).collect(),
@@ -55,8 +54,7 @@ pub(crate) fn info(answer: wire::GetKeysResponse) -> KeysInfo {
 
 /// Returns the epoch of the active key; 0 if there is none.
 pub(crate) fn active(info: &KeysInfo) -> u64 {
-    let active = info.epochs.iter().find(|epoch| epoch.phase == "active");
-    active.map_or(0, |epoch| epoch.number)
+    info.epochs.iter().find(|epoch| epoch.phase == "active").map_or(0, |epoch| epoch.number)
 }
 
 /// Formats the text output.
@@ -88,11 +86,14 @@ pub(crate) fn text(info: &KeysInfo, now: Timestamp) -> String {
 /// Formats the nodes that the newest key is waiting for.
 pub(crate) fn waits(info: &KeysInfo) -> Option<String> {
     let newest = info.epochs.last()?;
-    let names = info.awaited.iter().map(|node| match node.hostname.as_str() {
-        "" => node.node_id.as_str(),
-        hostname => hostname,
-    });
-    let names: Vec<&str> = names.collect();
+    let names: Vec<&str> = info
+        .awaited
+        .iter()
+        .map(|node| match node.hostname.as_str() {
+            "" => node.node_id.as_str(),
+            hostname => hostname,
+        })
+        .collect();
     if names.is_empty() {
         return None;
     }

@@ -71,18 +71,14 @@ pub(crate) fn inspect(network: &Network) -> String {
     let labels = &network.spec.labels;
     let labels = labels.iter().map(|(key, value)| format!("{key}={value}"));
     let given = network.spec.ip_range.map_or(network.subnet, IpNet::V4);
-    let reserved = network.spec.reserved.iter();
-    let reserved = reserved.map(|(addr, name)| format!("{addr} ({name})"));
+    let reserved = network.spec.reserved.iter().map(|(addr, name)| format!("{addr} ({name})"));
     table::pairs(&[
         ("ID", network.id.to_string()),
         ("Name", network.spec.name.to_string()),
         ("Created", time::rfc3339(network.meta.created_at)),
         ("Driver", "overlay".to_owned()),
         ("Subnet", network.subnet.to_string()),
-        (
-            "IPv6 subnet",
-            { network.subnet6 }.map_or_else(|| "none".to_owned(), |net| net.to_string()),
-        ),
+        ("IPv6 subnet", network.subnet6.map_or_else(|| "none".to_owned(), |net| net.to_string())),
         ("Allocated from", given.to_string()),
         ("Reserved", reserved.collect::<Vec<_>>().join(", ")),
         ("VNI", network.vni.get().to_string()),

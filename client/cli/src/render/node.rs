@@ -179,7 +179,7 @@ fn message(node: &Node) -> String {
 }
 
 fn join(addresses: impl IntoIterator<Item = impl ToString>) -> String {
-    let texts: Vec<_> = { addresses.into_iter() }.map(|addr| addr.to_string()).collect();
+    let texts: Vec<_> = addresses.into_iter().map(|addr| addr.to_string()).collect();
     texts.join(", ")
 }
 
@@ -253,8 +253,7 @@ pub(crate) fn inspect(node: &Node, managers: &Managers, now: Timestamp) -> Strin
     let labels = &node.spec.labels;
     let labels = labels.iter().map(|(key, value)| format!("{key}={value}"));
     let description = &node.description;
-    let counted = description.generic.iter();
-    let counted = counted.map(|(name, count)| format!("{name}={count}"));
+    let counted = description.generic.iter().map(|(name, count)| format!("{name}={count}"));
     table::pairs(&[
         ("ID", node.id.to_string()),
         ("Hostname", description.hostname.clone()),

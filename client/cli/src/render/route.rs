@@ -101,8 +101,12 @@ impl<'a> Neighbours<'a> {
 
     /// Other services with a host of this route.
     fn others(&self, route: &'a Route, own: usize) -> impl Iterator<Item = usize> {
-        let with = hosts(route).filter_map(|host| self.0.get(&host));
-        let others: BTreeSet<usize> = with.flatten().copied().filter(|at| *at != own).collect();
+        let others: BTreeSet<usize> = hosts(route)
+            .filter_map(|host| self.0.get(&host))
+            .flatten()
+            .copied()
+            .filter(|at| *at != own)
+            .collect();
         others.into_iter()
     }
 }
@@ -129,8 +133,8 @@ fn row(service: &Service, route: &Route, ready: usize, problem: Option<String>) 
         Some(_) => target.split_once(", ").map_or("", |(_, notes)| notes),
         None => &target,
     };
-    let details = [conditions, target].into_iter();
-    let details: Vec<&str> = details.filter(|text| !text.is_empty()).collect();
+    let details: Vec<&str> =
+        [conditions, target].into_iter().filter(|text| !text.is_empty()).collect();
     let status = match (problem, port, ready) {
         (Some(problem), ..) => problem,
         (None, None, _) => "ready".to_owned(),
@@ -190,10 +194,12 @@ fn unserved(service: &Service, problem: String) -> RouteRow {
 pub(crate) fn table(rows: &[RouteRow]) -> String {
     let or_none = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     let line = |row: &RouteRow| {
-        let cluster = row.service_cluster.as_ref();
-        let cluster = cluster.map(|name| format!("service cluster {name}"));
-        let details = Some(row.details.clone()).filter(|text| !text.is_empty());
-        let details: Vec<String> = details.into_iter().chain(cluster).collect();
+        let cluster = row.service_cluster.as_ref().map(|name| format!("service cluster {name}"));
+        let details: Vec<String> = Some(row.details.clone())
+            .filter(|text| !text.is_empty())
+            .into_iter()
+            .chain(cluster)
+            .collect();
         [
             or_none(row.route.clone()),
             row.service.clone(),
@@ -210,9 +216,9 @@ pub(crate) fn table(rows: &[RouteRow]) -> String {
 /// Says which services publish the ports of routes: connections to those go to the services.
 pub(crate) fn port_notes(services: &[Service], settings: &HttpSettings) -> Vec<String> {
     let publishes = |service: &Service, port: u16| {
-        let mesh = { service.ports.iter() }.map(|port| (port.protocol, port.published));
-        let hosts = { service.spec.task.host_ports.iter() }
-            .map(|port| (port.protocol, Some(port.published)));
+        let mesh = service.ports.iter().map(|port| (port.protocol, port.published));
+        let hosts =
+            service.spec.task.host_ports.iter().map(|port| (port.protocol, Some(port.published)));
         mesh.chain(hosts).any(|found| found == (Protocol::Tcp, Some(port)))
     };
     let mut notes = Vec::new();

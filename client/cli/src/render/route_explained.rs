@@ -61,8 +61,10 @@ pub(crate) fn explained(
 ) -> RouteExplained {
     let taking = |entry: &&Entry<&Service>| {
         let name = entry.service.spec.name.as_str();
-        let own = tasks.iter().filter(|task| task.service == entry.service.id);
-        let own = own.filter(|task| !task.status.state.is_terminal());
+        let own = tasks
+            .iter()
+            .filter(|task| task.service == entry.service.id)
+            .filter(|task| !task.status.state.is_terminal());
         TakingRoute {
             route: entry.route.line(name),
             service: name.to_owned(),
@@ -121,15 +123,17 @@ pub(crate) fn text(of: &RouteExplained) -> String {
     }
     let near: Vec<&OtherRoute> = of.others.iter().filter(|other| !other.far).collect();
     if !near.is_empty() {
-        let shown = near.iter().take(SHOWN);
-        let shown = shown.map(|other| [other.route.clone(), other.reason.clone()]);
+        let shown =
+            near.iter().take(SHOWN).map(|other| [other.route.clone(), other.reason.clone()]);
         parts.push(table::table(["OTHER ROUTES", "WHY NOT"], shown));
     }
     let more = near.len().saturating_sub(SHOWN);
     let far = of.others.len() - near.len();
-    let hidden = [(more, "for this host"), (far, "for other hosts")].into_iter();
-    let hidden = hidden.filter(|(count, _)| *count > 0);
-    let hidden: Vec<String> = hidden.map(|(count, what)| format!("{count} {what}")).collect();
+    let hidden: Vec<String> = [(more, "for this host"), (far, "for other hosts")]
+        .into_iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, what)| format!("{count} {what}"))
+        .collect();
     if !hidden.is_empty() {
         parts.push(format!("Not shown: {}", hidden.join(", ")));
     }

@@ -127,10 +127,10 @@ http://shop.example.com/api, only GET -> api:9000       other path";
 #[test]
 fn a_request_is_explained_with_the_tasks_that_may_get_it() {
     let (services, tasks, nodes) = world();
-    let entries: Vec<Entry<&Service>> = { services.iter() }
+    let entries: Vec<Entry<&Service>> = services
+        .iter()
         .flat_map(|service| {
-            let routes = read(service).routes.into_iter();
-            routes.map(move |route| Entry::new(route, service))
+            read(service).routes.into_iter().map(move |route| Entry::new(route, service))
         })
         .collect();
     let explain = |url: &str| {

@@ -103,8 +103,7 @@ pub(crate) fn details(found: &(SecretOrConfig, Vec<String>)) -> SecretOrConfigDe
 /// Formats all details.
 pub(crate) fn inspect(details: &SecretOrConfigDetails) -> String {
     let row = &details.row;
-    let labels = row.labels.iter();
-    let labels = labels.map(|(key, value)| format!("{key}={value}"));
+    let labels = row.labels.iter().map(|(key, value)| format!("{key}={value}"));
     let versions = details.versions.iter().map(u64::to_string);
     let text = table::pairs(&[
         ("ID", row.id.to_string()),

@@ -78,7 +78,9 @@ fn row((service, counts): &(Service, Counts)) -> ServiceRow {
         completed: spec.mode.is_job().then_some(counts.completed),
         update: service.update.as_ref().map(|status| status.state),
         runtime: spec.task.runtime.name(),
-        update_message: { service.update.as_ref() }
+        update_message: service
+            .update
+            .as_ref()
             .map(|status| status.message.clone())
             .unwrap_or_default(),
         image: spec.task.image.as_ref().map(|image| image.reference.clone()),
@@ -134,12 +136,15 @@ fn paused(state: UpdateState, message: &str) -> Option<String> {
 pub(crate) fn notes(service: &Service, now: Timestamp) -> Vec<String> {
     let name = &service.spec.name;
     let schedule = Some(schedule(service, now)).filter(|schedule| !schedule.is_empty());
-    let update = service.update.as_ref();
-    let paused = update.and_then(|status| paused(status.state, &status.message));
-    let stopped =
-        service.stopped.then(|| format!("stopped; \"weft service start {name}\" starts it"));
-    let notes = stopped.into_iter().chain(schedule).chain(paused);
-    notes.map(|note| format!("{name}: {}", table::one_line(&note))).collect()
+    let paused = service.update.as_ref().and_then(|status| paused(status.state, &status.message));
+    service
+        .stopped
+        .then(|| format!("stopped; \"weft service start {name}\" starts it"))
+        .into_iter()
+        .chain(schedule)
+        .chain(paused)
+        .map(|note| format!("{name}: {}", table::one_line(&note)))
+        .collect()
 }
 
 fn columns(rows: &[ServiceRow]) -> String {
@@ -207,14 +212,17 @@ pub(crate) fn next_run(service: &Service, now: Timestamp) -> Option<Timestamp> {
 /// Formats a command line, with shell quoting.
 fn command_line(words: &[String]) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
-    let quoted = words.iter().map(|word| {
-        if !word.is_empty() && word.chars().all(plain) {
-            word.clone()
-        } else {
-            format!("'{}'", word.replace('\'', "'\\''"))
-        }
-    });
-    quoted.collect::<Vec<_>>().join(" ")
+    words
+        .iter()
+        .map(|word| {
+            if !word.is_empty() && word.chars().all(plain) {
+                word.clone()
+            } else {
+                format!("'{}'", word.replace('\'', "'\\''"))
+            }
+        })
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// Maximum length of a command in the table.
@@ -231,8 +239,7 @@ fn shortened(text: &str) -> String {
 /// Formats the ports of both modes.
 pub(crate) fn all_ports(row: &ServiceRow) -> String {
     let (mesh, hosts) = (ports(&row.ports), host_ports(&row.host_ports));
-    let some = [mesh, hosts].into_iter().filter(|text| !text.is_empty());
-    some.collect::<Vec<_>>().join(", ")
+    [mesh, hosts].into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join(", ")
 }
 
 /// Formats published ports: `*:8080->80/tcp`, with the address range instead of the star if there
@@ -248,8 +255,7 @@ pub(crate) fn ports(ports: &[Port]) -> String {
 
 /// Formats ports published in host mode: `host:8080->80/tcp`.
 fn host_ports(ports: &[HostPort]) -> String {
-    let ports = ports.iter().map(|port| format!("host:{port}"));
-    ports.collect::<Vec<_>>().join(", ")
+    ports.iter().map(|port| format!("host:{port}")).collect::<Vec<_>>().join(", ")
 }
 
 fn health(check: Option<&HealthCheck>) -> String {
@@ -304,8 +310,11 @@ pub(crate) type Networks = BTreeMap<NetworkId, Network>;
 
 /// Computes the IPv6 virtual IPs of a service, which are derived from the IPv4 ones.
 pub(crate) fn vips6(service: &Service, networks: &Networks) -> BTreeMap<NetworkId, Ipv6Addr> {
-    let vips = service.vips.iter();
-    vips.filter_map(|(id, vip)| Some((*id, networks.get(id)?.derived_ipv6(*vip)?))).collect()
+    service
+        .vips
+        .iter()
+        .filter_map(|(id, vip)| Some((*id, networks.get(id)?.derived_ipv6(*vip)?)))
+        .collect()
 }
 
 /// Formats all details of a service.
@@ -321,8 +330,10 @@ pub(crate) fn inspect(
     let vips6 = vips6(service, networks);
     let attached = task.networks.iter().map(|attachment| {
         let id = &attachment.id;
-        let name = networks.get(id).map(|network| network.spec.name.to_string());
-        let name = name.unwrap_or_else(|| id.to_string());
+        let name = networks
+            .get(id)
+            .map(|network| network.spec.name.to_string())
+            .unwrap_or_else(|| id.to_string());
         match (service.vips.get(id), vips6.get(id)) {
             (Some(vip), Some(vip6)) => format!("{name} ({vip}, {vip6})"),
             (Some(vip), None) => format!("{name} ({vip})"),
@@ -406,8 +417,7 @@ pub(crate) fn inspect(
 fn placement(task: &TaskSpec) -> String {
     let preferences = task.preferences.iter().map(ToString::to_string);
     let bound = task.max_per_node.map(|n| format!("at most {n} per node"));
-    let counted = task.reserved_generic.iter();
-    let counted = counted.map(|(name, count)| format!("{name}={count}"));
+    let counted = task.reserved_generic.iter().map(|(name, count)| format!("{name}={count}"));
     let parts: Vec<String> = preferences.chain(bound).chain(counted).collect();
     parts.join(", ")
 }
@@ -509,9 +519,12 @@ fn mode(service: &Service, counts: Counts) -> String {
 }
 /// Formats secrets and configs, with their path and version.
 fn files(task: &TaskSpec) -> String {
-    let files = task.files.iter().map(|file| {
-        let (kind, name, version) = (file.kind, &file.name, file.version);
-        format!("{} ({kind} {name}, version {version})", file.target)
-    });
-    files.collect::<Vec<_>>().join(", ")
+    task.files
+        .iter()
+        .map(|file| {
+            let (kind, name, version) = (file.kind, &file.name, file.version);
+            format!("{} ({kind} {name}, version {version})", file.target)
+        })
+        .collect::<Vec<_>>()
+        .join(", ")
 }

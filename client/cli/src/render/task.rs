@@ -86,7 +86,7 @@ fn row(task: &Task, nodes: &NodeNames, past: bool) -> TaskRow {
         name: task.name(),
         service: task.service_name.to_string(),
         slot: task.slot,
-        image: { task.spec.image.as_ref() }.map(|image| image.reference.clone()),
+        image: task.spec.image.as_ref().map(|image| image.reference.clone()),
         node_id: task.node,
         node: task.node.map(name),
         desired_state: task.desired,

@@ -44,7 +44,7 @@ fn cut(mut lines: Vec<String>, most: usize) -> Vec<String> {
 fn summary(overview: &Overview) -> String {
     let managers = &overview.managers;
     let ready = overview.nodes.iter().filter(|node| node.state == "ready");
-    let healthy = { overview.services.iter() }.filter(|service| service.health == Health::Good);
+    let healthy = overview.services.iter().filter(|service| service.health == Health::Good);
     format!(
         "{}{}/{} nodes ready, {}/{} services healthy, {} tasks running",
         described(managers),
@@ -125,8 +125,8 @@ fn services(overview: &Overview) -> Vec<String> {
 
 /// Tasks that need attention, and then those that changed last.
 fn tasks(overview: &Overview, now: Timestamp) -> Vec<String> {
-    let nodes = overview.nodes.iter();
-    let names: BTreeMap<&str, &str> = nodes.map(|node| (&*node.id, &*node.name)).collect();
+    let names: BTreeMap<&str, &str> =
+        overview.nodes.iter().map(|node| (&*node.id, &*node.name)).collect();
     let present = |task: &&TaskRow| task.health != Health::Past;
     let mut tasks: Vec<&TaskRow> = overview.tasks.iter().filter(present).collect();
     tasks.sort_by_key(|task| (task.health, Reverse(task.since)));

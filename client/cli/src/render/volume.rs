@@ -42,9 +42,12 @@ pub(crate) fn row(listing: wire::VolumeListing) -> Result<VolumeRow, ConvertErro
         true => "local",
         false => "global",
     };
-    let nodes = volume.copies.keys().zip(listing.hostnames);
-    let mut nodes: Vec<VolumeNode> =
-        nodes.map(|(id, hostname)| VolumeNode { hostname, id: *id }).collect();
+    let mut nodes: Vec<VolumeNode> = volume
+        .copies
+        .keys()
+        .zip(listing.hostnames)
+        .map(|(id, hostname)| VolumeNode { hostname, id: *id })
+        .collect();
     nodes.sort_by(|a, b| a.hostname.cmp(&b.hostname));
     Ok(VolumeRow {
         id: volume.id,
@@ -72,8 +75,7 @@ pub(crate) fn table(rows: &[VolumeRow]) -> String {
 /// Formats all details of a volume.
 pub(crate) fn inspect(row: &VolumeRow) -> String {
     let pairs = |labels: &Labels| {
-        let labels = labels.iter().map(|(key, value)| format!("{key}={value}"));
-        labels.collect::<Vec<_>>().join(", ")
+        labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
     };
     table::pairs(&[
         ("Name", row.name.clone()),
@@ -113,7 +115,8 @@ mod tests {
                     name: name.to_owned(),
                     ..wire::VolumeSpec::default()
                 }),
-                copies: { nodes.iter() }
+                copies: nodes
+                    .iter()
                     .map(|_| wire::VolumeCopy { node_id: node.clone(), slots: Vec::new() })
                     .collect(),
                 ..wire::Volume::default()

@@ -66,8 +66,7 @@ pub(crate) fn warning(env: &[String]) -> Option<String> {
         let letters = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
         name.chars().all(letters) && !name.starts_with(|c: char| c.is_ascii_digit())
     };
-    let names = env.iter().map(|entry| name(entry));
-    let odd: Vec<&str> = names.filter(|name| !usual(name)).collect();
+    let odd: Vec<&str> = env.iter().map(|entry| name(entry)).filter(|name| !usual(name)).collect();
     (!odd.is_empty()).then(|| {
         format!(
             "shells ignore the environment variables {}: expected letters, digits and '_', not \

@@ -181,13 +181,10 @@ fn with_protocol(text: &str) -> Result<(&str, i32), String> {
 
 /// Parses an address, or a range of node addresses.
 fn address(text: &str) -> Result<String, String> {
-    let bare = text.strip_prefix('[');
-    let bare = bare.and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
-    let one = bare.parse::<IpAddr>().map(IpNet::from);
-    let net = one.or_else(|_| bare.parse::<IpNet>());
-    let net = net.map_err(|_| {
-        format!("invalid address {text:?}: expected e.g. 192.168.56.0/24, 127.0.0.1 or [::1]")
-    })?;
+    let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    let net = bare.parse::<IpAddr>().map(IpNet::from).or_else(|_| bare.parse::<IpNet>()).map_err(
+        |_| format!("invalid address {text:?}: expected e.g. 192.168.56.0/24, 127.0.0.1 or [::1]"),
+    )?;
     Ok(net.trunc().to_string())
 }
 
@@ -252,8 +249,7 @@ mod tests {
         assert_eq!(parse("[::1]:8080:80"), at("::1/128"));
         let long = "address=192.168.56.10/24,published=8080,target=80";
         assert_eq!(parse(long), at("192.168.56.0/24"));
-        let host = parse("mode=host,target=80,published=8080");
-        let host = host.unwrap();
+        let host = parse("mode=host,target=80,published=8080").unwrap();
         assert_eq!((host.mode, host.port), (PublishMode::Host, port(8080, 80)));
     }
 

@@ -62,8 +62,10 @@ fn remove(spec: &mut wire::ServiceSpec, wanted: &wire::Port, mode: Option<Publis
     let removed = before > ports.len() + hosts.len();
     if removed && wanted.protocol() == wire::Protocol::Tcp {
         let left = |target: &u32| {
-            let mut all = ports.iter().chain(hosts.iter());
-            all.any(|port| port.target == *target && port.protocol() == wire::Protocol::Tcp)
+            ports
+                .iter()
+                .chain(hosts.iter())
+                .any(|port| port.target == *target && port.protocol() == wire::Protocol::Tcp)
         };
         task.proxy_protocol.retain(left);
     }
@@ -87,8 +89,12 @@ mod tests {
         }
         let removed = gone.parse::<PortSelector>().unwrap().remove(&mut spec);
         let task = spec.task.unwrap();
-        let all = spec.ports.iter().chain(&task.host_ports);
-        let left = all.map(|port| port.published.to_string()).collect();
+        let left = spec
+            .ports
+            .iter()
+            .chain(&task.host_ports)
+            .map(|port| port.published.to_string())
+            .collect();
         removed.then_some(left)
     }
 

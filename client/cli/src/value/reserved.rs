@@ -18,7 +18,7 @@ impl FromStr for ReservedAddress {
         let (name, addr) = text.split_once('=').ok_or("expected NAME=ADDRESS")?;
         Ok(ReservedAddress {
             name: name.parse().map_err(|error| format!("{error}"))?,
-            addr: { addr.parse() }.map_err(|_| {
+            addr: addr.parse().map_err(|_| {
                 format!(
                     "invalid IPv4 address {addr:?}; the corresponding IPv6 address is reserved \
                      with it"

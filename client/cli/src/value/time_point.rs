@@ -49,8 +49,7 @@ fn date(text: &str) -> Option<i64> {
     }
     let formats =
         ["%Y-%m-%dT%H:%M:%S%.f", "%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%dT%H:%M", "%Y-%m-%d %H:%M"];
-    let mut times = formats.iter();
-    let time = times.find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
+    let time = formats.iter().find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
     let day = || NaiveDate::parse_from_str(text, "%Y-%m-%d").ok()?.and_hms_opt(0, 0, 0);
     time.or_else(day).map(|time| time.and_utc().timestamp_millis())
 }

@@ -79,7 +79,9 @@ impl NodeRow {
                 wire::Availability::Active | wire::Availability::Unspecified => "active",
             },
             manager,
-            address: { node.manager.as_ref() }
+            address: node
+                .manager
+                .as_ref()
                 .map_or_else(|| node.data_addr.clone(), |manager| manager.addr.clone()),
             version: description.version,
             nano_cpus: resources.nano_cpus,
@@ -116,8 +118,12 @@ impl NodeRow {
 }
 
 fn manager(node: &wire::Node, listed: Option<&wire::ListNodesResponse>) -> &'static str {
-    let members = listed.map(|listed| &listed.members).into_iter().flatten();
-    let member = members.into_iter().find(|member| member.node_id == node.id);
+    let member = listed
+        .map(|listed| &listed.members)
+        .into_iter()
+        .flatten()
+        .into_iter()
+        .find(|member| member.node_id == node.id);
     if listed.is_some_and(|listed| listed.leader_node_id == node.id) {
         return "leader";
     }

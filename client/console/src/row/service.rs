@@ -121,7 +121,10 @@ impl ServiceRow {
                 Some(image) => image.reference.clone(),
                 None => task.command.join(" "),
             },
-            ports: { service.ports.iter().map(port) }
+            ports: service
+                .ports
+                .iter()
+                .map(port)
                 .chain(task.host_ports.iter().map(|own| format!("host:{}", port(own))))
                 .collect(),
             networks: task.networks.into_iter().map(|on| on.network_id).collect(),
@@ -138,9 +141,12 @@ impl ServiceRow {
     fn judge(&self, tasks: &[&TaskRow], now: Timestamp) -> (Health, String) {
         let bad = || tasks.iter().filter(|task| task.health == Health::Bad);
         let reasons = |tasks: &mut dyn Iterator<Item = &&TaskRow>| {
-            let told = tasks.filter(|task| !task.says.is_empty());
-            let told = told.map(|task| format!("{}: {}", task.name, task.says));
-            told.take(REASONS).collect::<Vec<_>>().join("; ")
+            tasks
+                .filter(|task| !task.says.is_empty())
+                .map(|task| format!("{}: {}", task.name, task.says))
+                .take(REASONS)
+                .collect::<Vec<_>>()
+                .join("; ")
         };
         if let Some(update) = self.update.as_ref().filter(|update| update.paused) {
             let what = match update.state {

@@ -103,9 +103,13 @@ impl TaskRow {
 
 /// Reads a state. One that a newer manager has counts as the known one before it.
 fn state(number: u32) -> TaskState {
-    let known = TASK_STATES.iter().rev();
-    let mut reached = known.filter(|state| state.number() <= number);
-    reached.next().copied().unwrap_or(TaskState::New)
+    TASK_STATES
+        .iter()
+        .rev()
+        .filter(|state| state.number() <= number)
+        .next()
+        .copied()
+        .unwrap_or(TaskState::New)
 }
 
 fn says(status: &wire::TaskStatus, state: TaskState, wanted: bool) -> String {

@@ -17,8 +17,9 @@ async fn open(url: &str) -> (String, String) {
         .args(["--virtual-time-budget=3000", "--enable-logging=stderr"])
         .arg(format!("--user-data-dir={}", home.path().display()))
         .arg(url)
-        .output();
-    let output = output.await.expect("chromium is missing: run make console");
+        .output()
+        .await
+        .expect("chromium is missing: run make console");
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     let said = errors.lines().filter(|line| line.contains("CONSOLE"));
     let document = String::from_utf8_lossy(&output.stdout).into_owned();

@@ -34,8 +34,7 @@ fn lists() -> Lists {
 }
 
 fn titles(lists: &Lists) -> Vec<String> {
-    let problems = Overview::new(lists, NOW).problems.into_iter();
-    problems.map(|problem| problem.title).collect()
+    Overview::new(lists, NOW).problems.into_iter().map(|problem| problem.title).collect()
 }
 
 #[test]

@@ -28,8 +28,7 @@ pub(super) async fn forward(socket: &Path, mut request: Request) -> Result<Respo
         *request.uri_mut() = with_version(request.uri(), version)?;
     }
     let client = hyper::upgrade::on(&mut request);
-    let answer = engine.send_request(request).await;
-    let mut answer = answer.map_err(|err| silent(&err))?;
+    let mut answer = engine.send_request(request).await.map_err(|err| silent(&err))?;
     if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
         let engine = hyper::upgrade::on(&mut answer);
         tokio::spawn(join(client, engine));
@@ -47,10 +46,10 @@ pub(crate) async fn ask(socket: &Path, path_and_query: &str) -> Result<Response>
 }
 
 async fn connect(socket: &Path) -> Result<SendRequest<Body>> {
-    let stream = UnixStream::connect(socket).await;
-    let stream = stream.map_err(|err| silent(socket, &err))?;
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-    let (engine, connection) = handshake.map_err(|err| silent(socket, &err))?;
+    let stream = UnixStream::connect(socket).await.map_err(|err| silent(socket, &err))?;
+    let (engine, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
+        .await
+        .map_err(|err| silent(socket, &err))?;
     tokio::spawn(async move {
         // The request fails too, and tells its client.
         drop(connection.with_upgrades().await);
@@ -81,8 +80,9 @@ async fn newest_version(engine: &mut SendRequest<Body>) -> hyper::Result<Option<
 
 fn with_version(uri: &Uri, version: ApiVersion) -> Result<Uri> {
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    let uri = format!("/v{version}{path}").parse();
-    uri.map_err(|err| ApiError::invalid(format!("invalid path: {err}")))
+    format!("/v{version}{path}")
+        .parse()
+        .map_err(|err| ApiError::invalid(format!("invalid path: {err}")))
 }
 
 /// Copies in both directions until both sides have ended.

@@ -95,8 +95,8 @@ pub(crate) async fn with_local_networks(
         }
         Answerer::ByDriver => {
             let (parts, body) = request.into_parts();
-            let body = to_bytes(body, BODY_MAX).await;
-            let body = body.map_err(|err| ApiError::invalid(err.to_string()))?;
+            let body =
+                to_bytes(body, BODY_MAX).await.map_err(|err| ApiError::invalid(err.to_string()))?;
             // What cannot be read is refused by the cluster, with the reason.
             let new = loose_json::from_slice::<NewNetwork>(&body);
             let request = Request::from_parts(parts, Body::from(body));
@@ -141,8 +141,8 @@ async fn list(answer: Response) -> Result<Vec<Value>> {
         let message = format!("cannot read a list of networks: {err}");
         ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
     };
-    let text = to_bytes(answer.into_body(), LIST_MAX).await;
-    let text = text.map_err(|err| unreadable(err.to_string()))?;
+    let text =
+        to_bytes(answer.into_body(), LIST_MAX).await.map_err(|err| unreadable(err.to_string()))?;
     let list: Option<Vec<Value>> =
         serde_json::from_slice(&text).map_err(|err| unreadable(err.to_string()))?;
     Ok(list.unwrap_or_default())

@@ -107,8 +107,8 @@ impl Event {
         };
         let objects =
             FILTERS.iter().filter(|key| !["event", "label", "scope", "type"].contains(*key));
-        let attributes = self.actor.attributes.iter();
-        let attributes = attributes.map(|(key, value)| ((*key).to_owned(), value.clone()));
+        let attributes =
+            self.actor.attributes.iter().map(|(key, value)| ((*key).to_owned(), value.clone()));
         filters.any("type", |wanted| wanted == self.r#type)
             && filters.any("event", |wanted| wanted == self.action.word())
             && filters.any("scope", |wanted| wanted == self.scope)

@@ -38,8 +38,7 @@ mod tests {
     async fn lines_stay_whole_however_they_arrive() {
         let chunks = ["{\"a\"", ":1}\n{\"b\":2}\n{", "\"c\":3}\n", "{"];
         let chunks = chunks.map(|chunk| Ok::<_, ()>(Bytes::from(chunk)));
-        let lines = whole(stream::iter(chunks));
-        let lines: Vec<_> = lines.map(Result::unwrap).collect().await;
+        let lines: Vec<_> = whole(stream::iter(chunks)).map(Result::unwrap).collect().await;
         assert_eq!(lines, ["{\"a\":1}\n{\"b\":2}\n", "{\"c\":3}\n"]);
     }
 }

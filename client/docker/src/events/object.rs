@@ -165,6 +165,5 @@ fn service_values(service: &wire::Service) -> BTreeMap<Value, String> {
         (Value::Replicas, replicas),
         (Value::UpdateState, update.map(str::to_owned)),
     ];
-    let values = values.into_iter();
-    values.filter_map(|(value, text)| Some((value, text?))).collect()
+    values.into_iter().filter_map(|(value, text)| Some((value, text?))).collect()
 }

@@ -62,8 +62,8 @@ impl Tracker {
             }
         };
         let seen = Seen::read(object)?;
-        let before = self.seen.insert(seen.key(), seen.clone());
-        let before = before.or_else(|| Seen::read(step.before?));
+        let before =
+            self.seen.insert(seen.key(), seen.clone()).or_else(|| Seen::read(step.before?));
         let action = match before {
             Some(_) => Action::Update,
             None => Action::Create,

@@ -57,8 +57,11 @@ async fn service_logs(
 ) -> Result<Response> {
     let request = wire::ListServicesRequest { target, read: None };
     let found = cluster.control().list_services(request).await?.into_inner();
-    let service = found.services.into_iter().find_map(|found| found.service);
-    let service = service.ok_or_else(|| ApiError::not_found("the service was removed"))?;
+    let service = found
+        .services
+        .into_iter()
+        .find_map(|found| found.service)
+        .ok_or_else(|| ApiError::not_found("the service was removed"))?;
     let source = Source {
         target: service.id.clone(),
         service_id: service.id,

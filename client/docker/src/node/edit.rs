@@ -74,8 +74,8 @@ mod tests {
     #[test]
     fn a_spec_replaces_the_whole_one() {
         let change =
-            asked(r#"{"Labels":{"disk":"2","zone":"b"},"Role":"worker","Availability":"drain"}"#);
-        let change = change.unwrap();
+            asked(r#"{"Labels":{"disk":"2","zone":"b"},"Role":"worker","Availability":"drain"}"#)
+                .unwrap();
         assert_eq!(change.availability(), wire::Availability::Drain);
         assert_eq!(change.role, None);
         let keys: Vec<_> = change.add_labels.iter().map(|label| &*label.key).collect();

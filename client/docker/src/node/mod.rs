@@ -59,8 +59,7 @@ async fn list(
 
 async fn nodes(cluster: &Cluster) -> Result<Vec<ShownNode>> {
     let mut control = cluster.control();
-    let answer = control.list_nodes(wire::ListNodesRequest { read: None });
-    let answer = answer.await?.into_inner();
+    let answer = control.list_nodes(wire::ListNodesRequest { read: None }).await?.into_inner();
     let ca = control.get_ca(wire::GetCaRequest {}).await?.into_inner();
     Ok(shown::nodes(answer, &ca))
 }

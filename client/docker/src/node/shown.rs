@@ -108,8 +108,9 @@ impl ShownNode {
 pub(super) fn nodes(answer: wire::ListNodesResponse, ca: &wire::GetCaResponse) -> Vec<ShownNode> {
     let tls_info = TlsInfo::of(ca);
     let managers = answer.members;
-    let nodes = answer.nodes.into_iter();
-    nodes
+    answer
+        .nodes
+        .into_iter()
         .map(|node| {
             let member = managers.iter().find(|member| member.node_id == node.id);
             let tls_info = TlsInfo::of_node(&node, ca, &tls_info);

@@ -37,12 +37,13 @@ pub(crate) fn count(field: &str, number: u64) -> Result<u32> {
 
 /// Shows labels.
 pub(crate) fn labels(labels: &[wire::Label]) -> Labels {
-    { labels.iter() }.map(|label| (label.key.clone(), label.value.clone())).collect()
+    labels.iter().map(|label| (label.key.clone(), label.value.clone())).collect()
 }
 
 /// Reads labels.
 pub(crate) fn wire_labels(labels: &Labels) -> Vec<wire::Label> {
-    { labels.iter() }
+    labels
+        .iter()
         .map(|(key, value)| wire::Label { key: key.clone(), value: value.clone() })
         .collect()
 }

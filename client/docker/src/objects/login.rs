@@ -75,7 +75,8 @@ fn read(headers: &HeaderMap) -> Result<Option<Login>> {
         return Ok(None);
     };
     // Some clients use the other alphabet.
-    let header: Vec<u8> = { header.iter() }
+    let header: Vec<u8> = header
+        .iter()
         .map(|byte| match byte {
             b'+' => b'-',
             b'/' => b'_',

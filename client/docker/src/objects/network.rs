@@ -71,8 +71,8 @@ struct Pool {
 impl From<wire::Network> for Network {
     fn from(network: wire::Network) -> Self {
         let spec = network.spec.unwrap_or_default();
-        let reserved = spec.reserved.into_iter();
-        let mut reserved: Labels = reserved.map(|owner| (owner.name, owner.addr)).collect();
+        let mut reserved: Labels =
+            spec.reserved.into_iter().map(|owner| (owner.name, owner.addr)).collect();
         let first = Pool {
             subnet: network.subnet,
             ip_range: spec.ip_range,
@@ -81,8 +81,8 @@ impl From<wire::Network> for Network {
             unknown: Unknown::default(),
         };
         let second = Pool { subnet: network.subnet6, ..Pool::default() };
-        let pools = [first, second].into_iter();
-        let config: Vec<_> = pools.filter(|pool| !pool.subnet.is_empty()).collect();
+        let config: Vec<_> =
+            [first, second].into_iter().filter(|pool| !pool.subnet.is_empty()).collect();
         let has = |colon| config.iter().any(|pool| pool.subnet.contains(':') == colon);
         let encrypted = (ENCRYPTED.to_owned(), String::new());
         Network {
@@ -226,9 +226,10 @@ impl Ipam {
             }
             spec.ip_range.clone_from(&pool.ip_range);
             let gateway = (!pool.gateway.is_empty()).then_some((GATEWAY, &pool.gateway));
-            let others = pool.auxiliary_addresses.iter();
-            let others = others.map(|(name, addr)| (name.as_str(), addr));
-            spec.reserved = { gateway.into_iter().chain(others) }
+            let others = pool.auxiliary_addresses.iter().map(|(name, addr)| (name.as_str(), addr));
+            spec.reserved = gateway
+                .into_iter()
+                .chain(others)
                 .map(|(name, addr)| wire::ReservedAddress {
                     name: name.to_owned(),
                     addr: addr.clone(),

@@ -45,8 +45,7 @@ async fn list(
     let mut networks = fetch(&cluster, "").await?;
     if let [unused, ..] = filters.values("dangling") {
         let request = wire::ListServicesRequest { target: String::new(), read: STALE };
-        let services = cluster.control().list_services(request).await?;
-        let services = services.into_inner().services;
+        let services = cluster.control().list_services(request).await?.into_inner().services;
         let unused = matches!(unused.as_str(), "1" | "true");
         networks.retain(|network| {
             let mut services = services.iter();
@@ -110,13 +109,19 @@ async fn create(
     let id = match make(&cluster, spec).await {
         Err(refused) if twin::is_possible(&refused, &own) => {
             let request = wire::ListNetworksRequest { target: name, read: None };
-            let found = cluster.control().list_networks(request).await?;
-            let mut found = found.into_inner().networks.into_iter();
-            let twin = found.find(|network| {
-                let spec = network.spec.as_ref();
-                spec.is_some_and(|spec| twin::is_of_same_stack(&own, &spec.labels))
-            });
-            twin.ok_or(refused)?.id
+            cluster
+                .control()
+                .list_networks(request)
+                .await?
+                .into_inner()
+                .networks
+                .into_iter()
+                .find(|network| {
+                    let spec = network.spec.as_ref();
+                    spec.is_some_and(|spec| twin::is_of_same_stack(&own, &spec.labels))
+                })
+                .ok_or(refused)?
+                .id
         }
         made => made?,
     };

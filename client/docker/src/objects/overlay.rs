@@ -31,8 +31,8 @@ pub(crate) fn keep_items<J: PartialEq, W: Clone>(
         let place = left.iter().position(|(shown, _)| shown == item);
         kept.push(place.map(|place| left.remove(place).1));
     }
-    let items = sent.iter().zip(kept);
-    items
+    sent.iter()
+        .zip(kept)
         .map(|(item, kept)| match kept {
             Some(kept) => Ok(kept.clone()),
             None => {

@@ -66,9 +66,9 @@ async fn has_services(cluster: &Cluster, kind: Kind, target: &str) -> Result<boo
             let networks = control.list_networks(request).await?.into_inner().networks;
             let request = wire::ListServicesRequest::default();
             let services = control.list_services(request).await?.into_inner().services;
-            let mut services = services.iter();
             Ok(services
-                .any(|listing| { networks.iter() }.any(|network| uses(listing, &network.id))))
+                .iter()
+                .any(|listing| networks.iter().any(|network| uses(listing, &network.id))))
         }
         Kind::SecretOrConfig(kind) => {
             let request = wire::ListMaterialsRequest { target, read: None };
@@ -86,6 +86,7 @@ async fn has_services(cluster: &Cluster, kind: Kind, target: &str) -> Result<boo
 pub(super) fn uses(listing: &wire::ServiceListing, network: &str) -> bool {
     let spec = listing.service.as_ref().and_then(|s| s.spec.as_ref());
     let task = spec.and_then(|spec| spec.task.as_ref());
-    let mut networks = task.into_iter().flat_map(|task| &task.networks);
-    networks.any(|attachment| attachment.network_id == network)
+    task.into_iter()
+        .flat_map(|task| &task.networks)
+        .any(|attachment| attachment.network_id == network)
 }

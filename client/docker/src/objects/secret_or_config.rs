@@ -104,8 +104,9 @@ impl Spec {
 
     /// Reads the data.
     pub(super) fn data(&self) -> Result<Data> {
-        let bytes = STANDARD.decode(&self.data);
-        let bytes = bytes.map_err(|_| ApiError::invalid("invalid Data: expected base64"))?;
+        let bytes = STANDARD
+            .decode(&self.data)
+            .map_err(|_| ApiError::invalid("invalid Data: expected base64"))?;
         Ok(Data::new(bytes))
     }
 

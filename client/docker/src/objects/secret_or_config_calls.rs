@@ -50,8 +50,7 @@ pub(super) async fn fetch(
         SecretOrConfigKind::Secret => control.list_secrets(request).await?,
         SecretOrConfigKind::Config => control.list_configs(request).await?,
     };
-    let listings = answer.into_inner().materials.into_iter();
-    Ok(listings.filter_map(|listing| listing.material).collect())
+    Ok(answer.into_inner().materials.into_iter().filter_map(|listing| listing.material).collect())
 }
 
 async fn list(
@@ -80,8 +79,11 @@ async fn inspect(
     Extension(kind): Extension<SecretOrConfigKind>,
     Path(id): Path<String>,
 ) -> Result<Json<SecretOrConfig>> {
-    let found = fetch(&cluster, kind, &id, STALE).await?.into_iter().next();
-    let found = found.ok_or_else(|| not_found(kind, &id))?;
+    let found = fetch(&cluster, kind, &id, STALE)
+        .await?
+        .into_iter()
+        .next()
+        .ok_or_else(|| not_found(kind, &id))?;
     Ok(Json(SecretOrConfig::show(found)?.0))
 }
 
@@ -103,12 +105,16 @@ async fn create(
     let sent: Spec = unknown::read(body)?;
     let id = match make(&cluster, kind, &sent).await {
         Err(refused) if twin::is_possible(&refused, &sent.labels) => {
-            let found = fetch(&cluster, kind, &sent.name, None).await?.into_iter();
-            let mut of_stack = found.filter(|twin| {
-                let spec = twin.spec.as_ref();
-                spec.is_some_and(|spec| twin::is_of_same_stack(&sent.labels, &spec.labels))
-            });
-            let id = of_stack.next().ok_or(refused)?.id;
+            let id = fetch(&cluster, kind, &sent.name, None)
+                .await?
+                .into_iter()
+                .filter(|twin| {
+                    let spec = twin.spec.as_ref();
+                    spec.is_some_and(|spec| twin::is_of_same_stack(&sent.labels, &spec.labels))
+                })
+                .next()
+                .ok_or(refused)?
+                .id;
             // Nothing changes where the data is the same.
             change(&cluster, kind, &id, sent.data()?.bytes(), None).await?;
             id

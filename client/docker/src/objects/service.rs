@@ -96,11 +96,13 @@ impl Service {
         Ok(Service {
             id: service.id,
             meta: revision::shown(service.meta, revision::of(&spec)?),
-            previous_spec: { service.previous.as_ref() }.map_or_else(|| spec.clone(), Into::into),
+            previous_spec: service.previous.as_ref().map_or_else(|| spec.clone(), Into::into),
             endpoint: endpoint(&stored, &service.ports, &service.vips, networks),
             update_status: match service.stopped {
                 true => Some(nothing_to_wait_for()),
-                false => { service.update.as_ref() }
+                false => service
+                    .update
+                    .as_ref()
                     .and_then(|update| shown_update(update, listing.running == listing.wanted)),
             },
             service_status: with_status.then_some(ServiceStatus {

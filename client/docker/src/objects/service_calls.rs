@@ -61,9 +61,12 @@ async fn list(
     let known = ["id", "label", "mode", "name", "runtime"];
     let filters = Filters::parse(query.filters.as_deref(), &known)?;
     let (services, networks) = fetch(&cluster, "").await?;
-    let fitting = services.iter().filter(|listing| fits(&filters, listing));
-    let shown = fitting.map(|listing| Service::show(listing, &networks, query.status.is_on()));
-    shown.collect::<Result<_>>().map(Json)
+    services
+        .iter()
+        .filter(|listing| fits(&filters, listing))
+        .map(|listing| Service::show(listing, &networks, query.status.is_on()))
+        .collect::<Result<_>>()
+        .map(Json)
 }
 
 fn fits(filters: &Filters, listing: &wire::ServiceListing) -> bool {
@@ -143,17 +146,27 @@ async fn made_at_once(
 
 async fn fresh(cluster: &Cluster, target: &str) -> Result<Option<wire::Service>> {
     let request = wire::ListServicesRequest { target: target.to_owned(), read: None };
-    let found = cluster.control().list_services(request).await?;
-    let found = found.into_inner().services.into_iter().next();
-    Ok(found.and_then(|listing| listing.service))
+    Ok(cluster
+        .control()
+        .list_services(request)
+        .await?
+        .into_inner()
+        .services
+        .into_iter()
+        .next()
+        .and_then(|listing| listing.service))
 }
 
 /// Names a service after its image and the time.
 fn invented_name(image: &str, now: u64) -> String {
     let last = image.rsplit('/').next().unwrap_or_default();
-    let plain = last.split([':', '@']).next().unwrap_or_default();
-    let plain: String =
-        plain.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
+    let plain: String = last
+        .split([':', '@'])
+        .next()
+        .unwrap_or_default()
+        .chars()
+        .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
+        .collect();
     let suffix = format!("-{now:x}");
     let plain: String = plain.chars().take(NAME_MAX - suffix.len()).collect();
     format!("{plain}{suffix}")
@@ -190,8 +203,7 @@ async fn update(
     };
     let mut attempt = 1;
     loop {
-        let service = fresh(&cluster, &id).await?;
-        let service = service.ok_or_else(|| not_found(&id))?;
+        let service = fresh(&cluster, &id).await?.ok_or_else(|| not_found(&id))?;
         let stored = stopped::shown_spec(&service);
         let number = revision::of(&ServiceSpec::from(&stored))?;
         if !revision::is_seen(query.version.as_deref(), number)? {
@@ -260,8 +272,7 @@ fn keep_digest(spec: &mut wire::ServiceSpec, stored: &wire::ServiceSpec) {
 /// Checks whether an attachment has something that Docker cannot say. `docker stack` names networks by name,
 /// and it would not be recognised.
 fn has_fixed_address(stored: &wire::ServiceSpec) -> bool {
-    let mut attached = stored.task.iter().flat_map(|task| &task.networks);
-    attached.any(|network| !network.address.is_empty())
+    stored.task.iter().flat_map(|task| &task.networks).any(|network| !network.address.is_empty())
 }
 
 /// Names networks by ID, as stored specs do.

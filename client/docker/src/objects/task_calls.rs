@@ -88,16 +88,17 @@ async fn fetch(cluster: &Cluster, services: &[String]) -> Result<Found> {
         found.tasks.extend(tasks.tasks);
         found.nodes = tasks.nodes;
         found.networks = networks;
-        let services = services.into_iter().filter_map(|listing| listing.service);
-        let services = services.map(|service| (service.id.clone(), service));
+        let services = services
+            .into_iter()
+            .filter_map(|listing| listing.service)
+            .map(|service| (service.id.clone(), service));
         found.services.extend(services);
     }
     Ok(found)
 }
 
 fn mode(service: Option<&wire::Service>) -> Mode {
-    let spec = service.and_then(|service| service.spec.as_ref());
-    spec.map(Mode::from).unwrap_or_default()
+    service.and_then(|service| service.spec.as_ref()).map(Mode::from).unwrap_or_default()
 }
 
 fn fits(
@@ -108,8 +109,10 @@ fn fits(
 ) -> bool {
     let spec = service.spec.as_ref();
     let is_on = |node: &String| {
-        let hostname = nodes.iter().find(|found| found.id == task.node_id);
-        let hostname = hostname.and_then(|node| node.description.as_ref());
+        let hostname = nodes
+            .iter()
+            .find(|found| found.id == task.node_id)
+            .and_then(|node| node.description.as_ref());
         task.node_id == *node || hostname.is_some_and(|found| found.hostname == *node)
     };
     let is_current = || spec.is_some_and(|spec| spec.task == task.spec);
@@ -127,9 +130,9 @@ fn fits(
 
 async fn inspect(State(cluster): State<Cluster>, Path(id): Path<String>) -> Result<Json<Task>> {
     let found = fetch(&cluster, &[]).await?;
-    let mut fitting = { found.tasks.into_iter() }.filter(|task| task.id.starts_with(&id));
-    let first = fitting.next();
-    let first = first.ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;
+    let mut fitting = found.tasks.into_iter().filter(|task| task.id.starts_with(&id));
+    let first =
+        fitting.next().ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;
     if first.id != id && fitting.next().is_some() {
         let problem = format!("task {id} is ambiguous: give more of its ID");
         return Err(ApiError::invalid(problem));

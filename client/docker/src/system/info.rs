@@ -24,8 +24,7 @@ pub(super) async fn info(State(cluster): State<Cluster>) -> Result<Json<Value>> 
     info.extend(engine_info(&cluster).await.unwrap_or_default());
     add_own(&mut info, &local, cluster.now().as_millis());
     let swarm = SwarmState::ask(&cluster, local).await;
-    let swarm = serde_json::to_value(swarm);
-    let swarm = swarm.map_err(|err| {
+    let swarm = serde_json::to_value(swarm).map_err(|err| {
         ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("cannot write JSON: {err}"))
     })?;
     info.insert("Swarm".to_owned(), swarm);

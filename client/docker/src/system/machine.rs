@@ -43,18 +43,24 @@ impl Machine {
 
 /// Finds a value in `/etc/os-release`.
 fn value<'a>(release: &'a str, key: &str) -> Option<&'a str> {
-    let found = release.lines().find_map(|line| {
-        let (name, value) = line.split_once('=')?;
-        (name == key).then_some(value)
-    });
-    Some(found?.trim_matches(['"', '\'']))
+    Some(
+        release
+            .lines()
+            .find_map(|line| {
+                let (name, value) = line.split_once('=')?;
+                (name == key).then_some(value)
+            })?
+            .trim_matches(['"', '\'']),
+    )
 }
 
 /// Reads the total memory, which the kernel writes in KiB.
 fn memory(meminfo: &str) -> u64 {
     let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
-    let number = total.and_then(|total| total.split_whitespace().next()?.parse::<u64>().ok());
-    number.unwrap_or_default().saturating_mul(1024)
+    total
+        .and_then(|total| total.split_whitespace().next()?.parse::<u64>().ok())
+        .unwrap_or_default()
+        .saturating_mul(1024)
 }
 
 #[cfg(test)]

@@ -91,11 +91,11 @@ impl SwarmState {
 
     /// What the daemon knows itself.
     fn of(local: wire::InfoResponse) -> Self {
-        let managers = local
+        let managers: Vec<_> = local
             .manager_addrs
             .into_iter()
-            .map(|addr| RemoteManager { node_id: String::new(), addr });
-        let managers: Vec<_> = managers.collect();
+            .map(|addr| RemoteManager { node_id: String::new(), addr })
+            .collect();
         SwarmState {
             node_id: local.node_id,
             node_addr: local.data_addr,

@@ -32,8 +32,9 @@ impl Served {
             .args(words)
             .env("DOCKER_HOST", format!("unix://{}", socket.display()))
             .env("DOCKER_CONFIG", self.dir.path())
-            .output();
-        let output = output.await.unwrap();
+            .output()
+            .await
+            .unwrap();
         let said = String::from_utf8(output.stderr).unwrap();
         assert!(output.status.success(), "{program} {words:?}: {said}");
         String::from_utf8(output.stdout).unwrap()

@@ -33,8 +33,7 @@ mod engine {
 const ID: &str = "4zv3k7c1m0b9x8w2q5t6r7y8u";
 
 async fn ask(cluster: &weft_docker::Cluster, method: &str, path: &str, body: String) -> Value {
-    let request = Request::builder().method(method).uri(path);
-    let request = request.body(Body::from(body)).unwrap();
+    let request = Request::builder().method(method).uri(path).body(Body::from(body)).unwrap();
     let answer = weft_docker::routes(cluster.clone()).oneshot(request).await;
     let (parts, body) = answer.unwrap().into_parts();
     let body = to_bytes(body, usize::MAX).await.unwrap();

@@ -78,10 +78,11 @@ impl<'a> Field<'a> {
     /// Items of a list, without those that are empty.
     pub(crate) fn items(self) -> Vec<Field<'a>> {
         match &self.node.content {
-            Content::List(items) => {
-                let items = items.iter().filter(|item| item.content != Content::Null);
-                items.map(|node| Field { node, ..self }).collect()
-            }
+            Content::List(items) => items
+                .iter()
+                .filter(|item| item.content != Content::Null)
+                .map(|node| Field { node, ..self })
+                .collect(),
             Content::Null => Vec::new(),
             Content::Text { .. } | Content::Map(_) => {
                 let noun = self.node.noun();
@@ -103,7 +104,7 @@ impl<'a> Field<'a> {
     /// Texts of a list, or of a single value.
     pub(crate) fn texts(self) -> Vec<String> {
         let items = self.one_or_more();
-        { items.into_iter().filter_map(Field::text) }.map(str::to_owned).collect()
+        items.into_iter().filter_map(Field::text).map(str::to_owned).collect()
     }
 
     /// Pairs of a map or of a list; a later one replaces one of the same name.
@@ -143,8 +144,11 @@ impl<'a> Field<'a> {
     /// Values of a map whose keys are names that people chose.
     pub(crate) fn fields_of_names(self) -> Vec<Field<'a>> {
         self.fields();
-        let entries = self.node.entries().iter();
-        entries.map(|entry| Field::new(&entry.key, &entry.value, self.report)).collect()
+        self.node
+            .entries()
+            .iter()
+            .map(|entry| Field::new(&entry.key, &entry.value, self.report))
+            .collect()
     }
 
     /// Starts to read a map.
@@ -200,8 +204,8 @@ impl<'a> Fields<'a> {
 /// Finds the name that is most similar to `name`.
 pub(crate) fn nearest<'n>(name: &str, known: impl Iterator<Item = &'n str>) -> Option<&'n str> {
     let name = name.to_ascii_lowercase();
-    let rated = known.map(|known| (strsim::jaro_winkler(&name, known), known));
-    rated
+    known
+        .map(|known| (strsim::jaro_winkler(&name, known), known))
         .filter(|(similarity, _)| *similarity >= SIMILAR)
         .max_by(|(a, _), (b, _)| a.total_cmp(b))
         .map(|(_, known)| known)

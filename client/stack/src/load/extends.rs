@@ -25,8 +25,11 @@ pub(super) fn apply(
     context: &mut Context<'_>,
 ) {
     let services = tree.get("services").map(Node::entries).unwrap_or_default();
-    let extending = services.iter().filter(|entry| entry.value.get("extends").is_some());
-    let extending: Vec<String> = extending.map(|entry| entry.key.clone()).collect();
+    let extending: Vec<String> = services
+        .iter()
+        .filter(|entry| entry.value.get("extends").is_some())
+        .map(|entry| entry.key.clone())
+        .collect();
     let mut whole = Vec::new();
     for name in extending {
         let service = service(loader, tree, &name, folder, context, &mut Vec::new());
@@ -120,8 +123,7 @@ fn other(
     }
     let folder = path.parent().unwrap_or(Path::new("/"));
     let source = loader.read(path, file.node);
-    let tree = source.and_then(|source| loader.parse(&source, folder, context));
-    let tree = tree.map(Rc::new);
+    let tree = source.and_then(|source| loader.parse(&source, folder, context)).map(Rc::new);
     context.bases.insert(path.to_owned(), tree.clone());
     tree
 }

@@ -195,8 +195,8 @@ impl<'a> Loader<'a> {
 
     /// Adds the variables of a file.
     fn variables(&self, path: &Path, bytes: &[u8], variables: &mut Variables<'_>) {
-        let text = source::decode(bytes);
-        let text = text.map_err(|error| (error.line, format!("this {}", error.reason)));
+        let text =
+            source::decode(bytes).map_err(|error| (error.line, format!("this {}", error.reason)));
         if let Err((line, error)) = text.and_then(|text| variables.add_file(&text)) {
             self.report.refuse(&self.line(path, line), error);
         }

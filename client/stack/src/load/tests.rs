@@ -22,15 +22,14 @@ impl Disk {
             name: "app/compose.yml".to_owned(),
             bytes: self.0["app/compose.yml"].clone().into_bytes(),
         };
-        let project = Project::read(&[first], Path::new("/srv/app"), sources, false);
-        project.map_err(|error| error.to_string())
+        Project::read(&[first], Path::new("/srv/app"), sources, false)
+            .map_err(|error| error.to_string())
     }
 
     fn stack(&self) -> Result<Stack, String> {
         let read = |path: &Path| self.read(path);
         let sources = Sources { environment: &|_| None, read: &read };
-        let stack = self.project()?.stack("shop", &[], sources);
-        stack.map_err(|error| error.to_string())
+        self.project()?.stack("shop", &[], sources).map_err(|error| error.to_string())
     }
 
     fn json(&self) -> Value {
@@ -138,8 +137,7 @@ fn an_included_file_has_its_own_folder_and_variables() {
     ]);
     let stack = disk.stack().unwrap();
     let service = |name: &str| {
-        let mut services = stack.services.iter();
-        let found = services.find(|service| service.name == name).unwrap();
+        let found = stack.services.iter().find(|service| service.name == name).unwrap();
         found.spec.task.clone().unwrap()
     };
     let (db, log) = (service("db"), service("log"));

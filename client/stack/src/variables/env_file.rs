@@ -69,8 +69,9 @@ fn variable<'t>(
     let strict = tail.strip_prefix(":-");
     let default = strict.or_else(|| tail.strip_prefix('-'))?;
     let end = closing(default)?;
-    let value = value.filter(|value| strict.is_none() || !value.is_empty());
-    let value = value.unwrap_or_else(|| replace(&default[..end], lookup));
+    let value = value
+        .filter(|value| strict.is_none() || !value.is_empty())
+        .unwrap_or_else(|| replace(&default[..end], lookup));
     Some((value, &default[end + 1..]))
 }
 
@@ -138,8 +139,8 @@ pub(crate) fn entries(text: &str) -> Result<Vec<EnvEntry>, (usize, String)> {
 
 /// Parses lines `NAME=value` of which nothing is removed or replaced, as of `docker run --env-file`.
 pub(crate) fn raw_entries(text: &str) -> Vec<EnvEntry> {
-    let lines = text.lines().map(str::trim_start);
-    let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let lines =
+        text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let entry = |line: &str| {
         let (name, value) = match line.split_once('=') {
             Some((name, value)) => (name, Some(value.to_owned())),
@@ -223,9 +224,8 @@ mod tests {
     #[test]
     fn raw_lines_stay_as_they_are() {
         let entries = raw_entries("# x\n\n A=\"b\" $HOME # c\nHOME\n");
-        let read: Vec<_> = { entries.iter() }
-            .map(|entry| entry.value(|_| Some("here".to_owned())).unwrap())
-            .collect();
+        let read: Vec<_> =
+            entries.iter().map(|entry| entry.value(|_| Some("here".to_owned())).unwrap()).collect();
         assert_eq!(read, ["\"b\" $HOME # c", "here"]);
     }
 

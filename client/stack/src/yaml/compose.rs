@@ -25,8 +25,7 @@ pub(crate) fn parse(
     match compose(file, text, variables, report) {
         Ok(node) => Some(node),
         Err(problem) => {
-            let spaced = pasted::with_spaces(text);
-            let read = spaced.and_then(|(line, text)| {
+            let read = pasted::with_spaces(text).and_then(|(line, text)| {
                 let node = compose(file, &text, variables, report).ok()?;
                 Some((line, node))
             });
@@ -87,9 +86,13 @@ impl<'a> Composer<'a> {
     fn syntax(&self, error: &ScanError) -> Problem {
         let place = self.place(error.marker());
         // Only around the error: texts further away may contain anything.
-        let lines = self.text.lines().enumerate().take(place.line + 1);
-        let lines = lines.skip(place.line.saturating_sub(3));
-        let found = lines.filter_map(|(line, text)| Some((line + 1, culprit(text)?)));
+        let found = self
+            .text
+            .lines()
+            .enumerate()
+            .take(place.line + 1)
+            .skip(place.line.saturating_sub(3))
+            .filter_map(|(line, text)| Some((line + 1, culprit(text)?)));
         match found.last() {
             Some((line, (column, text))) => {
                 Problem { place: Place { line, column, ..place }, text: text.to_owned() }
@@ -209,7 +212,7 @@ impl<'a> Composer<'a> {
     fn dollar(&self, span: &Span, value: &str, offset: usize) -> Place {
         let before = value[..offset].matches('$').count();
         let start = span.start.index();
-        let source = { self.text.chars() }.skip(start).take(span.len());
+        let source = self.text.chars().skip(start).take(span.len());
         let mut place = self.place(&span.start);
         let mut seen = 0;
         for c in source {

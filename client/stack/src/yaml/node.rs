@@ -79,8 +79,7 @@ impl Node {
             Content::Map(entries) => entries,
             Content::Null | Content::Text { .. } | Content::List(_) => return None,
         };
-        let found = entries.iter_mut().find(|entry| entry.key == key);
-        found.map(|entry| &mut entry.value)
+        entries.iter_mut().find(|entry| entry.key == key).map(|entry| &mut entry.value)
     }
 
     /// Takes a key out of a map.

@@ -55,8 +55,7 @@ fn scalar(node: &Node, escape: bool, indent: usize) -> String {
     let simple = text.ends_with('\n') && !text.ends_with("\n\n") && !text.starts_with([' ', '\n']);
     if printable && simple && text.trim_end() != "" {
         let margin = format!("\n{}", " ".repeat(indent.max(2)));
-        let lines = text.trim_end_matches('\n').split('\n');
-        let lines = lines.map(|line| match line {
+        let lines = text.trim_end_matches('\n').split('\n').map(|line| match line {
             "" => "\n".to_owned(),
             line => format!("{margin}{line}"),
         });
@@ -107,7 +106,7 @@ fn value(text: &str) -> Value {
         "true" => Value::Bool(true),
         "false" => Value::Bool(false),
         _ if numeric => {
-            { serde_json::from_str(text).ok() }.filter(same).unwrap_or_else(|| Value::from(text))
+            serde_json::from_str(text).ok().filter(same).unwrap_or_else(|| Value::from(text))
         }
         _ => Value::from(text),
     }

@@ -72,8 +72,10 @@ fn wait(child: &mut Child, signals: &SignalFd) -> io::Result<ExitStatus> {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(error) => return Err(error.into()),
         }
-        let received = signals.read_signal()?.map(|received| received.ssi_signo);
-        let number = received.and_then(|number| i32::try_from(number).ok());
+        let number = signals
+            .read_signal()?
+            .map(|received| received.ssi_signo)
+            .and_then(|number| i32::try_from(number).ok());
         match number.map(Signal::try_from) {
             Some(Ok(signal)) if signal != Signal::SIGCHLD => kill(pid, signal)?,
             Some(_) | None => {}
@@ -95,8 +97,8 @@ fn task_process(hosts: &[Host], name: &str) -> Result<i32, DemoError> {
     let (service, _) = name.split_once('.').ok_or_else(no_target)?;
     // Any manager will do: the first may have been killed in the demo.
     let answer = hosts.iter().find_map(|host| host.weft_json(&contract::service_ps(service)).ok());
-    let id = answer.as_ref().and_then(|answer| contract::task_id(answer, name));
-    let id = id.ok_or_else(no_target)?;
+    let id =
+        answer.as_ref().and_then(|answer| contract::task_id(answer, name)).ok_or_else(no_target)?;
     let dirs: Vec<PathBuf> =
         hosts.iter().flat_map(|host| [host.state_dir(), host.run_dir()]).collect();
     task::process(&dirs, &id).ok_or_else(no_target)

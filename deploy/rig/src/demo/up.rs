@@ -264,6 +264,8 @@ impl fmt::Display for Summary {
 /// Shortens the program's path relative to the current directory.
 fn relative_path(weft: &Path) -> String {
     let here = std::env::current_dir().ok();
-    let below = here.and_then(|here| weft.strip_prefix(here).ok().map(Path::to_owned));
-    below.unwrap_or_else(|| weft.to_owned()).display().to_string()
+    here.and_then(|here| weft.strip_prefix(here).ok().map(Path::to_owned))
+        .unwrap_or_else(|| weft.to_owned())
+        .display()
+        .to_string()
 }

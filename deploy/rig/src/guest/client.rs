@@ -130,8 +130,7 @@ pub(crate) fn run(host: &Host, job: &Job, limit: Duration) -> Result<Output, Rig
     };
     let ended = wait(limit)?;
     if ended.is_none() {
-        let killed = handle.signal(Signal::SIGKILL, true);
-        killed.map_err(|source| RigError::File {
+        handle.signal(Signal::SIGKILL, true).map_err(|source| RigError::File {
             op: "write",
             path: handle.part(suffix::SIGNAL),
             source,

@@ -120,8 +120,7 @@ impl Host {
         let text = fs::read(self.console()).unwrap_or_default();
         let text = String::from_utf8_lossy(&text).into_owned();
         let lines: Vec<&str> = text.lines().collect();
-        let tail = lines.get(lines.len().saturating_sub(TAIL)..);
-        tail.unwrap_or_default().join("\n")
+        lines.get(lines.len().saturating_sub(TAIL)..).unwrap_or_default().join("\n")
     }
 
     fn boot_config(&self, guest: &GuestConfig) -> BootConfig {
@@ -152,8 +151,9 @@ impl Host {
         }
         let disk = vm_command::disk(&dir);
         if !disk.exists() {
-            let sized = File::create(&disk).and_then(|file| file.set_len(DISK_BYTES));
-            sized.map_err(file("create", &disk))?;
+            File::create(&disk)
+                .and_then(|file| file.set_len(DISK_BYTES))
+                .map_err(file("create", &disk))?;
             let mut format = Command::new("mke2fs");
             format.args(["-q", "-F", "-t", "ext4"]).arg(&disk);
             ran(&mut format)?;
@@ -175,8 +175,7 @@ impl Host {
         });
         kernel.stdin(Stdio::null()).stdout(out).stderr(err);
         kernel.process_group(0);
-        let child = self.spawn_here(&mut kernel)?;
-        let child = child.map_err(|source| RigError::Spawn {
+        let child = self.spawn_here(&mut kernel)?.map_err(|source| RigError::Spawn {
             program: kernel.get_program().to_string_lossy().into_owned(),
             host: self.name().to_owned(),
             source,

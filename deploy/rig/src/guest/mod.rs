@@ -105,12 +105,12 @@ impl GuestConfig {
 fn cached(script: &str) -> Result<PathBuf, RigError> {
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let script = deploy.join(script);
-    let asked = Command::new(&script).arg("--cached").output();
-    let asked = asked.map_err(|source| RigError::Spawn {
-        program: script.display().to_string(),
-        host: "this machine".to_owned(),
-        source,
-    })?;
+    let asked =
+        Command::new(&script).arg("--cached").output().map_err(|source| RigError::Spawn {
+            program: script.display().to_string(),
+            host: "this machine".to_owned(),
+            source,
+        })?;
     let said = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     if asked.status.success() {
         return Ok(said(&asked.stdout).into());

@@ -109,13 +109,13 @@ fn kernel_file_systems() -> io::Result<()> {
 
 /// Connects the guest to the rig's network.
 pub(super) fn network(boot: &BootConfig) -> io::Result<()> {
-    let connected = link::with_links(async |links| {
+    link::with_links(async |links| {
         links.set_up("lo", true).await?;
         links.rename(boot.hardware.card(), HOST_LINK).await?;
         links.address(HOST_LINK, boot.addr, boot.bits).await?;
         links.set_up(HOST_LINK, true).await
-    });
-    connected.map_err(|error| io::Error::other(chain(&error)))
+    })
+    .map_err(|error| io::Error::other(chain(&error)))
 }
 
 fn mount(source: &str, kind: &str, at: &Path, flags: MsFlags, data: &str) -> io::Result<()> {

@@ -46,11 +46,12 @@ pub(super) async fn run(
     let sent = client.peers.heartbeat_acks.now();
     // Taken out, so that a call that is cancelled before the reply leaves no stream behind.
     let open = client.heartbeat.take();
-    let exchanged = timeout_at(deadline, exchange(client, rpc.vote, open, request)).await;
-    let exchanged = exchanged.unwrap_or_else(|_| {
-        let late = format!("no reply within {patience:?}");
-        Err(unreachable(late))
-    });
+    let exchanged = timeout_at(deadline, exchange(client, rpc.vote, open, request))
+        .await
+        .unwrap_or_else(|_| {
+            let late = format!("no reply within {patience:?}");
+            Err(unreachable(late))
+        });
     client.report(Purpose::Control, &exchanged);
     let (reply, stream) = exchanged?;
     let reply = client.track_match_index(rpc.vote, decode(reply));
@@ -92,15 +93,15 @@ async fn exchange(
     // this cannot fail.
     drop(requests.unbounded_send(first));
     let mut rpc = client.connect(Purpose::Control)?;
-    let replies = rpc.append(waiting).await;
-    let replies = replies.map_err(|status| rpc_error(&status))?.into_inner();
+    let replies = rpc.append(waiting).await.map_err(|status| rpc_error(&status))?.into_inner();
     HeartbeatStream { requests, replies }.reply().await
 }
 
 impl HeartbeatStream {
     async fn ask(self, request: wire::RaftAppendRequest) -> Exchanged {
-        let sent = self.requests.unbounded_send(request);
-        sent.map_err(|_| broken("the stream of heartbeats ended"))?;
+        self.requests
+            .unbounded_send(request)
+            .map_err(|_| broken("the stream of heartbeats ended"))?;
         self.reply().await
     }
 

@@ -52,12 +52,15 @@ impl raft_server::Raft for Follower {
     ) -> Result<Response<Self::AppendStream>, Status> {
         self.streams.fetch_add(1, Ordering::SeqCst);
         let mute = self.mute;
-        let answers = request.into_inner().enumerate().map(move |(at, request)| {
-            let request = request?;
-            assert_eq!(request.header.is_some(), at == 0, "the first one says whose");
-            Ok(answer(request.vote.unwrap_or_default().term))
-        });
-        let answers = answers.filter(move |_| std::future::ready(!mute));
+        let answers = request
+            .into_inner()
+            .enumerate()
+            .map(move |(at, request)| {
+                let request = request?;
+                assert_eq!(request.header.is_some(), at == 0, "the first one says whose");
+                Ok(answer(request.vote.unwrap_or_default().term))
+            })
+            .filter(move |_| std::future::ready(!mute));
         Ok(Response::new(Box::pin(answers.take(self.each))))
     }
 
@@ -148,8 +151,7 @@ async fn reply(client: &mut Client, term: u64, patience: Duration) -> Reply {
         leader_commit: None,
     };
     let input: Input = Box::pin(stream::iter([request]));
-    let replies = run(client, input, patience).await?;
-    let replies: Vec<Reply> = replies.collect().await;
+    let replies: Vec<Reply> = run(client, input, patience).await?.collect().await;
     assert_eq!(replies.len(), 1);
     replies.into_iter().next().unwrap()
 }

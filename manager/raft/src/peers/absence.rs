@@ -66,9 +66,10 @@ mod tests {
 
     /// Plays calls every 100 ms over so many seconds, and returns what was told.
     fn told(absences: &mut Absences, from: Instant, seconds: u64, answers: bool) -> Vec<Notice> {
-        let calls = (0..seconds * 10).map(|n| from + Duration::from_millis(n * 100));
-        let told = calls.filter_map(|at| absences.record(RaftId(2), answers, at));
-        told.collect()
+        (0..seconds * 10)
+            .map(|n| from + Duration::from_millis(n * 100))
+            .filter_map(|at| absences.record(RaftId(2), answers, at))
+            .collect()
     }
 
     #[test]

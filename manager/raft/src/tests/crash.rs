@@ -31,8 +31,8 @@ impl Disk {
     /// the unsynced ones had reached the disk.
     fn after_cut(&self, upto: usize, kept: usize) -> Disk {
         let commits = self.0.lock();
-        let synced = commits[..upto].iter().rposition(|(_, durable)| *durable);
-        let synced = synced.map_or(0, |last| last + 1);
+        let synced =
+            commits[..upto].iter().rposition(|(_, durable)| *durable).map_or(0, |last| last + 1);
         Disk(Arc::new(Mutex::new(commits[..upto.min(synced + kept)].to_vec())))
     }
 }
@@ -126,8 +126,7 @@ async fn after_a_power_cut_at_any_write_every_acknowledged_command_is_there() {
             let cut = disk.after_cut(*commits, kept);
             let (node, seen) = run(cut, after.path()).await;
             let mut status = node.status();
-            let applied = status.wait_for(|s| s.is_leader && s.last_applied == s.last_log);
-            applied.await.unwrap();
+            status.wait_for(|s| s.is_leader && s.last_applied == s.last_log).await.unwrap();
             let expected: BTreeSet<u8> = (0..=command).collect();
             assert!(
                 seen.0.lock().is_superset(&expected),

@@ -250,8 +250,9 @@ impl Sealer for Xor {
 
     fn open(&self, context: &EncryptionContext, sealed: &[u8]) -> Result<Vec<u8>, SealError> {
         let plain: Vec<u8> = sealed.iter().map(|b| b ^ self.0).collect();
-        let content = plain.strip_prefix(context.associated_data().as_slice());
-        let content = content.ok_or_else(|| SealError::new("another key or place"))?;
+        let content = plain
+            .strip_prefix(context.associated_data().as_slice())
+            .ok_or_else(|| SealError::new("another key or place"))?;
         Ok(content.to_vec())
     }
 }
@@ -278,8 +279,9 @@ impl crate::StateMachine for Canary {
 }
 
 pub(super) fn files_under(dir: &Path) -> Vec<std::path::PathBuf> {
-    let entries = std::fs::read_dir(dir).unwrap().map(|e| e.unwrap().path());
-    entries
+    std::fs::read_dir(dir)
+        .unwrap()
+        .map(|e| e.unwrap().path())
         .flat_map(|path| match path.is_dir() {
             true => files_under(&path),
             false => vec![path],
@@ -295,8 +297,7 @@ async fn a_sealed_directory_shows_nothing_and_opens_only_with_its_key() {
         config.sealing = Sealing::with(Arc::new(Xor(key)));
         config
     };
-    let node = RaftNode::start(sealed(0x5a), Arc::new(Canary), Arc::new(NoPeers));
-    let node = node.await.unwrap();
+    let node = RaftNode::start(sealed(0x5a), Arc::new(Canary), Arc::new(NoPeers)).await.unwrap();
     node.bootstrap().await.unwrap();
     node.propose(CANARY.to_vec()).await.unwrap();
     node.build_snapshot().await;
@@ -319,8 +320,7 @@ async fn a_sealed_directory_shows_nothing_and_opens_only_with_its_key() {
         matches!(e, StartError::Damaged { source: Damage::Record(RecordError::Unseal(_)), .. })
     };
     assert!(unseal(&other), "{other:?}");
-    let node = RaftNode::start(sealed(0x5a), Arc::new(Canary), Arc::new(NoPeers));
-    let node = node.await.unwrap();
+    let node = RaftNode::start(sealed(0x5a), Arc::new(Canary), Arc::new(NoPeers)).await.unwrap();
     let soon = Instant::now() + Duration::from_secs(20);
     node.wait_applied(last, soon).await.unwrap();
     node.shutdown().await;

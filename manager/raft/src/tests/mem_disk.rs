@@ -86,8 +86,7 @@ impl MemDisk {
     /// Returns what a restarted process finds on a running machine.
     pub(super) fn live(&self) -> DiskImage {
         let state = self.0.lock();
-        let names = state.names.iter();
-        names.map(|(name, file)| (name.clone(), state.files[*file].clone())).collect()
+        state.names.iter().map(|(name, file)| (name.clone(), state.files[*file].clone())).collect()
     }
 
     pub(super) fn fail_at(&self, operation: Option<usize>) {

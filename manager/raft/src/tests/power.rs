@@ -123,9 +123,13 @@ impl History {
     /// The requests that may be the last one seen after a cut: from the last acknowledged one to
     /// the last one sent.
     fn bounds(&self, events: usize) -> (usize, usize) {
-        let acknowledged = self.acknowledged.iter().rev();
-        let acknowledged =
-            acknowledged.into_iter().find(|(at, _)| *at <= events).map_or(0, |(_, n)| *n);
+        let acknowledged = self
+            .acknowledged
+            .iter()
+            .rev()
+            .into_iter()
+            .find(|(at, _)| *at <= events)
+            .map_or(0, |(_, n)| *n);
         let sent = self.sent.iter().rposition(|at| *at <= events).unwrap_or(0);
         (acknowledged, sent)
     }
@@ -158,8 +162,9 @@ fn check(
 ) -> usize {
     let begun = disk.events();
     let (mut engine, contents) = open(disk, sealing).unwrap();
-    let n = history.request(&contents, bounds);
-    let n = n.unwrap_or_else(|| panic!("{bounds:?} does not allow {contents:?}"));
+    let n = history
+        .request(&contents, bounds)
+        .unwrap_or_else(|| panic!("{bounds:?} does not allow {contents:?}"));
     let opened = disk.events();
     let vote = Op::Meta { name: Meta::Vote, record: b"after".to_vec() };
     let mut after = contents.clone();

@@ -36,8 +36,8 @@ async fn member(number: u64, dir: &TempDir, hang: &Arc<AtomicBool>) -> RaftNode 
     let mut opened = open_dir(&config).unwrap();
     opened.engine =
         Box::new(Failing { inner: opened.engine, fail: Arc::default(), hang: Arc::clone(hang) });
-    let node = RaftNode::start_opened(config, opened, Arc::new(Nothing), Arc::new(Direct));
-    let node = node.await.unwrap();
+    let node =
+        RaftNode::start_opened(config, opened, Arc::new(Nothing), Arc::new(Direct)).await.unwrap();
     let server = Server::builder().add_service(node.service());
     tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
     node

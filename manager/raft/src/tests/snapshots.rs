@@ -50,8 +50,7 @@ fn a_power_cut_leaves_the_old_snapshot_or_the_new_one() {
     }
     let mut cases = 0;
     for upto in 0..=disk.events() {
-        let least = done.iter().rev().find(|(at, _)| *at <= upto);
-        let least = least.map_or(0, |(_, index)| *index);
+        let least = done.iter().rev().find(|(at, _)| *at <= upto).map_or(0, |(_, index)| *index);
         for luck in [
             Luck::Nothing,
             Luck::Everything,

@@ -264,8 +264,8 @@ async fn a_follower_whose_disk_was_rolled_back_stops_and_never_votes_again() {
     std::fs::remove_dir_all(&dir).unwrap();
     copy_all(&copy, &dir).unwrap();
     cluster.start(follower).await.unwrap();
-    let why = tokio::time::timeout(CEILING, cluster.node(follower).failed()).await;
-    let why = why.expect("it stops");
+    let why =
+        tokio::time::timeout(CEILING, cluster.node(follower).failed()).await.expect("it stops");
     assert!(why.contains("rolled back"), "{why}");
     cluster.kill(follower);
     let again = cluster.start(follower).await.unwrap_err();
@@ -307,8 +307,8 @@ async fn a_disk_that_was_rolled_back_is_detected_though_every_member_was_restart
         for number in &all {
             cluster.start(*number).await.unwrap();
         }
-        let why = tokio::time::timeout(CEILING, cluster.node(victim).failed()).await;
-        let why = why.expect("it stops");
+        let why =
+            tokio::time::timeout(CEILING, cluster.node(victim).failed()).await.expect("it stops");
         assert!(why.contains("rolled back"), "{why}");
         cluster.kill(victim);
         let again = cluster.start(victim).await.unwrap_err();

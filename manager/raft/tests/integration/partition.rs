@@ -15,8 +15,7 @@ async fn successor(cluster: &Cluster, old: u64) -> u64 {
             .find(|n| cluster.node(*n).status().borrow().holds_lease(now))
     })
     .await;
-    let write = cluster.node(next).propose(format!("by-{next}=x").into_bytes());
-    write.await.unwrap();
+    cluster.node(next).propose(format!("by-{next}=x").into_bytes()).await.unwrap();
     next
 }
 
@@ -95,8 +94,7 @@ async fn an_isolated_leader_refuses_every_read_before_it_has_a_successor_and_aft
 async fn answers_from_before_a_read_confirm_no_leader() {
     let cluster = Cluster::of_three(10_000).await;
     let old = cluster.leader().await;
-    let others = cluster.alive().into_iter().filter(|n| *n != old);
-    let others: Vec<u64> = others.collect();
+    let others: Vec<u64> = cluster.alive().into_iter().filter(|n| *n != old).collect();
     cluster.settle().await;
     cluster.cut(old, false, true);
     let node = cluster.node(old).clone();

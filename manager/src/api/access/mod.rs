@@ -52,8 +52,9 @@ impl ControlService {
 
     /// Does the same for the frames of a person.
     pub(in crate::api) async fn open_access(&self, mut person: Person) -> Result<Frames, Status> {
-        let first = timeout(FIRST_FRAME, person.frames.next()).await;
-        let first = first.map_err(|_| Status::deadline_exceeded("the stream says nothing"))?;
+        let first = timeout(FIRST_FRAME, person.frames.next())
+            .await
+            .map_err(|_| Status::deadline_exceeded("the stream says nothing"))?;
         let Some(Kind::Start(start)) = first.transpose()?.and_then(|frame| frame.kind) else {
             return Err(Status::invalid_argument("a stream begins with what it is for"));
         };
@@ -140,9 +141,10 @@ impl ControlService {
     }
 
     async fn link(&self, state: &State, task: &Task, node: NodeId) -> Result<AgentLink, Status> {
-        let access = self.access.as_ref();
-        let access =
-            access.ok_or_else(|| Status::unimplemented("this manager reaches no tasks"))?;
+        let access = self
+            .access
+            .as_ref()
+            .ok_or_else(|| Status::unimplemented("this manager reaches no tasks"))?;
         let host = |node: NodeId| match state.node(node) {
             Some(node) => node.description.hostname.clone(),
             None => node.short().to_owned(),

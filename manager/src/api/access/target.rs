@@ -48,8 +48,8 @@ fn single_task(
     no_service: ApiError,
 ) -> Result<Arc<Task>, ApiError> {
     // While a slot is updated, it may have two: one that starts, and one that runs.
-    let all = task::list(state, None, None).into_iter();
-    let mut named = all
+    let mut named = task::list(state, None, None)
+        .into_iter()
         .filter(|task| task.name() == target && runs(task) && task::in_scope(state, scope, task));
     if let Some(task) = named.next() {
         return Ok(task);
@@ -66,8 +66,9 @@ fn single_task(
 
 /// Returns a task's node, if its release can be asked.
 pub(super) fn check_node(state: &State, task: &Task) -> Result<NodeId, ApiError> {
-    let node = task.node.and_then(|node| state.node(node));
-    let node = node
+    let node = task
+        .node
+        .and_then(|node| state.node(node))
         .ok_or_else(|| ApiError::NotRunning(format!("the node of {} was removed", task.name())))?;
     if node.description.features.contains(&Feature::Access) {
         return Ok(node.id);
@@ -109,8 +110,9 @@ mod tests {
     }
 
     fn found(target: &str) -> Result<weft_proto::TaskId, String> {
-        let found = running_task(&world(), &Scope::default(), target);
-        found.map(|task| task.id).map_err(|error| error.to_string())
+        running_task(&world(), &Scope::default(), target)
+            .map(|task| task.id)
+            .map_err(|error| error.to_string())
     }
 
     #[test]

@@ -37,10 +37,12 @@ pub(super) fn addresses_on(
 ) -> Vec<IpAddr> {
     let node = task.node.and_then(|node| state.node(node));
     let has_ipv6 = node.is_some_and(|node| node.description.ipv6);
-    let addresses = task.addresses.iter();
-    let shared = addresses.filter(|(network, _)| networks.contains(network));
-    let addrs = shared.flat_map(|(network, addr)| both_families(state, *network, *addr));
-    addrs.filter(|addr| addr.is_ipv4() || has_ipv6).collect()
+    task.addresses
+        .iter()
+        .filter(|(network, _)| networks.contains(network))
+        .flat_map(|(network, addr)| both_families(state, *network, *addr))
+        .filter(|addr| addr.is_ipv4() || has_ipv6)
+        .collect()
 }
 
 /// Lists the backends, by slot: those that run, are to run, or are still draining. `at` gives the

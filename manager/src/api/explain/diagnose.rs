@@ -45,8 +45,11 @@ impl Facts<'_> {
     }
 
     fn names(&self, networks: &BTreeSet<NetworkId>) -> String {
-        let known = networks.iter().filter_map(|id| self.state.network(*id));
-        let names: Vec<&str> = known.map(|network| network.spec.name.as_str()).collect();
+        let names: Vec<&str> = networks
+            .iter()
+            .filter_map(|id| self.state.network(*id))
+            .map(|network| network.spec.name.as_str())
+            .collect();
         match names.is_empty() {
             true => "no network".to_owned(),
             false => names.join(", "),
@@ -100,8 +103,7 @@ pub(super) fn is_problem(finding: &Finding) -> bool {
 fn rows(facts: &Facts<'_>, backends: &[Backend]) -> Vec<Row> {
     let trace = facts.seen.as_ref().ok();
     let ways = trace.map_or([].as_slice(), |trace| &trace.ways);
-    let rows = backends.iter().map(|backend| row(backend, ways));
-    rows.collect()
+    backends.iter().map(|backend| row(backend, ways)).collect()
 }
 
 /// Converts a backend for the response, with the path that leads to it.
@@ -229,11 +231,13 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
 /// Returns the revision of the latest change to the target.
 fn latest_revision(facts: &Facts<'_>) -> u64 {
     match &facts.target {
-        ResolvedTarget::Service(service) => {
-            let tasks = facts.state.tasks_of_service(service.id);
-            let tasks = tasks.map(|task| task.meta.version);
-            tasks.chain([service.meta.version]).max().unwrap_or(0)
-        }
+        ResolvedTarget::Service(service) => facts
+            .state
+            .tasks_of_service(service.id)
+            .map(|task| task.meta.version)
+            .chain([service.meta.version])
+            .max()
+            .unwrap_or(0),
         ResolvedTarget::Task(task) => task.meta.version,
         ResolvedTarget::Nothing => 0,
     }
@@ -314,8 +318,7 @@ fn unassigned_network(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<String> {
     let mut networks = facts.state.networks();
     let network = networks.find(|network| {
         let subnets = [Some(network.subnet), network.subnet6.map(IpNet::V6)];
-        let mut subnets = subnets.into_iter().flatten();
-        subnets.any(|subnet| addrs.iter().any(|addr| subnet.contains(addr)))
+        subnets.into_iter().flatten().any(|subnet| addrs.iter().any(|addr| subnet.contains(addr)))
     });
     network.map(|network| network.spec.name.to_string())
 }
@@ -334,8 +337,7 @@ fn node_at(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<String> {
         let said = &node.description;
         let ipv4 = said.ipv4_nets.iter().map(|net| IpAddr::V4(net.addr()));
         let ipv6 = said.ipv6_addrs.iter().copied().map(IpAddr::V6);
-        let mut all = [node.data_addr].into_iter().chain(ipv4).chain(ipv6);
-        all.any(|own| addrs.contains(&own))
+        [node.data_addr].into_iter().chain(ipv4).chain(ipv6).any(|own| addrs.contains(&own))
     });
     let first = nodes.next()?;
     nodes.next().is_none().then(|| first.description.hostname.clone())

@@ -14,8 +14,11 @@ pub(super) fn check_balancers(
     trace: &Trace,
     backends: &[Backend],
 ) -> Vec<Finding> {
-    let balancers = trace.balancers.iter();
-    balancers.map(|balancer| check_balancer(facts, trace, balancer, backends)).collect()
+    trace
+        .balancers
+        .iter()
+        .map(|balancer| check_balancer(facts, trace, balancer, backends))
+        .collect()
 }
 
 fn check_balancer(
@@ -69,8 +72,7 @@ impl LoadBalancer<'_> {
             |one: &Backend| paths_to(ways, one).any(|way| way.reached == ProbeResult::Silent);
         let (taking, others): (Vec<&Backend>, Vec<_>) =
             backends.iter().partition(|one| one.out.is_none());
-        let missing = taking.into_iter().filter(|one| !get(one) && !silent(one));
-        let missing: Vec<_> = missing.collect();
+        let missing: Vec<_> = taking.into_iter().filter(|one| !get(one) && !silent(one)).collect();
         let surplus: Vec<_> = others.into_iter().filter(|one| get(one)).collect();
         let names = |backends: &[&Backend]| {
             let names: Vec<String> = backends.iter().map(|one| one.task.name()).collect();

@@ -86,10 +86,8 @@ impl ControlService {
         task: &Task,
         order: &ConnectionQuery,
     ) -> Result<Trace, String> {
-        let node = task.node.and_then(|node| state.node(node));
-        let node = node.ok_or("it has no node")?;
+        let node = task.node.and_then(|node| state.node(node)).ok_or("it has no node")?;
         let tracing = self.tracing.as_ref().ok_or("this manager asks no nodes")?;
-        let trace = tracing.trace(node.id, order.clone()).await;
-        trace.map_err(|why| why.to_string())
+        tracing.trace(node.id, order.clone()).await.map_err(|why| why.to_string())
     }
 }

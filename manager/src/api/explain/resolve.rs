@@ -35,8 +35,7 @@ impl ResolvedTarget {
     pub(super) fn networks(&self) -> BTreeSet<NetworkId> {
         match self {
             ResolvedTarget::Service(service) => {
-                let networks = service.spec.task.networks.iter();
-                networks.map(|network| network.id).collect()
+                service.spec.task.networks.iter().map(|network| network.id).collect()
             }
             ResolvedTarget::Task(task) => networks_of(task),
             ResolvedTarget::Nothing => BTreeSet::new(),
@@ -61,8 +60,10 @@ pub(super) fn both_families(
 
 /// Checks whether `addr` is one of these addresses, or the IPv6 address derived from one.
 fn has_address(state: &State, addresses: &BTreeMap<NetworkId, IpAddr>, addr: IpAddr) -> bool {
-    let mut all = addresses.iter().flat_map(|(network, own)| both_families(state, *network, *own));
-    all.any(|own| own == addr)
+    addresses
+        .iter()
+        .flat_map(|(network, own)| both_families(state, *network, *own))
+        .any(|own| own == addr)
 }
 
 /// Resolves `name` for the task `asking`, as its resolver does: on the first of its networks that has
@@ -96,24 +97,25 @@ fn by_address(state: &State, addr: IpAddr) -> ResolvedTarget {
 
 fn by_name(state: &State, asking: &Task, name: &str) -> ResolvedTarget {
     let own = || asking.spec.networks.iter().map(|network| network.id);
-    let found = own().find_map(|network| on_network(state, network, name));
-    let found = found.or_else(|| {
-        own().find_map(|network| {
-            let named = &state.network(network)?.spec.name;
-            let (name, of) = name.rsplit_once('.')?;
-            let here = named.as_str().eq_ignore_ascii_case(of);
-            here.then(|| on_network(state, network, name)).flatten()
+    let found = own()
+        .find_map(|network| on_network(state, network, name))
+        .or_else(|| {
+            own().find_map(|network| {
+                let named = &state.network(network)?.spec.name;
+                let (name, of) = name.rsplit_once('.')?;
+                let here = named.as_str().eq_ignore_ascii_case(of);
+                here.then(|| on_network(state, network, name)).flatten()
+            })
         })
-    });
-    let found = found.or_else(|| {
-        let mut networks = state.networks();
-        networks.find_map(|network| on_network(state, network.id, name))
-    });
+        .or_else(|| {
+            let mut networks = state.networks();
+            networks.find_map(|network| on_network(state, network.id, name))
+        });
     // Without a network it has no name in DNS; that is what will be said.
     let anywhere = || {
-        let named =
-            service_named(state, name).map(|service| ResolvedTarget::Service(service.clone()));
-        named.unwrap_or_else(|| newest(state.tasks().filter(|task| is_called(task, name))))
+        service_named(state, name)
+            .map(|service| ResolvedTarget::Service(service.clone()))
+            .unwrap_or_else(|| newest(state.tasks().filter(|task| is_called(task, name))))
     };
     found.unwrap_or_else(anywhere)
 }
@@ -157,8 +159,7 @@ fn service_named<'a>(state: &'a State, name: &str) -> Option<&'a Arc<Service>> {
 
 /// Returns how a service is attached to a network.
 fn reference(service: &Service, network: NetworkId) -> Option<&NetworkRef> {
-    let mut networks = service.spec.task.networks.iter();
-    networks.find(|reference| reference.id == network)
+    service.spec.task.networks.iter().find(|reference| reference.id == network)
 }
 
 fn is_called(task: &Task, name: &str) -> bool {
@@ -167,8 +168,9 @@ fn is_called(task: &Task, name: &str) -> bool {
 
 /// Returns the newest of these tasks, preferably one that has not ended.
 fn newest<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> ResolvedTarget {
-    let newest = tasks.max_by_key(|task| (!task.status.state.is_terminal(), task.meta.created_at));
-    newest.map_or(ResolvedTarget::Nothing, |task| ResolvedTarget::Task(task.clone()))
+    tasks
+        .max_by_key(|task| (!task.status.state.is_terminal(), task.meta.created_at))
+        .map_or(ResolvedTarget::Nothing, |task| ResolvedTarget::Task(task.clone()))
 }
 
 #[cfg(test)]
@@ -196,8 +198,7 @@ mod tests {
         let asks = on(3, order, None);
         let node = fixture::node(1);
         let task = |n: u8, service: &Service, hostname: &str| {
-            let task = fixture::task(n.into(), service).on(&node);
-            let mut task = task.state(TaskState::Running);
+            let mut task = fixture::task(n.into(), service).on(&node).state(TaskState::Running);
             task.spec.hostname = Some(hostname.parse().unwrap());
             let networks = service.spec.task.networks.iter();
             task.addresses = networks.map(|on| (on.id, [10, 0, 1, n].into())).collect();

@@ -42,8 +42,8 @@ fn on(mut service: Service, network: u8) -> Service {
 }
 
 fn running(n: u8, service: &Service, node: &Node) -> Task {
-    let task = fixture::task(n.into(), service).slot(n.into()).on(node);
-    let mut task = task.state(TaskState::Running);
+    let mut task =
+        fixture::task(n.into(), service).slot(n.into()).on(node).state(TaskState::Running);
     let networks = service.spec.task.networks.iter();
     task.addresses = networks.map(|network| (network.id, ip(n))).collect();
     task
@@ -124,16 +124,14 @@ impl World {
     fn warns(&self, about: &str) -> Finding {
         let (verdict, _) = self.judged();
         assert_eq!(verdict.broken(), None);
-        let found = verdict.0.into_iter().find(|found| found.about == about);
-        found.unwrap()
+        verdict.0.into_iter().find(|found| found.about == about).unwrap()
     }
 }
 
 /// Asserts which hop is reported as broken, and that its text has every part.
 #[track_caller]
 pub(super) fn names(verdict: &Findings, about: &str, parts: &[&str]) {
-    let broken = verdict.broken();
-    let broken = broken.unwrap_or_else(|| panic!("nothing is broken: {verdict:#?}"));
+    let broken = verdict.broken().unwrap_or_else(|| panic!("nothing is broken: {verdict:#?}"));
     assert_eq!(broken.about, about, "{broken:?}");
     for part in parts {
         let text = format!("{} {}", broken.says, broken.remedy);

@@ -79,7 +79,7 @@ pub(super) fn check(
     check_labels(new.read(), &stored.collect::<Vec<_>>())?;
     let served = current.as_ref().map(|current| &current.read().routes);
     let is_new = |route: &&Route| served.is_none_or(|served| !served.contains(route));
-    let routes: Vec<Route> = { new.read().routes.iter() }.filter(is_new).cloned().collect();
+    let routes: Vec<Route> = new.read().routes.iter().filter(is_new).cloned().collect();
     check_secrets(state, scope, spec, &routes)?;
     check_hosts(state, scope, &routes)?;
     if let Some((conflict, text)) = conflict(state, scope, id, &routes)
@@ -93,9 +93,13 @@ pub(super) fn check(
 
 fn check_labels(reading: &Reading, stored: &[&Reading]) -> Result<(), RouteError> {
     let known = |problem: &Problem| stored.iter().any(|stored| stored.problems.contains(problem));
-    let fatal = reading.problems.iter().filter(|problem| problem.fatal);
-    let mut texts: Vec<String> =
-        fatal.filter(|problem| !known(problem)).map(ToString::to_string).collect();
+    let mut texts: Vec<String> = reading
+        .problems
+        .iter()
+        .filter(|problem| problem.fatal)
+        .filter(|problem| !known(problem))
+        .map(ToString::to_string)
+        .collect();
     if texts.is_empty() {
         return Ok(());
     }
@@ -139,8 +143,10 @@ fn check_secrets(
 /// Refuses hosts of services outside `scope`. Else a longer path or a priority would take their visitors,
 /// with the cookies and passwords that browsers send to that host.
 fn check_hosts(state: &State, scope: &Scope, routes: &[Route]) -> Result<(), RouteError> {
-    let foreign = { state.routed_services() }.filter(|(other, _)| !scope.has(&other.spec.labels));
-    let theirs = foreign.flat_map(|(_, routes)| &routes.read().routes);
+    let theirs = state
+        .routed_services()
+        .filter(|(other, _)| !scope.has(&other.spec.labels))
+        .flat_map(|(_, routes)| &routes.read().routes);
     match weft_routes::foreign_host(routes, theirs) {
         Some(host) => Err(RouteError::ForeignHost(host)),
         None => Ok(()),
@@ -158,10 +164,15 @@ fn waits_for_certificate(state: &State, route: &Route) -> bool {
 /// Returns the certificates that the cluster orders for the routes of the caller's services.
 pub(super) fn ordered(state: &State, scope: &Scope) -> Vec<wire::AcmeCertificate> {
     let routed = state.routed_services();
-    let own = routed.filter(|(service, _)| scope.has(&service.spec.labels));
-    let hosts: BTreeSet<_> = own.flat_map(|(_, routes)| ordered_by(routes)).collect();
-    let known = hosts.iter().filter_map(|hosts| find_certificate(state, hosts));
-    known.map(|(_, certificate)| certificate.into()).collect()
+    let hosts: BTreeSet<_> = routed
+        .filter(|(service, _)| scope.has(&service.spec.labels))
+        .flat_map(|(_, routes)| ordered_by(routes))
+        .collect();
+    hosts
+        .iter()
+        .filter_map(|hosts| find_certificate(state, hosts))
+        .map(|(_, certificate)| certificate.into())
+        .collect()
 }
 
 /// Stands for a service that the caller may not see; no service can have this name.
@@ -174,14 +185,14 @@ fn conflict(
     id: ServiceId,
     routes: &[Route],
 ) -> Option<(Conflict, String)> {
-    let others = state.routed_services().filter(|(other, _)| other.id != id);
-    let others = others.map(|(other, routes)| {
-        let name = match scope.has(&other.spec.labels) {
-            true => other.spec.name.as_str(),
-            false => HIDDEN,
-        };
-        (name, routes.read().routes.as_slice())
-    });
+    let others =
+        state.routed_services().filter(|(other, _)| other.id != id).map(|(other, routes)| {
+            let name = match scope.has(&other.spec.labels) {
+                true => other.spec.name.as_str(),
+                false => HIDDEN,
+            };
+            (name, routes.read().routes.as_slice())
+        });
     let conflict = weft_routes::conflict(routes, others)?;
     let hidden = format!("service {HIDDEN}");
     let text = conflict.to_string().replace(&hidden, "another service");

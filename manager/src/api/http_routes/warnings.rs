@@ -27,8 +27,7 @@ pub(in crate::api) fn may_have_changed(service: &Service) -> bool {
 /// of routes.
 pub(in crate::api) fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
     let cluster = state.cluster();
-    let settings = cluster.map(|cluster| cluster.settings.http.clone());
-    let settings = settings.unwrap_or_default();
+    let settings = cluster.map(|cluster| cluster.settings.http.clone()).unwrap_or_default();
     let routes = state.service_routes(service.id);
     let mut warnings = match routes {
         Some(routes) => of_routes(state, scope, service, routes),
@@ -70,9 +69,11 @@ fn of_routes(
     labels: &ServiceRoutes,
 ) -> Vec<String> {
     let reading = labels.read();
-    let problems = reading.problems.iter();
-    let mut warnings: Vec<String> =
-        problems.map(|problem| format!("{problem}; what needs it is not served")).collect();
+    let mut warnings: Vec<String> = reading
+        .problems
+        .iter()
+        .map(|problem| format!("{problem}; what needs it is not served"))
+        .collect();
     let taken = conflict(state, scope, service.id, &reading.routes);
     warnings.extend(taken.map(|(_, text)| text));
     for route in &reading.routes {
@@ -114,8 +115,7 @@ fn of_routes(
 /// Returns a service that publishes a TCP port, in either mode.
 pub(super) fn publisher(state: &State, port: u16) -> Option<&Arc<Service>> {
     let mesh = state.holder(&Claim::PublishedPort(Protocol::Tcp, port));
-    let mut holders = mesh.into_iter().chain(state.host_port_users(Protocol::Tcp, port));
-    holders.find_map(|holder| {
+    mesh.into_iter().chain(state.host_port_users(Protocol::Tcp, port)).find_map(|holder| {
         let ObjectKey::Service(id) = holder else {
             return None;
         };

@@ -16,8 +16,7 @@ const HOST: (&str, &str) = ("weft.http.host", "shop.example.com");
 const PORT: (&str, &str) = ("weft.http.port", "80");
 
 fn labels(pairs: Pairs<'_>) -> Labels {
-    let pairs = pairs.iter();
-    pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
 }
 
 /// The spec of service `svc<n>` with these labels.
@@ -180,8 +179,7 @@ async fn routes_that_are_not_served_are_told() {
 async fn set(house: &House, http: wire::HttpSettings) -> Result<(), Status> {
     let request =
         wire::UpdateClusterRequest { http: Some(http), ..wire::UpdateClusterRequest::default() };
-    let answer = house.control.update_cluster(Request::new(request)).await;
-    answer.map(|_| ())
+    house.control.update_cluster(Request::new(request)).await.map(|_| ())
 }
 
 #[tokio::test]

@@ -222,8 +222,11 @@ async fn a_list_says_how_many_tasks_there_should_be() {
         work.into(),
     ]);
     let all = wire::ListServicesRequest::default();
-    let answer = house.control.list_services(Request::new(all)).await.unwrap();
-    let numbers: Vec<_> = answer
+    let numbers: Vec<_> = house
+        .control
+        .list_services(Request::new(all))
+        .await
+        .unwrap()
         .into_inner()
         .services
         .iter()
@@ -239,8 +242,7 @@ async fn an_ended_task_says_what_becomes_of_its_slot() {
     let ended = task(1, &svc).on(&node(1)).state(TaskState::Failed);
     let house = house(vec![node(1).into(), svc.into(), ended.into()]);
     let all = wire::ListTasksRequest::default();
-    let answer = house.control.list_tasks(Request::new(all)).await.unwrap();
-    let tasks = answer.into_inner().tasks;
+    let tasks = house.control.list_tasks(Request::new(all)).await.unwrap().into_inner().tasks;
     let message = &tasks[0].status.as_ref().unwrap().message;
     assert_eq!(message, "starts again 5 s after its end, attempt 1 of 2");
 }

@@ -31,16 +31,28 @@ fn sleepy(house: &House) -> ControlService {
 #[tokio::test]
 async fn a_creation_that_is_sent_again_answers_with_the_same_object() {
     let house = house(Vec::new());
-    let first = house.control.create_service(create_service(1, "r1")).await;
-    let first = first.unwrap().into_inner().service.unwrap();
+    let first = house
+        .control
+        .create_service(create_service(1, "r1"))
+        .await
+        .unwrap()
+        .into_inner()
+        .service
+        .unwrap();
     let again = house.control.create_service(create_service(1, "r1")).await;
     assert_eq!(again.unwrap().into_inner().service.unwrap(), first);
     assert_eq!(house.fake.view().services().count(), 1);
     let other = house.control.create_service(create_service(1, "r2")).await;
     refused(other, Code::AlreadyExists, &["svc1"]);
 
-    let first = house.control.create_network(create_network("r1")).await;
-    let first = first.unwrap().into_inner().network.unwrap();
+    let first = house
+        .control
+        .create_network(create_network("r1"))
+        .await
+        .unwrap()
+        .into_inner()
+        .network
+        .unwrap();
     let again = house.control.create_network(create_network("r1")).await;
     assert_eq!(again.unwrap().into_inner().network.unwrap(), first);
 }
@@ -75,8 +87,14 @@ async fn an_object_that_was_removed_since_is_not_made_again() {
 #[tokio::test]
 async fn a_creation_is_recognised_by_its_object_when_its_command_is_long_forgotten() {
     let house = house(Vec::new());
-    let first = house.control.create_network(create_network("r1")).await;
-    let first = first.unwrap().into_inner().network.unwrap();
+    let first = house
+        .control
+        .create_network(create_network("r1"))
+        .await
+        .unwrap()
+        .into_inner()
+        .network
+        .unwrap();
     let mut snapshot = house.fake.view().to_snapshot();
     snapshot.recent.clear();
     house.fake.store().restore(crate::store::State::from_snapshot(snapshot));
@@ -99,8 +117,14 @@ async fn an_update_that_is_sent_again_is_done_once_although_the_version_has_move
         })
     };
     let version = house.fake.view().service(fixture::service_id(1)).unwrap().meta.version;
-    let first = house.control.update_service(update(5, version, "u1")).await;
-    let first = first.unwrap().into_inner().service.unwrap();
+    let first = house
+        .control
+        .update_service(update(5, version, "u1"))
+        .await
+        .unwrap()
+        .into_inner()
+        .service
+        .unwrap();
     let again = house.control.update_service(update(5, version, "u1")).await;
     assert_eq!(again.unwrap().into_inner().service.unwrap(), first);
     let late = house.control.update_service(update(6, version, "u2")).await;

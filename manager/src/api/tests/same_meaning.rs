@@ -87,8 +87,8 @@ impl Cluster {
     }
 
     fn noticed(&self) -> Noticed {
-        let tasks = self.state.tasks();
-        let tasks = tasks.map(|task| (task.id.to_string(), task.status.state, task.desired));
+        let tasks =
+            self.state.tasks().map(|task| (task.id.to_string(), task.status.state, task.desired));
         let run = self.service().run.map(|run: JobRun| run.iteration);
         (tasks.collect(), run)
     }
@@ -193,7 +193,7 @@ proptest! {
             task.networks.iter_mut().for_each(|net| net.aliases.push("more".to_owned()));
         });
         prop_assert_eq!(cluster.noticed(), before);
-        let live = { cluster.state.tasks() }.filter(|task| !task.status.state.is_terminal());
+        let live = cluster.state.tasks().filter(|task| !task.status.state.is_terminal());
         for task in live {
             prop_assert_eq!(&task.spec, &cluster.service().spec.task, "it has them now");
         }

@@ -130,8 +130,7 @@ async fn the_data_of_a_config_is_in_the_answer_to_its_name_only() {
     for (target, shown) in [("", ""), ("site", "listen 80")] {
         let target = target.to_owned();
         let request = Request::new(wire::ListMaterialsRequest { target, read: None });
-        let answer = house.control.list_configs(request).await.unwrap();
-        let found = answer.into_inner().materials;
+        let found = house.control.list_configs(request).await.unwrap().into_inner().materials;
         let [listing] = found.as_slice() else {
             panic!("{} configs", found.len());
         };

@@ -46,8 +46,8 @@ async fn a_stopped_service_keeps_its_spec_and_stays_stopped_when_it_is_changed()
         }),
         ..wire::UpdateServiceRequest::default()
     };
-    let updated = Control::update_service(&house.control, Request::new(request)).await;
-    let updated = updated.unwrap().into_inner();
+    let updated =
+        Control::update_service(&house.control, Request::new(request)).await.unwrap().into_inner();
     assert!(updated.service.unwrap().stopped);
     assert!(updated.warnings[0].contains("weft service start svc1"));
 

@@ -31,8 +31,7 @@ async fn list(house: &House, service: &str, node: &str) -> Result<(Vec<String>, 
         node: node.to_owned(),
         ..wire::ListTasksRequest::default()
     };
-    let answer = house.control.list_tasks(Request::new(request)).await?;
-    let answer = answer.into_inner();
+    let answer = house.control.list_tasks(Request::new(request)).await?.into_inner();
     let ids = answer.tasks.into_iter().map(|task| task.id).collect();
     Ok((ids, answer.nodes.len()))
 }
@@ -89,8 +88,7 @@ async fn tasks_say_until_when_they_wait() {
     let house = house([nodes, objects].concat());
     let request =
         wire::ListTasksRequest { service: "svc1".to_owned(), ..wire::ListTasksRequest::default() };
-    let answer = house.control.list_tasks(Request::new(request)).await;
-    let answer = answer.unwrap().into_inner();
+    let answer = house.control.list_tasks(Request::new(request)).await.unwrap().into_inner();
     let told = |n: u128| {
         let id = task_id(n).to_string();
         let wait = answer.waits.iter().find(|wait| wait.task_id == id)?;

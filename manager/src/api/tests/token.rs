@@ -32,8 +32,7 @@ async fn create(
 
 async fn list(house: &House) -> Vec<wire::JoinToken> {
     let request = Request::new(wire::ListJoinTokensRequest {});
-    let answer = house.control.list_join_tokens(request).await.unwrap();
-    answer.into_inner().tokens
+    house.control.list_join_tokens(request).await.unwrap().into_inner().tokens
 }
 
 async fn remove(house: &House, target: &str) -> Result<String, Status> {
@@ -71,8 +70,7 @@ fn wait(house: &House, token: &str, n: u16) {
 
 async fn waiting(house: &House) -> Vec<String> {
     let request = Request::new(wire::ListNodesRequest::default());
-    let answer = house.control.list_nodes(request).await.unwrap();
-    let waiting = answer.into_inner().waiting.into_iter();
+    let waiting = house.control.list_nodes(request).await.unwrap().into_inner().waiting.into_iter();
     let name = |one: wire::WaitingNode| one.node.unwrap().description.unwrap().hostname;
     waiting.map(name).collect()
 }

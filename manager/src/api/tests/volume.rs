@@ -94,8 +94,10 @@ async fn what_is_in_use_stays_and_says_who_uses_it() {
     );
     let listed =
         Control::list_volumes(&house.control, Request::new(wire::ListVolumesRequest::default()))
-            .await;
-    let listed = listed.unwrap().into_inner().volumes;
+            .await
+            .unwrap()
+            .into_inner()
+            .volumes;
     assert_eq!(listed[0].hostnames, ["n2"]);
     assert_eq!(listed[0].users, ["service svc1"]);
 }

@@ -198,8 +198,7 @@ async fn who_waits_for_a_revision_hears_of_it_at_once_although_its_change_is_lef
         let control = &house.control;
         async move { control.watch(Request::new(request)).await.unwrap().into_inner() }
     };
-    let told = waiting(2).await.next().now_or_never();
-    let told = told.unwrap().unwrap().unwrap().kind;
+    let told = waiting(2).await.next().now_or_never().unwrap().unwrap().unwrap().kind;
     let progress = wire::WatchProgress { revision: 2 };
     assert_eq!(told, Some(Event::Progress(progress)));
     assert!(waiting(3).await.next().now_or_never().is_none());

@@ -63,8 +63,7 @@ async fn a_machine_joins_renews_and_may_do_nothing_else() {
         ControlClient::new(outside.clone()).list_nodes(wire::ListNodesRequest::default()).await;
     refused(curious, Code::Unauthenticated, &["ListNodes"]);
 
-    let joined = CaClient::new(outside).issue(manager.request.clone()).await;
-    let joined = joined.unwrap().into_inner();
+    let joined = CaClient::new(outside).issue(manager.request.clone()).await.unwrap().into_inner();
     let chain = CertificateChain::from_der(joined.chain_der).unwrap();
     let own = Credentials::new(manager.key.clone(), chain, manager.root.clone()).unwrap();
     let live = LiveCredentials::new(own).unwrap();

@@ -100,8 +100,7 @@ const MESH: [AssignmentKey; 2] =
 
 /// All nodes, and that each of them routes HTTP requests.
 fn peers() -> impl Iterator<Item = AssignmentKey> {
-    let peers = (1..=3).map(|n| AssignmentKey::Peer(node_id(n)));
-    peers.chain([AssignmentKey::HttpRouter])
+    (1..=3).map(|n| AssignmentKey::Peer(node_id(n))).chain([AssignmentKey::HttpRouter])
 }
 
 #[test]

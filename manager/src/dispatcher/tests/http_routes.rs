@@ -10,8 +10,7 @@ use weft_proto::spec::Labels;
 use weft_proto::task_state::{DesiredState, TaskState};
 
 fn labels(pairs: &[(&str, &str)]) -> Labels {
-    let pairs = pairs.iter();
-    pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
 }
 
 /// Service 1 has a route with a certificate, and another one for the service cluster `eu` without.
@@ -76,9 +75,11 @@ fn only_nodes_that_serve_a_route_know_it_and_its_private_key() {
     assert_eq!(record.name, name("svc1"));
     assert!(!record.labels.contains_key("tier"), "{record:?}");
     let secrets: Vec<_> =
-        { record.secrets.iter() }.map(|secret| (secret.name.as_str(), secret.version)).collect();
+        record.secrets.iter().map(|secret| (secret.name.as_str(), secret.version)).collect();
     assert_eq!(secrets, [("pw1", 2)], "its current version");
-    let backends: Vec<_> = { record.backends.iter() }
+    let backends: Vec<_> = record
+        .backends
+        .iter()
         .map(|backend| (backend.name.as_str(), backend.addr.to_string()))
         .collect();
     let expected = [("svc1.1", "10.255.3.1"), ("svc1.2", "10.255.3.2")];

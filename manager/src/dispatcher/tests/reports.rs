@@ -142,8 +142,7 @@ fn nodes_take_turns() {
     let mut waiting = keys.map(report).into_iter().collect();
     let mut last = None;
     let mut take = |count| -> Vec<_> {
-        let taken = in_turn(&mut waiting, &mut last).take(count);
-        taken.map(|(key, _)| key.1).collect()
+        in_turn(&mut waiting, &mut last).take(count).map(|(key, _)| key.1).collect()
     };
     assert_eq!(take(2), [11, 21].map(task_id));
     assert_eq!(take(9), [31, 12, 32, 13].map(task_id), "it goes on there");

@@ -183,8 +183,7 @@ async fn a_node_may_say_something_else_of_itself_while_its_session_goes_on() {
 async fn a_node_that_got_an_older_program_back_is_told_nothing_that_it_cannot_read() {
     let bed = Bed::new(world()).await;
     let routes = |step: &Assignments| {
-        let mut told = step.upserts.iter();
-        told.any(|piece| matches!(piece, Assignment::HttpRouter(_)))
+        step.upserts.iter().any(|piece| matches!(piece, Assignment::HttpRouter(_)))
     };
     let (newer, _, snapshot) = bed.session(&node(2)).await;
     assert!(routes(&snapshot));

@@ -69,8 +69,7 @@ async fn a_thousand_agents_that_come_at_once_are_all_served() {
 async fn snapshot(bed: &Bed, worker: &Node) -> Result<wire::Assignments, Status> {
     let mut agent = bed.introduce(worker).await?;
     loop {
-        let message = agent.message().await?;
-        let message = message.ok_or_else(|| Status::unknown("closed"))?;
+        let message = agent.message().await?.ok_or_else(|| Status::unknown("closed"))?;
         if let Some(ToAgent::Assignments(all)) = message.kind {
             return Ok(all);
         }

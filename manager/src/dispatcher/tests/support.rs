@@ -179,11 +179,14 @@ impl Bed {
         node: &Node,
     ) -> Result<Streaming<wire::ManagerMessage>, Status> {
         let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{}", self.addr));
-        let channel = endpoint.unwrap().connect().await;
-        let channel = channel.map_err(|error| Status::unavailable(error.to_string()))?;
+        let channel = endpoint
+            .unwrap()
+            .connect()
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         let kind = Some(hello(node));
-        let words = tokio_stream::iter([wire::AgentMessage { kind }]);
-        let words = words.chain(tokio_stream::pending());
+        let words =
+            tokio_stream::iter([wire::AgentMessage { kind }]).chain(tokio_stream::pending());
         let mut request = Request::new(words);
         let id = node.id.as_str().parse().unwrap();
         request.metadata_mut().insert("test-node", id);

@@ -228,8 +228,10 @@ fn route_labels(n: u8, what: u8) -> Labels {
         ("weft.http.tls", certificate),
         ("weft.http.service-cluster", cluster),
     ];
-    let labels = labels.into_iter();
-    labels.filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned()))).collect()
+    labels
+        .into_iter()
+        .filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())))
+        .collect()
 }
 
 #[derive(Clone, Debug)]

@@ -271,8 +271,10 @@ impl World {
                 None => {
                     node.peers.clear();
                     node.epochs = EpochsRecord::default();
-                    let all = new.iter().flat_map(Tunnels::all);
-                    all.map(|piece| (piece.key(), Some(piece))).collect()
+                    new.iter()
+                        .flat_map(Tunnels::all)
+                        .map(|piece| (piece.key(), Some(piece)))
+                        .collect()
                 }
             };
             node.seen = Some(self.state.clone());
@@ -295,8 +297,9 @@ impl World {
                     other => panic!("{other:?}"),
                 }
                 // The keys that all others are made from are never among it.
-                let bytes = piece.map(|piece| wire::Assignment::from(&piece).encode_to_vec());
-                let bytes = bytes.unwrap_or_default();
+                let bytes = piece
+                    .map(|piece| wire::Assignment::from(&piece).encode_to_vec())
+                    .unwrap_or_default();
                 for epoch in &self.state.key_ring().unwrap().epochs {
                     let key = epoch.key.expose();
                     assert!(!bytes.windows(key.len()).any(|window| window == key));

@@ -88,8 +88,10 @@ impl World {
 
     fn ring(&self) -> Vec<(u64, KeyPhase)> {
         let ring = self.state.key_ring();
-        let epochs = ring.map(|ring| ring.epochs.iter().map(|epoch| (epoch.number, epoch.phase)));
-        epochs.into_iter().flatten().collect()
+        ring.map(|ring| ring.epochs.iter().map(|epoch| (epoch.number, epoch.phase)))
+            .into_iter()
+            .flatten()
+            .collect()
     }
 }
 

@@ -75,8 +75,11 @@ fn both_ends_are_told_the_same_keys_and_no_two_pairs_are() {
     assert_eq!(one[0].keys.keys().collect::<Vec<_>>(), [&1, &2]);
     assert_eq!(one[0].keys, two[0].keys);
     assert_eq!(three[0].keys, two[1].keys);
-    let keys = [&one[0], &three[0]].map(|tunnel| tunnel.keys.values().cloned());
-    let keys: Vec<_> = keys.into_iter().flatten().collect();
+    let keys: Vec<_> = [&one[0], &three[0]]
+        .map(|tunnel| tunnel.keys.values().cloned())
+        .into_iter()
+        .flatten()
+        .collect();
     for (n, key) in keys.iter().enumerate() {
         assert!(!keys[..n].contains(key));
         let ring = state.key_ring().unwrap();

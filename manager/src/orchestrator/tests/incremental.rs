@@ -63,8 +63,8 @@ fn picture(world: &World) -> Vec<String> {
 /// In no slot do more than two tasks run: one that serves and one that takes its place.
 fn crowded(world: &World) -> Option<String> {
     let tasks = world.tasks();
-    let wanted = tasks.iter().filter(|task| task.is_wanted());
-    let mut names: Vec<String> = wanted.map(|task| task.name()).collect();
+    let mut names: Vec<String> =
+        tasks.iter().filter(|task| task.is_wanted()).map(|task| task.name()).collect();
     names.sort();
     let crowd = names.windows(3).find(|three| three[0] == three[2]);
     let forgotten = tasks

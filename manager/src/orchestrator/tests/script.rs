@@ -13,19 +13,21 @@ struct Block {
 }
 
 fn parse(text: &str) -> Vec<Block> {
-    let paragraphs = text.split("\n\n").map(str::trim_end);
-    let full = paragraphs.filter(|paragraph| !paragraph.trim().is_empty());
-    full.map(|paragraph| {
-        let lines: Vec<String> = paragraph.trim_matches('\n').lines().map(str::to_owned).collect();
-        let rule = lines.iter().position(|line| line == RULE);
-        let (given, expected) = lines.split_at(rule.unwrap_or(lines.len()));
-        Block {
-            given: given.to_vec(),
-            expected: expected.iter().skip(1).cloned().collect(),
-            has_rule: rule.is_some(),
-        }
-    })
-    .collect()
+    text.split("\n\n")
+        .map(str::trim_end)
+        .filter(|paragraph| !paragraph.trim().is_empty())
+        .map(|paragraph| {
+            let lines: Vec<String> =
+                paragraph.trim_matches('\n').lines().map(str::to_owned).collect();
+            let rule = lines.iter().position(|line| line == RULE);
+            let (given, expected) = lines.split_at(rule.unwrap_or(lines.len()));
+            Block {
+                given: given.to_vec(),
+                expected: expected.iter().skip(1).cloned().collect(),
+                has_rule: rule.is_some(),
+            }
+        })
+        .collect()
 }
 
 /// What really happens, as a script.
@@ -56,8 +58,8 @@ fn scripts() -> PathBuf {
 
 /// Those that there are, in order.
 pub(super) fn names() -> Vec<String> {
-    let files = std::fs::read_dir(scripts()).unwrap();
-    let mut names: Vec<String> = files
+    let mut names: Vec<String> = std::fs::read_dir(scripts())
+        .unwrap()
         .map(|file| file.unwrap().path())
         .map(|path| path.file_stem().unwrap().to_string_lossy().into_owned())
         .collect();

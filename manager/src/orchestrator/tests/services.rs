@@ -147,8 +147,7 @@ fn scaling_down_takes_the_highest_slots_and_forgets_them() {
 #[test]
 fn a_task_that_only_http_routes_lead_to_is_drained_before_it_stops() {
     let stops_at_once = |labels: &[(&str, &str)]| {
-        let labels = labels.iter();
-        let labels = labels.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let mut web = service(1, 1);
         web.spec.labels = labels.collect();
         let mut world = World::new(vec![node(1).into(), web.into()]);

@@ -63,8 +63,7 @@ fn a_stopped_schedule_makes_nothing_up() {
         for command in commands {
             world.act(command);
         }
-        let begun = world.log.iter().filter(|line| line.contains("begins"));
-        begun.count()
+        world.log.iter().filter(|line| line.contains("begins")).count()
     };
     assert_eq!(runs(&mut world, &["tick 65m"]), 0);
     assert_eq!(runs(&mut world, &["start tidy", "tick 2m"]), 0);

@@ -177,8 +177,8 @@ impl World {
     }
 
     fn running(&self, name: &str) -> Task {
-        let mut tasks = self.tasks().into_iter();
-        tasks
+        self.tasks()
+            .into_iter()
             .find(|task| task.name() == name && task.is_wanted())
             .unwrap_or_else(|| panic!("{name} does not run"))
     }
@@ -249,8 +249,7 @@ impl World {
 
 /// What a task is: its command, and its secrets in their versions: `v1+pw1:2`.
 pub(super) fn told(spec: &TaskSpec) -> String {
-    let files = spec.files.iter();
-    let files = files.map(|file| format!("+{}:{}", file.name, file.version));
+    let files = spec.files.iter().map(|file| format!("+{}:{}", file.name, file.version));
     [spec.command[0].clone()].into_iter().chain(files).collect()
 }
 

@@ -265,9 +265,11 @@ impl World {
                 && task.node.is_none_or(|wanted| wanted == node.id)
         };
         let load = |id: NodeId| self.state.tasks_of_node(id).filter(|t| t.is_wanted()).count();
-        let nodes = self.state.nodes().filter(suits);
-        let best = nodes.min_by_key(|node| (load(node.id), node.number));
-        best.map(|node| node.id)
+        self.state
+            .nodes()
+            .filter(suits)
+            .min_by_key(|node| (load(node.id), node.number))
+            .map(|node| node.id)
     }
 
     /// Plays the agents of nodes that are up.
@@ -342,14 +344,18 @@ impl World {
     }
 
     fn next_fate(&self) -> i64 {
-        let running = self.state.tasks().filter(|task| {
-            task.status.state == TaskState::Running && task.desired == DesiredState::Running
-        });
-        let ends = running.filter_map(|task| match self.fates.get(&told(&task.spec)) {
-            Some(Fate::Ends(_, after)) => Some(task.status.at.as_millis() + after),
-            Some(Fate::Hangs) | None => None,
-        });
-        ends.filter(|at| *at > self.now).min().unwrap_or(i64::MAX)
+        self.state
+            .tasks()
+            .filter(|task| {
+                task.status.state == TaskState::Running && task.desired == DesiredState::Running
+            })
+            .filter_map(|task| match self.fates.get(&told(&task.spec)) {
+                Some(Fate::Ends(_, after)) => Some(task.status.at.as_millis() + after),
+                Some(Fate::Hangs) | None => None,
+            })
+            .filter(|at| *at > self.now)
+            .min()
+            .unwrap_or(i64::MAX)
     }
 
     /// A new leader: nothing is remembered but the state.

@@ -85,8 +85,9 @@ const CHANGES: &[(&str, &str)] = &[
 /// actor; calls to a node's own socket end in one of these.
 fn calls() -> BTreeSet<String> {
     let set = prost_types::FileDescriptorSet::decode(wire::DESCRIPTORS).unwrap();
-    let services = set.file.iter().flat_map(|file| &file.service);
-    services
+    set.file
+        .iter()
+        .flat_map(|file| &file.service)
         .filter(|service| matches!(service.name(), "Ca" | "Control" | "Membership"))
         .flat_map(|service| {
             let method = |name: &str| format!("{}/{name}", service.name());
@@ -106,8 +107,7 @@ impl World {
 
     pub(super) async fn records(&self) -> Vec<wire::AuditRecord> {
         let request = wire::ListAuditRequest::default();
-        let answer = self.socket().list_audit(request).await.unwrap();
-        answer.into_inner().records
+        self.socket().list_audit(request).await.unwrap().into_inner().records
     }
 }
 

@@ -33,8 +33,8 @@ impl World {
             csr_der: certificate_request(&key).unwrap(),
             ..wire::CreateUserRequest::default()
         };
-        let made = self.socket().create_user(request).await.unwrap();
-        let certificate = made.into_inner().certificate.unwrap();
+        let certificate =
+            self.socket().create_user(request).await.unwrap().into_inner().certificate.unwrap();
         let chain = CertificateChain::from_der(certificate.chain_der).unwrap();
         let own = UserCredentials::new(key.clone(), chain, vec![self.root.clone()]).unwrap();
         (user_channel(self.addr, Arc::new(own)), key)
@@ -116,8 +116,7 @@ async fn each_role_may_do_what_the_table_says_and_the_audit_log_names_who_did() 
     denied(operator.list_audit(audit()).await, "ask an admin");
     let records = admin.list_audit(audit()).await.unwrap().into_inner();
     let actors: Vec<_> = records.records.into_iter().filter_map(|one| one.actor).collect();
-    let otto = actors.iter().find(|actor| actor.call == "Control/CreateNetwork");
-    let otto = otto.unwrap();
+    let otto = actors.iter().find(|actor| actor.call == "Control/CreateNetwork").unwrap();
     assert!(otto.identity.ends_with("/user/otto"), "{otto:?}");
     assert!(otto.origin.starts_with("127.0.0.1:"), "{otto:?}");
     // A user is not a node.
@@ -132,8 +131,7 @@ async fn a_user_who_was_removed_is_cut_and_another_of_her_name_is_somebody_else(
     let dir = tempfile::tempdir().unwrap();
     let world = founded(&dir.path().join("raft")).await;
     let mut old = world.control_of("alice", UserRole::Operator, "").await;
-    let watch = old.watch(wire::WatchRequest::default()).await.unwrap();
-    let mut watch = watch.into_inner();
+    let mut watch = old.watch(wire::WatchRequest::default()).await.unwrap().into_inner();
     watch.message().await.unwrap().unwrap();
     let target = "alice".to_owned();
     let gone = wire::RemoveUserRequest { target };
@@ -180,13 +178,17 @@ async fn a_person_of_a_stack_sees_and_changes_nothing_else() {
     assert_eq!(status.code(), Code::NotFound, "{status}");
     assert!(status.message().contains("net9"), "{status}");
     carol.create_service(create(service(1, Some("shop"), "net1"))).await.unwrap();
-    let listed = carol.list_services(wire::ListServicesRequest::default()).await;
-    let listed = listed.unwrap().into_inner().services;
+    let listed = carol
+        .list_services(wire::ListServicesRequest::default())
+        .await
+        .unwrap()
+        .into_inner()
+        .services;
     assert_eq!(listed.len(), 1, "{listed:?}");
     let networks = carol.list_networks(wire::ListNetworksRequest::default()).await;
     assert_eq!(networks.unwrap().into_inner().networks.len(), 1);
-    let tasks = carol.list_tasks(wire::ListTasksRequest::default()).await;
-    let tasks = tasks.unwrap().into_inner().tasks;
+    let tasks =
+        carol.list_tasks(wire::ListTasksRequest::default()).await.unwrap().into_inner().tasks;
     assert!(tasks.iter().all(|task| task.service_name == "svc1"), "{tasks:?}");
     let update = |target: &str, spec| wire::UpdateServiceRequest {
         target: target.to_owned(),
@@ -252,8 +254,7 @@ async fn uses_her_own(world: &World, carol: &mut ControlClient<Channel>) {
 
 /// A watch shows the user's stack only, not even changes of anything else.
 async fn watches_her_own(world: &World, carol: &mut ControlClient<Channel>) {
-    let watch = carol.watch(wire::WatchRequest::default()).await;
-    let mut watch = watch.unwrap().into_inner();
+    let mut watch = carol.watch(wire::WatchRequest::default()).await.unwrap().into_inner();
     let mut seen = String::new();
     for change in [network(8, None), network(2, Some("shop"))] {
         world.socket().create_network(change).await.unwrap();

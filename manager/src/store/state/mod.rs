@@ -109,8 +109,7 @@ impl State {
 
     /// Returns the tombstones, oldest first.
     pub(in crate::store) fn tombstones(&self) -> impl Iterator<Item = &Arc<RemovedNode>> {
-        let order = self.removed_order.iter();
-        order.filter_map(|id| self.removed.get(id))
+        self.removed_order.iter().filter_map(|id| self.removed.get(id))
     }
 
     /// Returns the tombstone of a removed node.
@@ -155,8 +154,7 @@ impl State {
     /// does not know. One that was just promoted counts, since it is about to read everything.
     pub fn manager_without(&self, feature: Feature) -> Option<&Arc<Node>> {
         let manages = |node: &&Arc<Node>| node.manager.is_some() || node.spec.role == Role::Manager;
-        let mut managers = self.nodes().filter(manages);
-        managers.find(|node| !node.description.features.contains(&feature))
+        self.nodes().filter(manages).find(|node| !node.description.features.contains(&feature))
     }
 
     /// Returns all services, by id.
@@ -248,8 +246,7 @@ impl State {
     ) -> impl Iterator<Item = ObjectKey> + '_ {
         let claim = |service| Claim::HostPort(protocol, port, service);
         let all = claim(ServiceId::FIRST)..=claim(ServiceId::LAST);
-        let held = self.claims.range(all);
-        held.map(|(_, holder)| *holder)
+        self.claims.range(all).map(|(_, holder)| *holder)
     }
 
     /// Returns the highest address in use on a network.
@@ -286,15 +283,17 @@ impl State {
                 let service = self.services.get(&task.service);
                 let before = self.tasks.get(&task.id);
                 let sibling = || self.tasks_of_service(task.service).next();
-                let specs = service
+                let shared = service
                     .map(|service| &service.spec.task)
                     .into_iter()
-                    .chain(before.map(|before| &before.spec));
-                let shared = specs.into_iter().find(|spec| **spec == task.spec).cloned();
-                let shared = shared.or_else(|| {
-                    let spec = &sibling()?.spec;
-                    (*spec == task.spec).then(|| spec.clone())
-                });
+                    .chain(before.map(|before| &before.spec))
+                    .into_iter()
+                    .find(|spec| **spec == task.spec)
+                    .cloned()
+                    .or_else(|| {
+                        let spec = &sibling()?.spec;
+                        (*spec == task.spec).then(|| spec.clone())
+                    });
                 if let Some(spec) = shared {
                     task.spec = spec;
                 }
@@ -336,10 +335,12 @@ impl State {
             ObjectKey::Task(id) => self.tasks.get(&id).cloned().map(Item::Task),
             ObjectKey::User(id) => self.users.get(&id).cloned().map(Item::User),
             ObjectKey::JoinToken(id) => self.join_tokens.get(&id).cloned().map(Item::JoinToken),
-            ObjectKey::SecretOrConfig(kind, id) => {
-                let found = self.secrets_and_configs.get(&id).filter(|found| found.kind == kind);
-                found.cloned().map(Item::SecretOrConfig)
-            }
+            ObjectKey::SecretOrConfig(kind, id) => self
+                .secrets_and_configs
+                .get(&id)
+                .filter(|found| found.kind == kind)
+                .cloned()
+                .map(Item::SecretOrConfig),
             ObjectKey::KeyRing => self.key_ring.clone().map(Item::KeyRing),
             ObjectKey::Volume(id) => self.volumes.get(&id).cloned().map(Item::Volume),
         }
@@ -347,8 +348,10 @@ impl State {
 
     /// Returns all objects, by kind and identifier.
     pub fn items(&self) -> impl Iterator<Item = Item> + '_ {
-        let cluster = self.cluster.iter().cloned().map(Item::Cluster);
-        cluster
+        self.cluster
+            .iter()
+            .cloned()
+            .map(Item::Cluster)
             .chain(self.nodes.values().cloned().map(Item::Node))
             .chain(self.networks.values().cloned().map(Item::Network))
             .chain(self.services.values().cloned().map(Item::Service))

@@ -12,17 +12,19 @@ impl State {
     /// Returns a feature that is in use here, and that a node with only `known` ones must have to take
     /// this role. Workers get no tasks that they cannot run, so theirs are fewer.
     pub fn lacked_by(&self, known: &BTreeSet<Feature>, role: Role) -> Option<Feature> {
-        let needed = Feature::ALL.into_iter().filter(|feature| match feature {
-            Feature::TaskOptions
-            | Feature::Volumes
-            | Feature::HttpRouting
-            | Feature::StoppedServices => role == Role::Manager,
-            // Nothing of it is stored.
-            Feature::Access => false,
-            Feature::Names | Feature::AddressConstraints => true,
-        });
-        let mut lacked = needed.filter(|feature| !known.contains(feature));
-        lacked.find(|feature| self.uses(*feature))
+        Feature::ALL
+            .into_iter()
+            .filter(|feature| match feature {
+                Feature::TaskOptions
+                | Feature::Volumes
+                | Feature::HttpRouting
+                | Feature::StoppedServices => role == Role::Manager,
+                // Nothing of it is stored.
+                Feature::Access => false,
+                Feature::Names | Feature::AddressConstraints => true,
+            })
+            .filter(|feature| !known.contains(feature))
+            .find(|feature| self.uses(*feature))
     }
 
     /// Checks whether an object needs a feature.
@@ -34,14 +36,13 @@ impl State {
                     || self.tasks().any(|task| task.spec.needs_task_options())
             }
             Feature::Names => {
-                let stacks = self.users().filter_map(|user| user.stack.as_ref());
+                let mut stacks = self.users().filter_map(|user| user.stack.as_ref());
                 services().any(|spec| new_name_of_service(spec).is_some())
                     || self.tasks().any(|task| {
                         is_new(task.service_name.as_str()) || new_name_of_task(&task.spec).is_some()
                     })
-                    || { self.networks() }
-                        .any(|network| new_name_of_network(&network.spec).is_some())
-                    || { stacks }.any(|stack| is_new(stack.as_str()))
+                    || self.networks().any(|network| new_name_of_network(&network.spec).is_some())
+                    || stacks.any(|stack| is_new(stack.as_str()))
             }
             Feature::Volumes => {
                 let mut nodes = self.nodes();
@@ -80,24 +81,21 @@ pub fn address_constraint(spec: &TaskSpec) -> Option<&Constraint> {
 
 /// Returns a name in the spec of a service that the first release cannot read.
 pub fn new_name_of_service(spec: &ServiceSpec) -> Option<&str> {
-    let own = Some(spec.name.as_str()).filter(|name| is_new(name));
-    own.or_else(|| new_name_of_task(&spec.task))
+    Some(spec.name.as_str()).filter(|name| is_new(name)).or_else(|| new_name_of_task(&spec.task))
 }
 
 fn new_name_of_task(spec: &TaskSpec) -> Option<&str> {
-    let aliases = { spec.networks.iter() }.flat_map(|network| &network.aliases);
-    let hostname = { spec.hostname.iter() }.map(|hostname| hostname.as_str());
+    let aliases = spec.networks.iter().flat_map(|network| &network.aliases);
+    let hostname = spec.hostname.iter().map(|hostname| hostname.as_str());
     // A host name with placeholders is a template, which all releases know.
     let hostname = hostname.filter(|hostname| !hostname.contains("{{"));
-    let mut names = aliases.map(|alias| alias.as_str()).chain(hostname);
-    names.find(|name| is_new(name))
+    aliases.map(|alias| alias.as_str()).chain(hostname).find(|name| is_new(name))
 }
 
 /// Returns a name in the spec of a network that the first release cannot read.
 pub fn new_name_of_network(spec: &NetworkSpec) -> Option<&str> {
     let reserved = spec.reserved.values().map(|name| name.as_str());
-    let mut names = [spec.name.as_str()].into_iter().chain(reserved);
-    names.find(|name| is_new(name))
+    [spec.name.as_str()].into_iter().chain(reserved).find(|name| is_new(name))
 }
 
 fn is_new(name: &str) -> bool {

@@ -19,9 +19,12 @@ pub struct ServiceRoutes {
 impl ServiceRoutes {
     /// Finds those labels in a spec; `None` if there are none.
     pub fn of(spec: &ServiceSpec) -> Option<Self> {
-        let labels = spec.labels.iter();
-        let labels = labels.filter(|(key, _)| weft_routes::is_route_label(key));
-        let labels: Labels = labels.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let labels: Labels = spec
+            .labels
+            .iter()
+            .filter(|(key, _)| weft_routes::is_route_label(key))
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
         (!labels.is_empty()).then(|| ServiceRoutes {
             ports: spec.published_targets(),
             labels,
@@ -58,8 +61,7 @@ impl State {
 
     /// Returns all services whose labels describe HTTP routes.
     pub fn routed_services(&self) -> impl Iterator<Item = (&Arc<Service>, &Arc<ServiceRoutes>)> {
-        let routed = self.service_routes.iter();
-        routed.filter_map(|(id, routes)| Some((self.services.get(id)?, routes)))
+        self.service_routes.iter().filter_map(|(id, routes)| Some((self.services.get(id)?, routes)))
     }
 
     /// Writes a service. What was read of its labels stays while they do.
@@ -86,8 +88,7 @@ mod tests {
     use weft_proto::time::Timestamp;
 
     fn routed(state: &State) -> Vec<String> {
-        let routed = state.routed_services();
-        routed.map(|(service, _)| service.spec.name.to_string()).collect()
+        state.routed_services().map(|(service, _)| service.spec.name.to_string()).collect()
     }
 
     fn changed(state: &State, change: Change) -> State {

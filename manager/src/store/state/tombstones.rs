@@ -19,8 +19,10 @@ impl State {
         let Some(node) = self.nodes.get(&id) else {
             return;
         };
-        let live = self.tasks_of_node(id).filter(|task| !task.status.state.is_terminal());
-        let addresses = live.flat_map(|task| task.addresses.iter());
+        let addresses = self
+            .tasks_of_node(id)
+            .filter(|task| !task.status.state.is_terminal())
+            .flat_map(|task| task.addresses.iter());
         self.insert_tombstone(RemovedNode {
             id,
             hostname: node.description.hostname.clone(),

@@ -36,11 +36,13 @@ const KEYS: &[&str] = &[
 const REDIRECT_PRIORITY: i32 = 1;
 
 pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
-    let own = labels.iter().filter_map(|(name, value)| {
-        let key = name.strip_prefix(PREFIX)?;
-        Some((key, Label { name, value }))
-    });
-    let own: Vec<_> = own.collect();
+    let own: Vec<_> = labels
+        .iter()
+        .filter_map(|(name, value)| {
+            let key = name.strip_prefix(PREFIX)?;
+            Some((key, Label { name, value }))
+        })
+        .collect();
     if own.is_empty() {
         return;
     }
@@ -55,8 +57,8 @@ fn routes(keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
         keys.refuse("hosts", "missing: write com.docker.lb.hosts=app.example.com");
     }
     let passthrough = keys.flag("ssl_passthrough");
-    let context = keys.read("context_root", values::path);
-    let context = context.filter(|path| path != "/").map(PathPattern::Prefix);
+    let context =
+        keys.read("context_root", values::path).filter(|path| path != "/").map(PathPattern::Prefix);
     let matches = Matches {
         hosts: keys.read("hosts", values::hosts).unwrap_or_default(),
         paths: context.into_iter().collect(),
@@ -98,8 +100,12 @@ fn whole_connections(keys: &Keys<'_>, ports: &[u16]) -> Passthrough {
 }
 
 fn forward(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Forward {
-    let context = matches.paths.iter().map(|path| path.text().to_owned());
-    let context: Vec<String> = context.filter(|_| keys.flag("context_root_rewrite")).collect();
+    let context: Vec<String> = matches
+        .paths
+        .iter()
+        .map(|path| path.text().to_owned())
+        .filter(|_| keys.flag("context_root_rewrite"))
+        .collect();
     let rewrite = Some(context).filter(|context| !context.is_empty());
     let upgrades = keys.read("websocket_endpoints", values::paths);
     Forward {

@@ -113,8 +113,10 @@ impl<'a> Keys<'a> {
 
     /// The whole key of a label, there or not.
     pub(crate) fn name(&self, key: &str) -> String {
-        let label = self.get(key).map(|label| label.name).or(self.whole);
-        label.map_or_else(|| format!("{}{key}", self.prefix), str::to_owned)
+        self.get(key)
+            .map(|label| label.name)
+            .or(self.whole)
+            .map_or_else(|| format!("{}{key}", self.prefix), str::to_owned)
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<Label<'a>> {
@@ -128,12 +130,15 @@ impl<'a> Keys<'a> {
     /// The labels below a key, by the rest of theirs: `X-Version` for `header.X-Version`.
     pub(crate) fn below(&self, key: &str) -> impl Iterator<Item = (&'a str, Label<'a>)> {
         let start = format!("{}.", key.to_ascii_lowercase());
-        let below = self.labels.iter().filter_map(move |(key, label)| {
-            let rest = key.strip_prefix(&start)?;
-            let from = label.name.len().checked_sub(rest.len())?;
-            Some((label.name.get(from..)?, *label))
-        });
-        below.collect::<Vec<_>>().into_iter()
+        self.labels
+            .iter()
+            .filter_map(move |(key, label)| {
+                let rest = key.strip_prefix(&start)?;
+                let from = label.name.len().checked_sub(rest.len())?;
+                Some((label.name.get(from..)?, *label))
+            })
+            .collect::<Vec<_>>()
+            .into_iter()
     }
 
     /// Records a problem with a label, there or not.
@@ -215,8 +220,9 @@ impl<'a> Keys<'a> {
 pub(crate) fn nearest<'n>(name: &str, known: &[&'n str]) -> Option<&'n str> {
     let name = name.to_ascii_lowercase();
     let rate = |known: &'n str| (strsim::jaro_winkler(&name, &known.to_ascii_lowercase()), known);
-    let rated = known.iter().map(|known| rate(known));
-    rated
+    known
+        .iter()
+        .map(|known| rate(known))
         .filter(|(similarity, _)| *similarity >= SIMILAR)
         .max_by(|(a, _), (b, _)| a.total_cmp(b))
         .map(|(_, known)| known)

@@ -60,6 +60,7 @@ impl StickyCookie {
 
 /// FNV-1a. All nodes must come to the same name, also those of another version.
 fn hash<'a>(texts: impl Iterator<Item = &'a str>) -> u32 {
-    let bytes = texts.flat_map(|text| text.bytes().chain([0]));
-    bytes.fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+    texts
+        .flat_map(|text| text.bytes().chain([0]))
+        .fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }

@@ -35,8 +35,10 @@ pub(crate) fn flag(text: &str) -> Parsed<bool> {
 }
 
 pub(crate) fn port(text: &str) -> Parsed<u16> {
-    let port = text.parse().ok().filter(|port| *port > 0);
-    port.ok_or_else(|| "expected a port from 1 to 65535".to_owned())
+    text.parse()
+        .ok()
+        .filter(|port| *port > 0)
+        .ok_or_else(|| "expected a port from 1 to 65535".to_owned())
 }
 
 pub(crate) fn number<T: std::str::FromStr>(text: &str) -> Parsed<T> {
@@ -46,8 +48,9 @@ pub(crate) fn number<T: std::str::FromStr>(text: &str) -> Parsed<T> {
 /// Status of a redirect.
 pub(crate) fn status(text: &str) -> Parsed<u16> {
     let status = text.parse().ok();
-    let known = status.filter(|status| [301, 302, 303, 307, 308].contains(status));
-    known.ok_or_else(|| "expected 301, 302, 303, 307 or 308".to_owned())
+    status
+        .filter(|status| [301, 302, 303, 307, 308].contains(status))
+        .ok_or_else(|| "expected 301, 302, 303, 307 or 308".to_owned())
 }
 
 /// Host names with wildcards: `app.example.com,*.example.com,shop.*`. Empty: all (`*`).
@@ -135,8 +138,9 @@ pub(crate) fn networks(text: &str) -> Parsed<Vec<IpNet>> {
         text.parse().ok().or_else(addr)
     };
     let networks: Option<Vec<IpNet>> = list(text).map(read).collect();
-    let networks = networks.filter(|networks| !networks.is_empty());
-    networks.ok_or_else(|| "expected networks, as in 10.0.0.0/8,2001:db8::/32".to_owned())
+    networks
+        .filter(|networks| !networks.is_empty())
+        .ok_or_else(|| "expected networks, as in 10.0.0.0/8,2001:db8::/32".to_owned())
 }
 
 /// Name of a secret, as the cluster takes it.
@@ -284,12 +288,14 @@ pub(crate) fn rate(text: &str) -> Parsed<RateLimit> {
         _ => None,
     };
     let average = number.trim().parse().ok().filter(|average| *average > 0);
-    let rate = period.zip(average).map(|(period, average)| RateLimit {
-        average,
-        period: Duration::from_secs(period),
-        burst: average,
-    });
-    rate.ok_or_else(|| "expected requests in a time, as in 100/s or 600/m".to_owned())
+    period
+        .zip(average)
+        .map(|(period, average)| RateLimit {
+            average,
+            period: Duration::from_secs(period),
+            burst: average,
+        })
+        .ok_or_else(|| "expected requests in a time, as in 100/s or 600/m".to_owned())
 }
 
 #[cfg(test)]

@@ -88,9 +88,10 @@ impl TestCluster {
         self.serve(network, network, &everywhere, &["sleep", "infinity"], nodes)?;
         let tasks = self.tasks(network)?;
         let on = |host: &Host| {
-            let mut tasks = tasks.iter();
-            let task = tasks.find(|task| task.node == host.name());
-            task.with_context(|| format!("no task on {}", host.name()))
+            tasks
+                .iter()
+                .find(|task| task.node == host.name())
+                .with_context(|| format!("no task on {}", host.name()))
         };
         let [from, to] = self.pair()?;
         let (from, to) = (on(from)?, on(to)?);
@@ -100,8 +101,7 @@ impl TestCluster {
     /// The virtual IP of a service, as a task resolves it.
     pub(crate) fn address(&self, task: &str, service: &str) -> anyhow::Result<Ipv4Addr> {
         self.inner.wait(&format!("the address of {service}"), || {
-            let found = self.inner.in_task_ok(task, &["dig", "+short", service]);
-            found.ok()?.trim().parse().ok()
+            self.inner.in_task_ok(task, &["dig", "+short", service]).ok()?.trim().parse().ok()
         })
     }
 
@@ -109,8 +109,7 @@ impl TestCluster {
     pub(crate) fn tasks(&self, service: &str) -> anyhow::Result<Vec<Task>> {
         let found = self.inner.ask(&["service", "ps", service, "--format", "json"])?;
         let runs = |task: &&Value| task["state"] == "running" && task["desired_state"] == "running";
-        let running = contract::rows(&found).iter().filter(runs);
-        running.map(|task| self.task(task)).collect()
+        contract::rows(&found).iter().filter(runs).map(|task| self.task(task)).collect()
     }
 
     fn task(&self, row: &Value) -> anyhow::Result<Task> {
@@ -120,8 +119,10 @@ impl TestCluster {
         let netns = Netns::open(&path)?;
         let found = run(&netns, &["ip", "-4", "-json", "address", "show", "dev", "eth0"])?;
         let found: Value = serde_json::from_str(&found)?;
-        let addr = found.pointer("/0/addr_info/0/local").and_then(Value::as_str);
-        let addr = addr.with_context(|| format!("task {id} has no address"))?;
+        let addr = found
+            .pointer("/0/addr_info/0/local")
+            .and_then(Value::as_str)
+            .with_context(|| format!("task {id} has no address"))?;
         Ok(Task { node, netns, path, addr: addr.parse()? })
     }
 }

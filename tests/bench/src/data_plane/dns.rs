@@ -48,8 +48,9 @@ pub(crate) fn ask(
     let question = question(labels);
     let client = || from.run_in(|| ask_from_here(resolver, &question, time))?;
     let answers = thread::scope(|scope| {
-        let clients = [(); CLIENTS].map(|()| scope.spawn(client));
-        clients.map(|client| client.join().ok().context("a client panicked"))
+        [(); CLIENTS]
+            .map(|()| scope.spawn(client))
+            .map(|client| client.join().ok().context("a client panicked"))
     });
     let mut all = Answers::default();
     for one in answers {

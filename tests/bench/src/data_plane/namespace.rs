@@ -40,8 +40,9 @@ impl Drop for TempNetns {
 /// Runs a program in a namespace to its end, and returns what it printed; a failure exit is an error.
 pub(crate) fn run(netns: &Netns, words: &[&str]) -> anyhow::Result<String> {
     let (program, args) = words.split_first().context("no program")?;
-    let output = netns.run_in(|| Command::new(program).args(args).output())?;
-    let output = output.with_context(|| format!("start {program}"))?;
+    let output = netns
+        .run_in(|| Command::new(program).args(args).output())?
+        .with_context(|| format!("start {program}"))?;
     ensure!(
         output.status.success(),
         "{words:?}: {}{}",

@@ -71,8 +71,7 @@ impl Prober {
 
 fn connect(aim: &ProbeTarget, stop: &AtomicBool) -> anyhow::Result<Option<Instant>> {
     let Some(at) = aim.at else { return Ok(None) };
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let (mut under_way, mut last) = (JoinSet::new(), None);
         while !stop.load(Ordering::Relaxed) {
@@ -132,5 +131,5 @@ fn named(socket: &UdpSocket, aim: &ProbeTarget) -> io::Result<bool> {
     let mut answer = [0; 2048];
     let length = socket.recv(&mut answer).unwrap_or(0);
     let answer = answer.get(..length).unwrap_or_default();
-    Ok({ answer.windows(4) }.any(|part| part == aim.silent.octets()))
+    Ok(answer.windows(4).any(|part| part == aim.silent.octets()))
 }

@@ -118,11 +118,13 @@ impl VipClient {
         let derived_ipv6 =
             |addr: &Ipv4Addr| Ipv6Addr::from((0xfd05_u128 << 112) | u128::from(u32::from(*addr)));
         let tasks = self.tasks();
-        let backends: Vec<IpAddr> = { tasks.iter() }
+        let backends: Vec<IpAddr> = tasks
+            .iter()
             .flat_map(|task| [IpAddr::V4(*task), IpAddr::V6(derived_ipv6(task))])
             .collect();
         let vip = Vip { scheduler: VipScheduler::Rr, backends };
-        let mut vips: Vips = { self.addresses() }
+        let mut vips: Vips = self
+            .addresses()
             .flat_map(|addr| [IpAddr::V4(addr), IpAddr::V6(derived_ipv6(&addr))])
             .map(|addr| (addr, vip.clone()))
             .collect();

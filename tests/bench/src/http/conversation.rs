@@ -142,9 +142,12 @@ impl<T> Conversation<T> {
         match kind {
             DATA | HEADERS => {
                 let stream = u32::from_be_bytes(stream);
-                let mut all = self.open.iter_mut().enumerate();
-                let found = all.find(|(_, open)| open.stream == stream);
-                let (at, open) = found.context("nobody has asked")?;
+                let (at, open) = self
+                    .open
+                    .iter_mut()
+                    .enumerate()
+                    .find(|(_, open)| open.stream == stream)
+                    .context("nobody has asked")?;
                 let data = if kind == DATA { payload } else { &[] };
                 let expected = BODY.as_bytes().get(open.body..open.body + data.len());
                 ensure!(expected == Some(data), "another body has come");

@@ -103,8 +103,10 @@ impl Load {
                 }
                 let now = Instant::now();
                 seen.count += answered.len();
-                let times = answered.drain(..).filter(|began| counted.contains(began));
-                let times = times.map(|began| (now - began).as_secs_f64() * 1e3);
+                let times = answered
+                    .drain(..)
+                    .filter(|began| counted.contains(began))
+                    .map(|began| (now - began).as_secs_f64() * 1e3);
                 seen.times.extend(times);
                 match pace {
                     Pace::Full if now < counted.end => waiting.resize(self.free.len(), now),

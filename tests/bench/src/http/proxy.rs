@@ -51,8 +51,11 @@ impl Proxy {
             Software::Weft(weft) => {
                 let environment = ENVIRONMENT.map(|(name, value)| format!("{name}={value}"));
                 let (weft, dir) = (weft.display().to_string(), dir.display().to_string());
-                let words = ["env".to_owned()].into_iter().chain(environment);
-                words.chain([weft, "http-router".to_owned(), dir]).collect()
+                ["env".to_owned()]
+                    .into_iter()
+                    .chain(environment)
+                    .chain([weft, "http-router".to_owned(), dir])
+                    .collect()
             }
             Software::Haproxy => {
                 let name = format!("haproxy-{number}.conf");

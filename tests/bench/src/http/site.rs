@@ -103,8 +103,8 @@ impl Site {
     /// Waits until something accepts connections.
     pub(crate) fn wait_for(&self, at: SocketAddr) -> anyhow::Result<()> {
         let connect = || TcpStream::connect(at).ok();
-        let connected = poll::until(CEILING, || self.netns.netns().run_in(connect).ok()?);
-        connected.with_context(|| format!("nothing answers at {at}"))?;
+        poll::until(CEILING, || self.netns.netns().run_in(connect).ok()?)
+            .with_context(|| format!("nothing answers at {at}"))?;
         Ok(())
     }
 
@@ -142,7 +142,7 @@ fn cores() -> anyhow::Result<[u32; 2]> {
 }
 
 fn parse_cores(status: &str) -> Option<[u32; 2]> {
-    let list = { status.lines() }.find_map(|line| line.strip_prefix("Cpus_allowed_list:"))?;
+    let list = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"))?;
     let mut cores = list.trim().split([',', '-']).map(str::parse);
     let first = cores.next()?.ok()?;
     Some([first, cores.next_back().map_or(Some(first), Result::ok)?])

@@ -67,8 +67,8 @@ pub(crate) fn soak(cluster: &Cluster, requests: usize, rate: usize) -> anyhow::R
     let (_, certificate) = self_signed_certificate(founder, "soak")?;
     founder.weft_ok(&["secret", "create", "soak", &certificate])?;
     let target = ["service", "create", "--name", "target", "--replicas", "3"];
-    let labels = TARGET_LABELS.iter().flat_map(|label| ["--label", label]);
-    let labels = labels.chain(["--"]).collect::<Vec<_>>();
+    let labels =
+        TARGET_LABELS.iter().flat_map(|label| ["--label", label]).chain(["--"]).collect::<Vec<_>>();
     founder.weft_ok(&[&target[..], &labels, &SLOW_TO_LISTEN].concat())?;
     let chat = ["service", "create", "--name", "chat", "--replicas", "2"];
     let port = format!("weft.http.port={CHAT_PORT}");
@@ -140,8 +140,11 @@ fn change(cluster: &Cluster, number: usize) -> anyhow::Result<()> {
     let at = number % CHANGES;
     // The founder may just start again.
     let run = |words: &[&str]| -> anyhow::Result<()> {
-        let done = cluster.leader()?.weft_ok_within(4 * cluster.ceiling(), words);
-        done.map(drop).with_context(|| format!("{words:?}"))
+        cluster
+            .leader()?
+            .weft_ok_within(4 * cluster.ceiling(), words)
+            .map(drop)
+            .with_context(|| format!("{words:?}"))
     };
     if let Some(step) = ROLLING_UPDATE_STEPS.get(at) {
         return run(step);
@@ -193,8 +196,8 @@ impl Clients<'_> {
         while !self.enough.load(Relaxed) {
             let output = self.cluster.client.netns().run(|| command.output())??;
             let said = String::from_utf8_lossy(&output.stdout);
-            let counts = RequestCounts::parse(&said);
-            let counts = counts.with_context(|| format!("h2load says {said}"))?;
+            let counts =
+                RequestCounts::parse(&said).with_context(|| format!("h2load says {said}"))?;
             ensure!(counts.succeeded > 0, "no answer from {}: {said}", node.name());
             self.answered.fetch_add(counts.succeeded, Relaxed);
             // Those that were never sent are missing in h2load's own count.
@@ -230,8 +233,12 @@ fn reasons(cluster: &Cluster) -> Vec<String> {
     let of_node = |node: &Host| {
         let log = node.run_dir().join("http-router/access.log");
         let log = fs::read_to_string(log).unwrap_or_default();
-        let lines = log.lines().rev().filter(failed).take(REASONS);
-        lines.map(|line| format!("{}: {line}", node.name())).collect::<Vec<_>>()
+        log.lines()
+            .rev()
+            .filter(failed)
+            .take(REASONS)
+            .map(|line| format!("{}: {line}", node.name()))
+            .collect::<Vec<_>>()
     };
     cluster.nodes().flat_map(of_node).take(REASONS).collect()
 }

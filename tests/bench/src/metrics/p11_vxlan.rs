@@ -19,12 +19,18 @@ pub(crate) fn run(
     let clear = ["--opt", "encrypted=false"];
     let ours = block_in_place(|| cluster.path("clear", &clear))?;
     let hosts = cluster.pair()?;
-    let manual_overlay = (!options.no_peers).then(|| {
-        let plan =
-            Plan { name: "vxlan", id: "98", over: hosts.map(|host| host.addr().into()), mtu: MTU };
-        block_in_place(|| ManualOverlay::new(&cluster.inner.rig, hosts, plan))
-    });
-    let manual_overlay = manual_overlay.transpose().context("a VXLAN network by hand")?;
+    let manual_overlay = (!options.no_peers)
+        .then(|| {
+            let plan = Plan {
+                name: "vxlan",
+                id: "98",
+                over: hosts.map(|host| host.addr().into()),
+                mtu: MTU,
+            };
+            block_in_place(|| ManualOverlay::new(&cluster.inner.rig, hosts, plan))
+        })
+        .transpose()
+        .context("a VXLAN network by hand")?;
     let path = manual_overlay.as_ref().map(ManualOverlay::path);
     let theirs = path.as_ref().map(|path| ("VXLAN by hand", path));
     let goal = Goal { first: 0.97, moonshot: 1.0 };

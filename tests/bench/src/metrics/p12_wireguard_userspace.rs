@@ -40,8 +40,8 @@ pub(super) fn encrypted(
         };
         Ok((ManualOverlay::new(&cluster.inner.rig, hosts, plan)?, tunnel))
     });
-    let manual_overlay = block_in_place(|| manual_overlay.transpose());
-    let manual_overlay = manual_overlay.with_context(|| format!("a tunnel of {peer} by hand"))?;
+    let manual_overlay = block_in_place(|| manual_overlay.transpose())
+        .with_context(|| format!("a tunnel of {peer} by hand"))?;
     let path = manual_overlay.as_ref().map(|(network, _)| network.path());
     let theirs = path.as_ref().map(|path| (peer, path));
     measure(metric, options, &ours, theirs, goal, report)

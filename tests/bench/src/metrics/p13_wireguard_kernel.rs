@@ -32,8 +32,7 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
         return encrypted("P13", options, &cluster, peer, goal, report);
     }
     let rig = rig(options)?;
-    let found = block_in_place(|| in_guest(options, &rig));
-    let found = found.context("in a guest")?;
+    let found = block_in_place(|| in_guest(options, &rig)).context("in a guest")?;
     found.findings.into_iter().for_each(|one| report.add(one));
     found.notes.into_iter().for_each(|note| report.note(note));
     Ok(())

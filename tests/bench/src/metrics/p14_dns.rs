@@ -29,8 +29,7 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
         let founder = cluster.founder();
         founder.weft_ok(&["network", "create", NAME])?;
         cluster.serve(NAME, NAME, &[], &["sleep", "infinity"], 1)?;
-        let task = cluster.tasks(NAME)?.into_iter().next();
-        let task = task.context("the task does not run")?;
+        let task = cluster.tasks(NAME)?.into_iter().next().context("the task does not run")?;
         let dir = tempfile::tempdir()?;
         let unbound = match options.no_peers {
             true => None,

@@ -42,7 +42,7 @@ fn measure(options: &Options, cluster: &TestCluster, report: &mut Report) -> any
     let caller = cluster.tasks("caller")?;
     let caller = caller.first().context("the caller does not run")?;
     let nodes: Vec<SocketAddr> =
-        { cluster.inner.nodes() }.map(|node| (node.addr(), PORT).into()).collect();
+        cluster.inner.nodes().map(|node| (node.addr(), PORT).into()).collect();
     let manners = LoadOptions::default();
     let mesh = Load::start(cluster.inner.client.netns(), &nodes, manners)?;
     let inside = [SocketAddr::from((vip, PORT)); INSIDE];
@@ -58,8 +58,7 @@ fn measure(options: &Options, cluster: &TestCluster, report: &mut Report) -> any
             return Err(None);
         }
         changes += 1;
-        let done = founder.weft_ok_within(4 * CEILING, change);
-        done.map(drop).map_err(Some)
+        founder.weft_ok_within(4 * CEILING, change).map(drop).map_err(Some)
     });
     let changing = start.elapsed();
     let both = [(mesh, "published ports"), (inside, "a virtual address")];

@@ -95,6 +95,8 @@ fn until_another_sleeps(
 fn sleepers(seconds: &str) -> anyhow::Result<usize> {
     let wanted = format!("sleep\0{seconds}\0");
     let processes = fs::read_dir("/proc").context("list processes")?;
-    let commands = processes.filter_map(|one| fs::read(one.ok()?.path().join("cmdline")).ok());
-    Ok(commands.filter(|command| command.ends_with(wanted.as_bytes())).count())
+    Ok(processes
+        .filter_map(|one| fs::read(one.ok()?.path().join("cmdline")).ok())
+        .filter(|command| command.ends_with(wanted.as_bytes()))
+        .count())
 }

@@ -138,9 +138,12 @@ fn round(
     let measure = |pace| {
         let before = spent()?;
         let seen = turns(&mut loads, pace, time, &mut chance)?;
-        let all = spent()?.into_iter().zip(before).zip(seen);
-        let all = all.map(|((after, before), seen)| figures(after.saturating_sub(before), &seen));
-        Ok(all.collect())
+        Ok(spent()?
+            .into_iter()
+            .zip(before)
+            .zip(seen)
+            .map(|((after, before), seen)| figures(after.saturating_sub(before), &seen))
+            .collect())
     };
     PACES.into_iter().map(measure).collect()
 }

@@ -46,7 +46,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         .try_collect::<()>()
         .await?;
     let nodes: Vec<SocketAddr> =
-        { cluster.inner.nodes() }.map(|node| (node.addr(), 80).into()).collect();
+        cluster.inner.nodes().map(|node| (node.addr(), 80).into()).collect();
     let client = cluster.inner.client.netns();
     // The last of the others has arrived everywhere.
     let last = format!("host{}", options.routes.saturating_sub(1));
@@ -79,11 +79,15 @@ async fn spec(control: &mut ControlClient<Channel>) -> anyhow::Result<wire::Serv
         target: SERVICE.to_owned(),
         ..wire::ListServicesRequest::default()
     };
-    let found = control.list_services(request).await?.into_inner();
-    let found = found.services.into_iter().next();
-    let service = found.and_then(|listing| listing.service);
-    let spec = service.and_then(|service| service.spec);
-    spec.context("the service is gone")
+    let service = control
+        .list_services(request)
+        .await?
+        .into_inner()
+        .services
+        .into_iter()
+        .next()
+        .and_then(|listing| listing.service);
+    service.and_then(|service| service.spec).context("the service is gone")
 }
 
 /// Creates a service with a route and without tasks.
@@ -141,11 +145,8 @@ fn until_served(
     };
     thread::scope(|scope| {
         let waits: Vec<_> =
-            { nodes.iter() }.map(|node| scope.spawn(|| client.run(|| wait(*node))?)).collect();
-        waits.into_iter().try_for_each(|one| {
-            let ended = one.join().ok();
-            ended.context("a client panicked")?
-        })
+            nodes.iter().map(|node| scope.spawn(|| client.run(|| wait(*node))?)).collect();
+        waits.into_iter().try_for_each(|one| one.join().ok().context("a client panicked")?)
     })
 }
 

@@ -40,8 +40,7 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
             ours.push(engine.service_create()?);
             theirs.push(engine.docker_run()?);
         }
-        let longer = { ours.iter().zip(&theirs) }.map(|(ours, theirs)| ours - theirs);
-        let longer = longer.collect();
+        let longer = ours.iter().zip(&theirs).map(|(ours, theirs)| ours - theirs).collect();
         let what = "`service create --image`, to the first answer";
         let finding = Measurement::new("P25", what, "ms", Better::Less, ours);
         report.add(finding.beside("docker run", theirs));
@@ -136,17 +135,18 @@ impl Engine {
         };
         // All processes of the engine name its directory; the programs in its containers do not.
         let socket = self.docker.socket();
-        let dir = socket.parent().context("a socket without a directory")?;
-        let dir = dir.as_os_str().as_encoded_bytes();
+        let dir =
+            socket.parent().context("a socket without a directory")?.as_os_str().as_encoded_bytes();
         let names_it = |pid: &i32| {
             let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
             words.windows(dir.len()).any(|part| part == dir)
         };
-        let all =
-            fs::read_dir("/proc")?.filter_map(|one| one.ok()?.file_name().to_str()?.parse().ok());
-        let all = all.filter(names_it).chain([daemon.pid]);
-        let sizes: anyhow::Result<Vec<u64>> =
-            all.map(|pid| Ok(memory(pid)?.proportional)).collect();
+        let sizes: anyhow::Result<Vec<u64>> = fs::read_dir("/proc")?
+            .filter_map(|one| one.ok()?.file_name().to_str()?.parse().ok())
+            .filter(names_it)
+            .chain([daemon.pid])
+            .map(|pid| Ok(memory(pid)?.proportional))
+            .collect();
         let bytes: u64 = sizes?.into_iter().sum();
         Ok(f64::from(u32::try_from(bytes / 1000)?) / 1000.0)
     }

@@ -48,8 +48,7 @@ pub(crate) async fn swarm(options: &Options, report: &mut Report) -> Vec<f64> {
         let swarm = Swarm::start(&rig, 3, 0).await?;
         block_in_place(|| {
             let crew = SwarmService::start(swarm, &rig.layout().state)?;
-            let silences = (0..options.kills()).map(|_| silence_in(&crew));
-            silences.collect::<anyhow::Result<_>>()
+            (0..options.kills()).map(|_| silence_in(&crew)).collect::<anyhow::Result<_>>()
         })
     };
     measured.await.unwrap_or_else(|error| {
@@ -63,16 +62,15 @@ fn silence_in(crew: &SwarmService) -> anyhow::Result<f64> {
     let (gone, left) = crew.hosts().split_last().context("no member")?;
     // A node that returns still has its old task for a while.
     let known = || {
-        let left = left.iter().map(|host| crew.hand(host));
-        let left: Vec<SwarmTask> = left.collect::<anyhow::Result<_>>().ok()?;
+        let left: Vec<SwarmTask> =
+            left.iter().map(|host| crew.hand(host)).collect::<anyhow::Result<_>>().ok()?;
         let aim =
             ProbeTarget { service: CREW.to_owned(), at: None, silent: crew.hand(gone).ok()?.addr };
-        let mut all = left.iter().map(|hand| knows(&hand.netns, &aim));
-        let known = all.all(|knows| knows.unwrap_or(false));
+        let known =
+            left.iter().map(|hand| knows(&hand.netns, &aim)).all(|knows| knows.unwrap_or(false));
         known.then_some((left, aim))
     };
-    let known = poll::until(CEILING, known);
-    let (left, aim) = known.context("not everybody knows everybody")?;
+    let (left, aim) = poll::until(CEILING, known).context("not everybody knows everybody")?;
     let left: Vec<&Netns> = left.iter().map(|hand| &hand.netns).collect();
     let [_, named] = watched(gone, &left, &aim, LOOK_AT_SWARM)?;
     Ok(named)
@@ -122,8 +120,8 @@ pub(crate) fn run(
 /// answer that contained it, as seen by these tasks.
 fn silence(cluster: &TestCluster, vip: SocketAddr, tasks: &[Task]) -> anyhow::Result<[f64; 2]> {
     let aim = meet(cluster, vip, tasks)?;
-    let left = tasks.iter().filter(|task| task.node != SILENT);
-    let left: Vec<&Netns> = left.map(|task| &task.netns).collect();
+    let left: Vec<&Netns> =
+        tasks.iter().filter(|task| task.node != SILENT).map(|task| &task.netns).collect();
     sleep(MEET);
     watched(cluster.inner.node(SILENT)?, &left, &aim, LOOK)
 }
@@ -135,8 +133,8 @@ fn watched(
     aim: &ProbeTarget,
     look: Duration,
 ) -> anyhow::Result<[f64; 2]> {
-    let watchers = left.iter().map(|netns| Prober::start(netns, aim));
-    let watchers: Vec<Prober> = watchers.collect::<anyhow::Result<_>>()?;
+    let watchers: Vec<Prober> =
+        left.iter().map(|netns| Prober::start(netns, aim)).collect::<anyhow::Result<_>>()?;
     let cut = Instant::now();
     host.cut()?;
     sleep(look);
@@ -156,8 +154,10 @@ fn meet(cluster: &TestCluster, vip: SocketAddr, tasks: &[Task]) -> anyhow::Resul
     let gone = gone.first().context("no task that could fall silent")?;
     let aim = ProbeTarget { service: SERVICE.to_owned(), at: Some(vip), silent: gone.addr };
     cluster.inner.wait("everybody to know everybody", || {
-        let mut all = left.iter().map(|task| knows(&task.netns, &aim));
-        all.all(|knows| knows.unwrap_or(false)).then_some(())
+        left.iter()
+            .map(|task| knows(&task.netns, &aim))
+            .all(|knows| knows.unwrap_or(false))
+            .then_some(())
     })?;
     Ok(aim)
 }

@@ -65,11 +65,15 @@ async fn publish(
         target: SERVICE.to_owned(),
         ..wire::ListServicesRequest::default()
     };
-    let found = control.list_services(request).await?.into_inner();
-    let found = found.services.into_iter().next();
-    let service = found.and_then(|listing| listing.service);
-    let spec = service.and_then(|service| service.spec);
-    let spec = spec.context("the service is gone")?;
+    let service = control
+        .list_services(request)
+        .await?
+        .into_inner()
+        .services
+        .into_iter()
+        .next()
+        .and_then(|listing| listing.service);
+    let spec = service.and_then(|service| service.spec).context("the service is gone")?;
     let request = wire::UpdateServiceRequest {
         target: SERVICE.to_owned(),
         spec: Some(wire::ServiceSpec { ports, ..spec }),

@@ -86,8 +86,8 @@ fn tell(series: &[Series], report: &mut Report) {
             costs.push((f64::from(services), median(&cost)));
         }
         let what = format!("new connections/s, {}", series.what);
-        let finding = Measurement::new("P9", what, "/s", Better::More, rate);
-        let finding = finding.beside("1 service", all(one, |seen| seen.rate));
+        let finding = Measurement::new("P9", what, "/s", Better::More, rate)
+            .beside("1 service", all(one, |seen| seen.rate));
         report.add(match series.services {
             Some(_) => finding.goal(0.95, 0.99),
             None => finding,

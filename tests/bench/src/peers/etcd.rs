@@ -199,8 +199,13 @@ impl Group for Etcd {
 
     async fn survivors(&self, dead: usize, each: usize) -> anyhow::Result<Vec<EtcdClient>> {
         let alive: Vec<usize> = (0..self.members.len()).filter(|m| *m != dead).collect();
-        let places = alive.iter().copied().cycle().take(alive.len() * each);
-        let made = places.enumerate().map(|(number, member)| self.client(member, number));
+        let made = alive
+            .iter()
+            .copied()
+            .cycle()
+            .take(alive.len() * each)
+            .enumerate()
+            .map(|(number, member)| self.client(member, number));
         futures::stream::iter(made).buffered(AT_ONCE).try_collect().await
     }
 
@@ -228,8 +233,10 @@ impl Group for Etcd {
 
     fn kill(&self, member: usize) -> anyhow::Result<()> {
         let process = self.member(member)?.process.lock();
-        let child = process.unwrap_or_else(PoisonError::into_inner).take();
-        let mut child = child.context("this member of etcd is not running")?;
+        let mut child = process
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+            .context("this member of etcd is not running")?;
         child.kill().and_then(|()| child.wait()).context("kill etcd")?;
         Ok(())
     }

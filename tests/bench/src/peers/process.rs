@@ -24,8 +24,10 @@ pub(crate) fn memory(pid: i32) -> anyhow::Result<Memory> {
 
 /// Reads the CPU time of a process, in user and kernel mode.
 pub(crate) fn cpu(pid: i32) -> anyhow::Result<Duration> {
-    let time = clock_getcpuclockid(Pid::from_raw(pid)).and_then(ClockId::now);
-    Ok(time.with_context(|| format!("read the clock of process {pid}"))?.into())
+    Ok(clock_getcpuclockid(Pid::from_raw(pid))
+        .and_then(ClockId::now)
+        .with_context(|| format!("read the clock of process {pid}"))?
+        .into())
 }
 
 fn parse(text: &str) -> Option<Memory> {

@@ -65,8 +65,8 @@ impl Weft {
     }
 
     fn voters(&self) -> Option<usize> {
-        let info = self.managers.first()?;
-        let info = info.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
+        let info =
+            self.managers.first()?.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
         let members = info.pointer("/cluster/members")?.as_array()?;
         let voter = |member: &&Value| member["voter"] == true;
         Some(members.iter().filter(voter).count())
@@ -162,8 +162,13 @@ impl Group for Weft {
 
     async fn survivors(&self, dead: usize, each: usize) -> anyhow::Result<Vec<WeftClient>> {
         let alive: Vec<usize> = (0..self.managers.len()).filter(|m| *m != dead).collect();
-        let places = alive.iter().copied().cycle().take(alive.len() * each);
-        let made = places.enumerate().map(|(number, member)| self.client(member, number));
+        let made = alive
+            .iter()
+            .copied()
+            .cycle()
+            .take(alive.len() * each)
+            .enumerate()
+            .map(|(number, member)| self.client(member, number));
         futures::stream::iter(made).buffered(AT_ONCE).try_collect().await
     }
 
@@ -230,9 +235,14 @@ impl WeftClient {
                     target: self.spec.name.clone(),
                     ..wire::ListServicesRequest::default()
                 };
-                let found = self.control.list_services(request).await?.into_inner();
-                let found = found.services.into_iter().next();
-                found.and_then(|listing| listing.service)
+                self.control
+                    .list_services(request)
+                    .await?
+                    .into_inner()
+                    .services
+                    .into_iter()
+                    .next()
+                    .and_then(|listing| listing.service)
             }
             Err(status) => return Err(status),
         };

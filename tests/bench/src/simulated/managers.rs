@@ -112,8 +112,9 @@ impl Managers {
         managers.member(0)?.raft.bootstrap().await?;
         // The first manager's record is replaced at once by a drained one.
         managers.propose(founding.changes).await?.context("the first entry")?;
-        let raft_ids = (1..=count).map(|n| (n, Some(u64::from(n))));
-        let nodes = raft_ids.map(|(number, id)| objects::worker(&managers.founder, number, id));
+        let nodes = (1..=count)
+            .map(|n| (n, Some(u64::from(n))))
+            .map(|(number, id)| objects::worker(&managers.founder, number, id));
         let put = |node: Node| Change::Put {
             object: node.into(),
             expect: weft_proto::command::Precondition::Any,
@@ -216,8 +217,7 @@ impl Managers {
 
     /// Current Raft term.
     pub(crate) fn terms(&self) -> u64 {
-        let terms = self.members.iter();
-        let terms = terms.map(|member| member.raft.status().borrow().term);
+        let terms = self.members.iter().map(|member| member.raft.status().borrow().term);
         terms.max().unwrap_or_default()
     }
 

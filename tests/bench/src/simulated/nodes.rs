@@ -38,9 +38,11 @@ impl<'a> Nodes<'a> {
         // Lower numbers belong to the managers.
         let numbers: Vec<u16> = (10..count.saturating_add(10)).collect();
         for chunk in numbers.chunks(NODES_AT_ONCE.into()) {
-            let nodes = chunk.iter().map(|number| worker(founder, *number, None));
-            let changes = nodes.map(|node| Ok(Change::create(node?)));
-            let changes: Vec<Change> = changes.collect::<anyhow::Result<_>>()?;
+            let changes: Vec<Change> = chunk
+                .iter()
+                .map(|number| worker(founder, *number, None))
+                .map(|node| Ok(Change::create(node?)))
+                .collect::<anyhow::Result<_>>()?;
             managers.propose(changes).await?.context("simulated nodes")?;
         }
         let store = managers.store()?;

@@ -77,8 +77,10 @@ pub(crate) fn deploy_and_vanish(cluster: &Cluster, docker: &Docker) -> anyhow::R
     let checked = manager.weft(&["stack", "config", "--check", &folder.display().to_string()])?;
     ensure!(!checked.success(), "a broken file passed: {}", checked.said());
     for (file, result) in [("shop.yml", "deployable"), ("broken.yml", "refused")] {
-        let mut rows = checked.stdout.lines();
-        let told = rows.any(|row| row.contains(&format!("/{file} ")) && row.contains(result));
+        let told = checked
+            .stdout
+            .lines()
+            .any(|row| row.contains(&format!("/{file} ")) && row.contains(result));
         ensure!(told, "{file} is not {result}: {}", checked.stdout);
     }
 

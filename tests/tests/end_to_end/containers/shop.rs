@@ -113,14 +113,14 @@ impl Shop {
             anyhow::Ok(docker)
         };
         let engines = thread::scope(|scope| {
-            let starts: Vec<_> = { cluster.workers.iter() }
-                .map(|worker| scope.spawn(move || start(worker)))
-                .collect();
-            let started = starts.into_iter().map(|start| {
-                let done = start.join();
-                done.map_err(|_| anyhow::anyhow!("an engine's start panicked"))?
-            });
-            started.collect::<anyhow::Result<Vec<_>>>()
+            let starts: Vec<_> =
+                cluster.workers.iter().map(|worker| scope.spawn(move || start(worker))).collect();
+            starts
+                .into_iter()
+                .map(|start| {
+                    start.join().map_err(|_| anyhow::anyhow!("an engine's start panicked"))?
+                })
+                .collect::<anyhow::Result<Vec<_>>>()
         })?;
         let manager = cluster.founder();
         manager.weft_ok(&["network", "create", "inner"])?;
@@ -161,9 +161,11 @@ impl Shop {
     /// Place of the worker that has the database, among the workers.
     fn home(&self) -> anyhow::Result<usize> {
         let tasks = self.cluster.wait_running("db", 1)?;
-        let mut workers = self.cluster.workers.iter();
-        let home = workers.position(|worker| worker.name() == tasks[0].1);
-        home.context("a manager runs the database")
+        self.cluster
+            .workers
+            .iter()
+            .position(|worker| worker.name() == tasks[0].1)
+            .context("a manager runs the database")
     }
 
     /// Waits until `service ps` says why the database waits.
@@ -201,8 +203,9 @@ fn ask_through(forward: &mut Child, desk: &Desk, words: &[&str]) -> anyhow::Resu
     let told = forward.stdout.as_mut().context("no output")?;
     BufReader::new(told).read_line(&mut line)?;
     let local = line.split_once(" -> ").map(|(local, _)| local);
-    let port = local.and_then(|local| Some(local.rsplit_once(':')?.1));
-    let port = port.with_context(|| format!("no port in {line:?}"))?;
+    let port = local
+        .and_then(|local| Some(local.rsplit_once(':')?.1))
+        .with_context(|| format!("no port in {line:?}"))?;
     let psql = postgres_dirs()?.0.join("bin/psql").display().to_string();
     Ok(desk.host.sh(&[&[psql.as_str(), "-p", port], words].concat())?)
 }

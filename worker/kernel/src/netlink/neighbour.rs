@@ -100,8 +100,10 @@ pub(crate) fn read_ip(address: &NeighbourAddress) -> Option<IpAddr> {
     let NeighbourAddress::Other(bytes) = address else {
         return None;
     };
-    let v4 = <[u8; 4]>::try_from(bytes.as_slice()).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(bytes.as_slice()).map(IpAddr::from)).ok()
+    <[u8; 4]>::try_from(bytes.as_slice())
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(bytes.as_slice()).map(IpAddr::from))
+        .ok()
 }
 
 pub(crate) fn read_mac(bytes: &[u8]) -> Option<Mac> {

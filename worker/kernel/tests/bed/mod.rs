@@ -82,6 +82,5 @@ pub(crate) fn fragments(netns: &Netns) -> u64 {
     let mut rows = table.lines().filter(|line| line.starts_with("Ip:"));
     let heads = rows.next().unwrap().split_whitespace();
     let values = rows.next().unwrap().split_whitespace();
-    let found = heads.zip(values).find(|(head, _)| *head == "FragCreates");
-    found.unwrap().1.parse().unwrap()
+    heads.zip(values).find(|(head, _)| *head == "FragCreates").unwrap().1.parse().unwrap()
 }

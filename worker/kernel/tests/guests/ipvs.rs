@@ -29,12 +29,14 @@ impl Place {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         assert!(output.status.success(), "{words}: {}", text(&output.stderr));
         // Columns are padded.
-        let lines = text(&output.stdout);
-        let lines = lines.lines().map(|line| {
-            let words: Vec<_> = line.split_whitespace().collect();
-            words.join(" ")
-        });
-        lines.collect::<Vec<_>>().join("\n")
+        text(&output.stdout)
+            .lines()
+            .map(|line| {
+                let words: Vec<_> = line.split_whitespace().collect();
+                words.join(" ")
+            })
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 }
 

@@ -98,8 +98,8 @@ fn ten_thousand_elements_load_at_once_and_read_back() {
     let net = Net::new();
     let mut nft = net.nft();
     let table = nat_rulesets::vip_table();
-    let vips = (0..10_000_u32).map(|n| Ipv4Addr::from(0x0a05_0000 + n));
-    let elements: Vec<Element> = vips
+    let elements: Vec<Element> = (0..10_000_u32)
+        .map(|n| Ipv4Addr::from(0x0a05_0000 + n))
         .flat_map(|vip| nat_rulesets::slots(vip, &[v4("10.9.0.1")]).into_iter().take(2))
         .collect();
     let mut batch = nat_rulesets::vip();

@@ -49,7 +49,7 @@ fn plain(to: &mut Vec<u8>, before: &str, given: &str) {
 /// Adds any text.
 fn text(to: &mut Vec<u8>, before: &str, given: &str) {
     // No early end: so the compiler looks at many letters at once.
-    if { given.bytes() }.fold(true, |plain, byte| plain & is_plain(byte)) {
+    if given.bytes().fold(true, |plain, byte| plain & is_plain(byte)) {
         plain(to, before, given);
     } else {
         value(to, before.trim_end_matches('"'), given);

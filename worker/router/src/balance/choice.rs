@@ -34,8 +34,7 @@ pub(crate) fn two_by_chance(
     let other = place(chance << 31).checked_rem(others).unwrap_or(0);
     let other = other + usize::from(other >= one);
     let other = in_turn(count, other, |at| at != one && usable(at));
-    let other = other.filter(|other| open(*other) < open(one));
-    Some(other.unwrap_or(one))
+    Some(other.filter(|other| open(*other) < open(one)).unwrap_or(one))
 }
 
 /// Returns the first one from a place on, which may be any number.
@@ -51,8 +50,7 @@ pub(crate) fn by_key(
     task: impl Fn(usize) -> u64,
     usable: impl Fn(usize) -> bool,
 ) -> Option<usize> {
-    let usable = (0..count).filter(|at| usable(*at));
-    usable.max_by_key(|at| score(key, task(*at)))
+    (0..count).filter(|at| usable(*at)).max_by_key(|at| score(key, task(*at)))
 }
 
 #[cfg(test)]
@@ -77,8 +75,7 @@ mod tests {
 
     #[test]
     fn turns_leave_out_who_cannot_be_used() {
-        let turns = (0..6).map(|turn| in_turn(3, turn, |at| at != 1));
-        let turns: Vec<_> = turns.flatten().collect();
+        let turns: Vec<_> = (0..6).map(|turn| in_turn(3, turn, |at| at != 1)).flatten().collect();
         assert_eq!(turns, [0, 2, 2, 0, 2, 2]);
         assert_eq!(in_turn(3, 5, |_| false), None);
     }

@@ -6,19 +6,20 @@ use weft_routes::StickyCookie;
 
 /// Returns the value of a cookie that the client has sent.
 pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    let lines = headers.get_all(COOKIE).iter();
-    let pairs = lines.flat_map(|line| line.to_str().unwrap_or_default().split(';'));
-    let mut values = pairs.filter_map(|pair| {
-        let rest = pair.trim().strip_prefix(name)?;
-        rest.strip_prefix('=')
-    });
-    values.next()
+    headers
+        .get_all(COOKIE)
+        .iter()
+        .flat_map(|line| line.to_str().unwrap_or_default().split(';'))
+        .filter_map(|pair| {
+            let rest = pair.trim().strip_prefix(name)?;
+            rest.strip_prefix('=')
+        })
+        .next()
 }
 
 /// Returns true if a response sets a cookie.
 pub(crate) fn sets_cookie(headers: &HeaderMap, name: &str) -> bool {
-    let mut lines = headers.get_all(SET_COOKIE).iter();
-    lines.any(|line| {
+    headers.get_all(SET_COOKIE).iter().any(|line| {
         let rest = line.as_bytes().strip_prefix(name.as_bytes());
         rest.is_some_and(|rest| rest.first() == Some(&b'='))
     })

@@ -29,8 +29,8 @@ impl Shares {
         for (owed, weight) in owed.iter_mut().zip(&self.weights) {
             *owed += i128::from(*weight);
         }
-        let with_share = owed.iter_mut().zip(&self.weights).enumerate();
-        let with_share = with_share.filter(|(_, (_, weight))| **weight > 0);
+        let with_share =
+            owed.iter_mut().zip(&self.weights).enumerate().filter(|(_, (_, weight))| **weight > 0);
         // The first of equals.
         let (at, (owed, _)) = with_share.rev().max_by_key(|(_, (owed, _))| **owed)?;
         *owed -= i128::from(total);

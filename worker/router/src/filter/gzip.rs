@@ -75,8 +75,8 @@ impl Gzip {
                     }
                 },
                 Poll::Ready(None) => {
-                    let last = self.encoder.take().map(GzEncoder::finish).transpose()?;
-                    let last = last.unwrap_or_default();
+                    let last =
+                        self.encoder.take().map(GzEncoder::finish).transpose()?.unwrap_or_default();
                     return Poll::Ready(Some(Ok(Frame::data(last.into()))));
                 }
             }
@@ -120,8 +120,10 @@ pub(crate) fn compresses(
     headers.remove(header::CONTENT_LENGTH);
     headers.remove(header::ACCEPT_RANGES);
     // The bytes are others now.
-    let strong = headers.get(header::ETAG).filter(|tag| tag.as_bytes().starts_with(b"\""));
-    let weak = strong.map(|tag| HeaderValue::from_bytes(&[b"W/", tag.as_bytes()].concat()));
+    let weak = headers
+        .get(header::ETAG)
+        .filter(|tag| tag.as_bytes().starts_with(b"\""))
+        .map(|tag| HeaderValue::from_bytes(&[b"W/", tag.as_bytes()].concat()));
     if let Some(Ok(weak)) = weak {
         headers.insert(header::ETAG, weak);
     }
@@ -130,8 +132,7 @@ pub(crate) fn compresses(
 
 /// Kinds of content that become smaller. Not so event streams, whose clients wait for each event, and gRPC.
 fn is_text(kind: &str) -> bool {
-    let kind = kind.split(';').next().unwrap_or_default().trim();
-    let kind = kind.to_ascii_lowercase();
+    let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     let text = kind.starts_with("text/") && kind != "text/event-stream";
     let known = [
         "application/javascript",
@@ -150,14 +151,16 @@ fn is_text(kind: &str) -> bool {
 
 /// Returns true if the client takes gzip, and does not refuse it (`gzip;q=0`).
 fn wants_gzip(request: &HeaderMap) -> bool {
-    let lines = request.get_all(header::ACCEPT_ENCODING).iter();
-    let mut codings = lines.flat_map(|line| line.to_str().unwrap_or_default().split(','));
-    codings.any(|coding| {
-        let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));
-        let weight = weight.trim().strip_prefix("q=").map(str::parse::<f32>);
-        let refused = matches!(weight, Some(Ok(weight)) if weight <= 0.0);
-        name.trim().eq_ignore_ascii_case("gzip") && !refused
-    })
+    request
+        .get_all(header::ACCEPT_ENCODING)
+        .iter()
+        .flat_map(|line| line.to_str().unwrap_or_default().split(','))
+        .any(|coding| {
+            let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));
+            let weight = weight.trim().strip_prefix("q=").map(str::parse::<f32>);
+            let refused = matches!(weight, Some(Ok(weight)) if weight <= 0.0);
+            name.trim().eq_ignore_ascii_case("gzip") && !refused
+        })
 }
 
 #[cfg(test)]

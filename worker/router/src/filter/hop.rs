@@ -16,9 +16,11 @@ pub(crate) fn upgrade(head: &Parts) -> Option<&HeaderValue> {
 
 /// Names that the connection headers list.
 fn names(headers: &HeaderMap) -> impl Iterator<Item = &str> {
-    let lines = headers.get_all(CONNECTION).iter();
-    let names = lines.flat_map(|line| line.to_str().unwrap_or_default().split(','));
-    names.map(str::trim)
+    headers
+        .get_all(CONNECTION)
+        .iter()
+        .flat_map(|line| line.to_str().unwrap_or_default().split(','))
+        .map(str::trim)
 }
 
 /// Returns true for what connection headers list besides names of headers. Those of these names are removed
@@ -117,8 +119,7 @@ pub(crate) fn strip_response(headers: &mut HeaderMap) {
 }
 
 fn list(line: &HeaderValue) -> impl Iterator<Item = &[u8]> {
-    let items = line.as_bytes().split(|byte| *byte == b',');
-    items.map(<[u8]>::trim_ascii)
+    line.as_bytes().split(|byte| *byte == b',').map(<[u8]>::trim_ascii)
 }
 
 #[cfg(test)]
@@ -161,8 +162,9 @@ mod tests {
             ("connection: A|a: 1|b: 2|keep-alive: 5", "b: 2"),
             ("proxy-authenticate: Basic|upgrade: h2", ""),
         ] {
-            let lines = given.split('|').map(|line| line.split_once(": ").unwrap());
-            let mut headers: HeaderMap = lines
+            let mut headers: HeaderMap = given
+                .split('|')
+                .map(|line| line.split_once(": ").unwrap())
                 .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
                 .collect();
             strip_response(&mut headers);
@@ -173,8 +175,10 @@ mod tests {
     #[test]
     fn a_connection_becomes_a_websocket_but_never_http2() {
         let wants = |upgrade: &str, connection: &str, version| {
-            let request = Request::get("/").version(version);
-            let request = request.header(UPGRADE, upgrade).header(CONNECTION, connection);
+            let request = Request::get("/")
+                .version(version)
+                .header(UPGRADE, upgrade)
+                .header(CONNECTION, connection);
             let (head, ()) = request.body(()).unwrap().into_parts();
             super::upgrade(&head).is_some()
         };

@@ -9,8 +9,7 @@ pub(crate) fn rewritten<'a>(rewrites: &[Rewrite], path: &'a str) -> Cow<'a, str>
     for rewrite in rewrites {
         let changed = match rewrite {
             Rewrite::StripPrefix(prefixes) => {
-                let mut rests = prefixes.iter().filter_map(|prefix| rest(&path, prefix));
-                rests.next().map(String::from)
+                prefixes.iter().filter_map(|prefix| rest(&path, prefix)).next().map(String::from)
             }
             Rewrite::AddPrefix(prefix) => Some(format!("{}{path}", prefix.trim_end_matches('/'))),
             Rewrite::Replace(new) => Some(new.clone()),

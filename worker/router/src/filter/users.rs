@@ -73,8 +73,9 @@ impl Checked {
             return Err(Refusal::Busy);
         };
         let (stored, password) = (String::from(stored), String::from(password));
-        let check = tokio::task::spawn_blocking(move || password::is_right(&stored, &password));
-        let right = check.await.unwrap_or(false);
+        let right = tokio::task::spawn_blocking(move || password::is_right(&stored, &password))
+            .await
+            .unwrap_or(false);
         if right {
             let mut known = self.known.lock();
             if known.len() >= KNOWN_MAX {
@@ -109,10 +110,14 @@ impl Users {
     /// of it is let in.
     pub(crate) fn new(users: &weft_routes::Users, secret: Option<&[u8]>) -> Self {
         let secret = std::str::from_utf8(secret.unwrap_or_default()).unwrap_or_default();
-        let given = users.entries.iter().map(String::as_str);
-        let lines = given.chain(secret.lines()).map(str::trim);
-        let lines = lines.filter(|line| !line.starts_with('#'));
-        let entries = lines.filter_map(|line| line.split_once(':'));
+        let entries = users
+            .entries
+            .iter()
+            .map(String::as_str)
+            .chain(secret.lines())
+            .map(str::trim)
+            .filter(|line| !line.starts_with('#'))
+            .filter_map(|line| line.split_once(':'));
         let realm = users.realm.replace(['"', '\\'], "'");
         let challenge = format!("Basic realm=\"{realm}\", charset=\"UTF-8\"");
         Self {
@@ -133,8 +138,7 @@ impl Users {
         let (name, password) = credentials(headers).ok_or(Refusal::Unknown)?;
         let known = self.entries.get(&name);
         // A name that nobody has takes as long as a wrong password: else names could be found out.
-        let stored = known.or_else(|| self.entries.values().next());
-        let stored = stored.ok_or(Refusal::Unknown)?;
+        let stored = known.or_else(|| self.entries.values().next()).ok_or(Refusal::Unknown)?;
         let right = if self.plain {
             let [stored, given] = [stored, &password].map(|text| checked.tag([text, ""]));
             verify_slices_are_equal(&stored, &given).is_ok()

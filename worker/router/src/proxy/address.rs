@@ -63,9 +63,10 @@ fn host(head: &Parts) -> Result<&str, Problem> {
     if headers.next().is_some() {
         return Err(Problem::Malformed("There is more than one Host header."));
     }
-    let header = header.map(|host| host.to_str());
-    let header = header.transpose();
-    let header = header.map_err(|_| Problem::Malformed("The Host header is no host name."))?;
+    let header = header
+        .map(|host| host.to_str())
+        .transpose()
+        .map_err(|_| Problem::Malformed("The Host header is no host name."))?;
     match (head.uri.authority(), header) {
         (Some(target), Some(header)) if !target.as_str().eq_ignore_ascii_case(header) => {
             Err(Problem::Malformed("The address and the Host header name different hosts."))
@@ -138,8 +139,7 @@ mod tests {
             ("xchunked", false),
             ("chunked, identity", false),
         ] {
-            let request = get("/").header(HOST, "a");
-            let request = request.header(TRANSFER_ENCODING, encoding);
+            let request = get("/").header(HOST, "a").header(TRANSFER_ENCODING, encoding);
             assert_eq!(read(request, None).is_ok(), taken, "{encoding}");
         }
     }

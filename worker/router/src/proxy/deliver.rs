@@ -44,8 +44,8 @@ pub(crate) async fn deliver(
     let head = poll_fn(|cx| match reply.poll_head(cx) {
         Poll::Ready(head) => Poll::Ready(head.map_err(|lost| failure(&lost, transfer, reused))),
         Poll::Pending => deadline.poll(flow, parcel, cx).map(last).map(Err),
-    });
-    let head = head.await?;
+    })
+    .await?;
     flow.answered();
     Ok(head.map(|()| reply))
 }
@@ -95,8 +95,10 @@ impl Deadline {
         let alarm = self.alarm.get_or_insert_with(first);
         while alarm.poll(cx).is_ready() {
             let since = Duration::from_millis(worker.watch.now().saturating_sub(self.asked));
-            let waits = parcel.transfer.map(|transfer| transfer.waits_for());
-            let (party, silent) = waits.unwrap_or((Party::Task, since));
+            let (party, silent) = parcel
+                .transfer
+                .map(|transfer| transfer.waits_for())
+                .unwrap_or((Party::Task, since));
             let (limit, problem) = match party {
                 Party::Client => (for_client, Problem::SlowClient),
                 Party::Task => (timeouts.response, Problem::TimedOut),

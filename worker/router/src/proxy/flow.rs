@@ -50,9 +50,12 @@ impl Flow {
         let routes = client.worker.routes();
         let trusted = &routes.settings().trusted_proxies;
         let origin = Origin::of(client.addr, client.tls(), &head.headers, trusted);
-        let given = head.headers.get(REQUEST_ID).filter(is_sane);
-        let request_id = given.cloned();
-        let mut request_id = request_id.unwrap_or_else(|| request_id_of(&client));
+        let mut request_id = head
+            .headers
+            .get(REQUEST_ID)
+            .filter(is_sane)
+            .cloned()
+            .unwrap_or_else(|| request_id_of(&client));
         // It never comes again: HTTP/2 would keep it for a repetition.
         request_id.set_sensitive(true);
         Box::new(Self {

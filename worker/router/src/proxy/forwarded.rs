@@ -35,8 +35,11 @@ impl Origin {
         if !is_trusted(peer) {
             return Self { client: peer, scheme, trusted: false };
         }
-        let lines = headers.get_all(&FOR).iter().rev();
-        let names = lines.flat_map(|line| line.to_str().unwrap_or_default().rsplit(','));
+        let names = headers
+            .get_all(&FOR)
+            .iter()
+            .rev()
+            .flat_map(|line| line.to_str().unwrap_or_default().rsplit(','));
         let mut client = peer;
         // The last one that no trusted proxy has: what is before it, anybody can have written.
         for addr in names.map_while(parse) {

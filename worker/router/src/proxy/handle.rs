@@ -124,8 +124,7 @@ async fn answer(flow: &mut Flow, transfer: Option<&Rc<Transfer>>) -> Result<Answ
 fn proof(flow: &Flow) -> Option<Response<Payload>> {
     let token = flow.head.uri.path().strip_prefix(CHALLENGES)?;
     let routes = flow.client.worker.routes();
-    let mut challenges = routes.settings().challenges.iter();
-    let answer = challenges.find(|challenge| challenge.token == token)?;
+    let answer = routes.settings().challenges.iter().find(|challenge| challenge.token == token)?;
     let (kind, answer) = ("application/octet-stream", answer.answer.clone());
     Some(text_response(StatusCode::OK, &flow.head, kind, answer))
 }
@@ -151,9 +150,8 @@ fn own_answer(
     };
     let kind = "text/plain; charset=utf-8";
     let mut response = text_response(status, &flow.head, kind, format!("{location}\n"));
-    let location = HeaderValue::try_from(location);
-    let location =
-        location.map_err(|_| Problem::Malformed("The new address cannot be written."))?;
+    let location = HeaderValue::try_from(location)
+        .map_err(|_| Problem::Malformed("The new address cannot be written."))?;
     response.headers_mut().insert(LOCATION, location);
     Ok(Some(response))
 }
@@ -167,17 +165,17 @@ async fn admit(
     let forward = &delivery.forward;
     let clients = &flow.client.worker.clients;
     if let Some(limit) = &forward.rate_limit {
-        let admitted = clients.rates.admit(delivery.key, flow.origin.client, limit);
-        admitted.map_err(Problem::TooMany)?;
+        clients.rates.admit(delivery.key, flow.origin.client, limit).map_err(Problem::TooMany)?;
     }
     if let Some(users) = &delivery.users {
         let checked = &clients.checked;
         // Boxed, since each request would carry the size of what few do.
-        let admitted = Box::pin(users.admit(delivery.key, &flow.head.headers, checked)).await;
-        admitted.map_err(|refusal| match refusal {
-            Refusal::Unknown => Problem::Unauthorized(users.challenge.clone()),
-            Refusal::Busy => Problem::Busy,
-        })?;
+        Box::pin(users.admit(delivery.key, &flow.head.headers, checked)).await.map_err(
+            |refusal| match refusal {
+                Refusal::Unknown => Problem::Unauthorized(users.challenge.clone()),
+                Refusal::Busy => Problem::Busy,
+            },
+        )?;
     }
     match (forward.max_body, transfer) {
         (Some(bytes), Some(transfer)) if !transfer.limit(bytes) => Err(Problem::TooLarge),
@@ -204,8 +202,7 @@ fn passed_on(
         }
         (false, _) => None,
         (true, _) => {
-            let client = flow.head.extensions.remove::<OnUpgrade>();
-            let client = client.ok_or(Problem::BadAnswer)?;
+            let client = flow.head.extensions.remove::<OnUpgrade>().ok_or(Problem::BadAnswer)?;
             let task = hyper::upgrade::on(&mut response);
             // Nobody waits for its end when the task has to go.
             flow.open.iter_mut().for_each(|open| open.release());

@@ -109,12 +109,11 @@ impl Delivery {
             HostPattern::Suffix(_) | HostPattern::Prefix(_) => None,
         });
         let host = forward.host.as_deref();
-        let name = host.and_then(|host| host.split(':').next());
-        let name = name.or(named).unwrap_or(&service.name);
+        let name = host.and_then(|host| host.split(':').next()).or(named).unwrap_or(&service.name);
         let way = Way::new(forward.port, forward.protocol, name, forward.proxy_protocol);
         let way = Rc::new(way);
-        let backends = service.backends.iter();
-        let targets: Vec<_> = backends.map(|task| worker.pool.target(task, &way)).collect();
+        let targets: Vec<_> =
+            service.backends.iter().map(|task| worker.pool.target(task, &way)).collect();
         let secret = |name: &String| service.secrets.get(name).map(|secret| secret.bytes());
         let turn = usize::try_from(worker.chance() >> 33).unwrap_or(0);
         Self {
@@ -136,8 +135,7 @@ impl Delivery {
     /// The task that the client's cookie names.
     pub(crate) fn pinned(&self, asking: &Asking<'_>) -> Option<&Rc<Target>> {
         let token = pin(asking.headers, &self.pin.as_ref()?.name)?;
-        let mut targets = self.targets.iter();
-        targets.find(|target| target.token == token && (asking.usable)(target))
+        self.targets.iter().find(|target| target.token == token && (asking.usable)(target))
     }
 
     /// What the client's task follows from, if it does.

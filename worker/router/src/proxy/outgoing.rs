@@ -123,10 +123,13 @@ fn each_header(
     mut put: impl FnMut(&HeaderName, &HeaderValue),
 ) -> Result<(), Problem> {
     let given = &flow.head.headers;
-    let authority = flow.head.uri.authority();
-    let authority = authority.map(|host| HeaderValue::from_str(host.as_str()));
-    let authority = authority.transpose();
-    let authority = authority.map_err(|_| Problem::Malformed("The host is none."))?;
+    let authority = flow
+        .head
+        .uri
+        .authority()
+        .map(|host| HeaderValue::from_str(host.as_str()))
+        .transpose()
+        .map_err(|_| Problem::Malformed("The host is none."))?;
     let host = authority.as_ref().or_else(|| given.get(HOST));
     let changes = &delivery.request_headers;
     let mut unless_replaced = |name: &HeaderName, value: &HeaderValue| {
@@ -177,8 +180,7 @@ fn target<'a>(
         Some(query) => PathAndQuery::try_from(format!("{path}?{query}")),
         None => PathAndQuery::try_from(path.into_owned()),
     };
-    let target = target.map(Cow::Owned);
-    target.map_err(|_| Problem::Malformed("The path cannot be passed on."))
+    target.map(Cow::Owned).map_err(|_| Problem::Malformed("The path cannot be passed on."))
 }
 
 /// HTTP/2 has the host in the address.

@@ -101,8 +101,8 @@ impl fmt::Debug for Routes {
 
 impl Group {
     fn new(entries: &[Entry<Arc<RoutedService>>], worker: &Worker) -> Self {
-        let members = entries.iter().map(|entry| Rc::new(Member::new(entry, worker)));
-        let members: Vec<Rc<Member>> = members.collect();
+        let members: Vec<Rc<Member>> =
+            entries.iter().map(|entry| Rc::new(Member::new(entry, worker))).collect();
         let weights = members.iter().map(|member| member.weight()).collect();
         Self { members, shares: Shares::new(weights, worker.chance()) }
     }
@@ -145,8 +145,9 @@ impl Group {
             1 => first,
             _ => {
                 let key = first.delivery().and_then(|delivery| delivery.key_of(asking));
-                let turn = key.map_or_else(|| self.shares.next(), |key| self.shares.by_key(key));
-                turn.and_then(|at| self.members.get(at)).unwrap_or(first)
+                key.map_or_else(|| self.shares.next(), |key| self.shares.by_key(key))
+                    .and_then(|at| self.members.get(at))
+                    .unwrap_or(first)
             }
         };
         let choose = |member: &Rc<Member>| member.delivery()?.choose(asking).cloned();
@@ -155,8 +156,11 @@ impl Group {
             return Some((member.clone(), target));
         }
         // Its tasks cannot: whoever has a part of the requests can.
-        let others = self.members.iter().filter(|other| other.weight() > 0);
-        let mut others = others.filter_map(|other| Some((other.clone(), Some(choose(other)?))));
-        others.next().or_else(|| Some((member.clone(), None)))
+        self.members
+            .iter()
+            .filter(|other| other.weight() > 0)
+            .filter_map(|other| Some((other.clone(), Some(choose(other)?))))
+            .next()
+            .or_else(|| Some((member.clone(), None)))
     }
 }

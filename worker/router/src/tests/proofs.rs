@@ -21,11 +21,9 @@ async fn refusal(port: u16, host: &str, protocol: &[u8]) -> String {
         .with_root_certificates(RootCertStore::empty())
         .with_no_client_auth();
     config.alpn_protocols = vec![protocol.to_vec()];
-    let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port));
-    let stream = stream.await.unwrap();
+    let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.unwrap();
     let name = host.to_owned().try_into().unwrap();
-    let connected = TlsConnector::from(Arc::new(config)).connect(name, stream);
-    connected.await.unwrap_err().to_string()
+    TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap_err().to_string()
 }
 
 #[tokio::test]
@@ -44,8 +42,7 @@ async fn proofs_come_before_redirects_and_passwords() {
         answer: "abc.thumbprint".to_owned(),
     }];
     let report = router.reset(vec![Assignment::HttpService(record.clone())]).await;
-    let problems = report.problems.iter().map(|problem| &*problem.message);
-    let problems: Vec<&str> = problems.collect();
+    let problems: Vec<&str> = report.problems.iter().map(|problem| &*problem.message).collect();
     assert_eq!(problems, ["there is no certificate for a.test"]);
     let (port, tls_port) = (router.settings.port, router.settings.tls_port);
     let ask = async |path| answer_to(port, "a.test", path).await.unwrap();

@@ -59,8 +59,7 @@ async fn a_port_in_use_is_named_and_tried_again_while_the_other_one_works() {
     record.secrets.push(crate::fixture::named("shop", 1));
     let report = router.reset(vec![Assignment::HttpService(record)]).await;
     let error = |port: u16| {
-        let mut ports = report.ports.iter();
-        ports.find(|one| one.port == u32::from(port)).unwrap().error.clone()
+        report.ports.iter().find(|one| one.port == u32::from(port)).unwrap().error.clone()
     };
     assert_eq!(error(http), "");
     assert_eq!(error(https), format!("port {https} is in use by another program"));

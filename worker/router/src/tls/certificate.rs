@@ -111,8 +111,7 @@ impl Certificate {
             HostPattern::Suffix(suffix) => format!("www{suffix}"),
             HostPattern::Prefix(_) => return None,
         };
-        let leaf = self.key.end_entity_cert();
-        let leaf = leaf.and_then(ParsedCertificate::try_from).ok();
+        let leaf = self.key.end_entity_cert().and_then(ParsedCertificate::try_from).ok();
         let name = ServerName::try_from(host).ok();
         let fits =
             leaf.zip(name).is_some_and(|(leaf, name)| verify_server_name(&leaf, &name).is_ok());

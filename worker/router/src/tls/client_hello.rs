@@ -88,8 +88,7 @@ impl<'a> Reader<'a> {
     }
 
     fn number(&mut self, bytes: usize) -> Option<usize> {
-        let digits = self.take(bytes)?.iter();
-        Some(digits.fold(0, |number, digit| number << 8 | usize::from(*digit)))
+        Some(self.take(bytes)?.iter().fold(0, |number, digit| number << 8 | usize::from(*digit)))
     }
 
     /// Takes a field that begins with its length, in so many bytes.

@@ -36,14 +36,20 @@ impl InForce {
                 Some(Source::Automatic) if named.contains_key(&*ordered) => (&*ordered, None),
                 Some(Source::Automatic | Source::OfHost) | None => continue,
             };
-            let names = [Some(certificate), key].into_iter().flatten();
-            let versions = names.map(|name| named.get(name).copied());
-            let versions: Option<Vec<SecretVersion>> = versions.collect();
+            let versions: Option<Vec<SecretVersion>> = [Some(certificate), key]
+                .into_iter()
+                .flatten()
+                .map(|name| named.get(name).copied())
+                .collect();
             let new = versions.and_then(|versions| secrets.certificate(&versions));
             let ordered = source == Some(&Source::Automatic);
-            let hosts = route.matches.hosts.iter();
-            let hosts = hosts.filter(|host| !ordered || matches!(host, HostPattern::Exact(_)));
-            let hosts = hosts.cloned().map(Some);
+            let hosts = route
+                .matches
+                .hosts
+                .iter()
+                .filter(|host| !ordered || matches!(host, HostPattern::Exact(_)))
+                .cloned()
+                .map(Some);
             let rest = route.matches.hosts.is_empty().then_some(None);
             for scope in hosts.chain(rest) {
                 let before = earlier.and_then(|earlier| earlier.certificates.get(&scope));
@@ -65,8 +71,7 @@ impl InForce {
     pub(crate) fn are_those_of(&self, earlier: Option<&InForce>) -> bool {
         let earlier = earlier.into_iter().flat_map(|earlier| &earlier.certificates);
         let by_identity = |(scope, used)| (scope, Arc::as_ptr(used));
-        let now = self.certificates.iter().map(by_identity);
-        now.eq(earlier.map(by_identity))
+        self.certificates.iter().map(by_identity).eq(earlier.map(by_identity))
     }
 
     /// Returns true if a certificate might get better without a change of the service.

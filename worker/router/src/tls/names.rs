@@ -58,14 +58,16 @@ impl<T> Names<T> {
     /// Returns the value of the name itself, or else of the longest wildcard, or else that for all
     /// other names. `None`: the client named no server.
     pub(crate) fn find(&self, name: Option<&str>) -> Option<&T> {
-        let named = name.and_then(|name| {
+        name.and_then(|name| {
             let dots = || name.match_indices('.').map(|(at, _)| at);
             let suffix = |at| self.suffixes.get(name.get(at..)?);
             let prefix = |at: usize| self.prefixes.get(name.get(..=at)?);
-            let exact = self.exact.get(name);
-            exact.or_else(|| dots().find_map(suffix)).or_else(|| dots().rev().find_map(prefix))
-        });
-        named.or(self.rest.as_ref())
+            self.exact
+                .get(name)
+                .or_else(|| dots().find_map(suffix))
+                .or_else(|| dots().rev().find_map(prefix))
+        })
+        .or(self.rest.as_ref())
     }
 }
 

@@ -55,9 +55,11 @@ mod tests {
         let (_, certificate) = X509Certificate::from_der(der).unwrap();
         let names = certificate.subject_alternative_name().unwrap().unwrap();
         assert_eq!(names.value.general_names, [GeneralName::DNSName("a.test")]);
-        let mut extensions = certificate.extensions().iter();
-        let found = extensions.find(|one| one.oid.to_id_string() == "1.3.6.1.5.5.7.1.31");
-        let found = found.unwrap();
+        let found = certificate
+            .extensions()
+            .iter()
+            .find(|one| one.oid.to_id_string() == "1.3.6.1.5.5.7.1.31")
+            .unwrap();
         assert!(found.critical);
         let expected = digest(&SHA256, answer.as_bytes());
         assert_eq!(found.value, [&[4, 32], expected.as_ref()].concat());

@@ -44,8 +44,11 @@ impl Secrets {
         if let Some(known) = self.certificates.get(secrets).and_then(Weak::upgrade) {
             return Some(Ok(known));
         }
-        let texts = secrets.iter().map(|secret| self.data.get(secret));
-        let texts: Option<Vec<&[u8]>> = texts.map(|data| Some(data?.bytes())).collect();
+        let texts: Option<Vec<&[u8]>> = secrets
+            .iter()
+            .map(|secret| self.data.get(secret))
+            .map(|data| Some(data?.bytes()))
+            .collect();
         let read = Certificate::read(&texts?).map(Arc::new);
         if let Ok(read) = &read {
             self.certificates.insert(secrets.to_vec(), Arc::downgrade(read));

@@ -117,8 +117,7 @@ impl Chunks {
 
 fn size(line: &[u8]) -> Result<u64, Damaged> {
     let line = line.strip_suffix(b"\r\n").ok_or(Damaged)?;
-    let digits = line.split(|byte| *byte == b';').next().unwrap_or_default();
-    let digits = digits.trim_ascii_end();
+    let digits = line.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii_end();
     let plain = digits.iter().all(u8::is_ascii_hexdigit);
     let text = std::str::from_utf8(digits).ok().filter(|_| plain);
     text.and_then(|text| u64::from_str_radix(text, 16).ok()).ok_or(Damaged)

@@ -55,8 +55,8 @@ pub(crate) async fn dial(
         Kind::Https { name, verify } => {
             let config = tls::client_config(*verify, wants.http1)
                 .ok_or("the certificates of this machine's authorities cannot be read")?;
-            let name = ServerName::try_from(String::from(&**name));
-            let name = name.unwrap_or_else(|_| ServerName::from(addr.ip()));
+            let name = ServerName::try_from(String::from(&**name))
+                .unwrap_or_else(|_| ServerName::from(addr.ip()));
             let stream = TlsConnector::from(config).connect(name, stream).await?;
             let (_, session) = stream.get_ref();
             match session.alpn_protocol() == Some(tls::HTTP2) {

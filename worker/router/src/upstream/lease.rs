@@ -229,7 +229,6 @@ impl Body for Reply {
         if let Source::Driven(body) = &self.source {
             return body.size_hint();
         }
-        let length = self.rest().and_then(Rest::length);
-        length.map_or_else(SizeHint::default, SizeHint::with_exact)
+        self.rest().and_then(Rest::length).map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }

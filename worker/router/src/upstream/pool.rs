@@ -86,8 +86,7 @@ impl Pool {
     /// Returns a port of a task, with its connections.
     pub(crate) fn target(&self, backend: &Arc<Backend>, way: &Rc<Way>) -> Rc<Target> {
         let mut targets = self.targets.borrow_mut();
-        let entry = targets.entry((backend.task, way.clone()));
-        let entry = entry.or_insert_with(|| Entry {
+        let entry = targets.entry((backend.task, way.clone())).or_insert_with(|| Entry {
             target: Rc::new(Target::new(backend.clone(), way.clone())),
             unused: false,
         });

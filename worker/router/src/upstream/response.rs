@@ -39,8 +39,10 @@ impl Head {
                     false => Ok(None),
                 };
             };
-            let status = head.code.and_then(|code| StatusCode::from_u16(code).ok());
-            let status = status.ok_or(Malformed("its status is none"))?;
+            let status = head
+                .code
+                .and_then(|code| StatusCode::from_u16(code).ok())
+                .ok_or(Malformed("its status is none"))?;
             let switches = status == StatusCode::SWITCHING_PROTOCOLS;
             if status.is_informational() && !switches {
                 // Those that are sent to be read on the way, such as early hints.

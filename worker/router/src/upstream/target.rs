@@ -258,8 +258,7 @@ impl Target {
         let fits =
             |idle: &Idle| idle.owner == owner && idle.since >= oldest && idle.free.is_ready();
         let same = |idle: &Idle| is_direct(idle) == direct && fits(idle);
-        let at = { idle.iter() }.rposition(same);
-        let at = at.or_else(|| idle.iter().rposition(fits))?;
+        let at = idle.iter().rposition(same).or_else(|| idle.iter().rposition(fits))?;
         Some(match idle.remove(at).free {
             Free::Direct(connection) => Sender::Direct(connection),
             Free::Driven(sender) => Sender::Http1(sender),

@@ -38,8 +38,9 @@ fn configs(
     provider: Arc<CryptoProvider>,
     roots: Option<RootCertStore>,
 ) -> Option<[Arc<ClientConfig>; 2]> {
-    let config = ClientConfig::builder_with_provider(provider.clone());
-    let config = config.with_safe_default_protocol_versions().ok()?;
+    let config = ClientConfig::builder_with_provider(provider.clone())
+        .with_safe_default_protocol_versions()
+        .ok()?;
     let mut both = match roots {
         Some(roots) => config.with_root_certificates(roots).with_no_client_auth(),
         None => config

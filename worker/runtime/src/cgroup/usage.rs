@@ -49,8 +49,8 @@ fn number(path: &Path) -> Option<u64> {
 /// Reads the value of `key` from a file of `key value` lines.
 fn field(path: &Path, key: &str) -> Option<u64> {
     let text = fs::read_to_string(path).ok()?;
-    let mut fields = text.lines().filter_map(|line| line.split_once(' '));
-    let (_, value) = fields.find(|(name, _)| *name == key)?;
+    let (_, value) =
+        text.lines().filter_map(|line| line.split_once(' ')).find(|(name, _)| *name == key)?;
     value.trim().parse().ok()
 }
 

@@ -38,14 +38,17 @@ pub(super) fn create_body(
     let options = &container.options;
     let labels = [(TASK_LABEL, launch.id.to_string()), (NODE_LABEL, node.to_owned())];
     let labels = labels.map(|(key, value)| (key.to_owned(), value));
-    let all = container.labels.iter().chain(&options.labels);
-    let all = all.map(|(key, value)| (key.clone(), value.clone()));
+    let all = container
+        .labels
+        .iter()
+        .chain(&options.labels)
+        .map(|(key, value)| (key.clone(), value.clone()));
     ContainerCreateBody {
         hostname: Some(launch.hostname.clone()),
         user: launch.user.clone(),
         tty: Some(options.tty),
         open_stdin: Some(options.open_stdin),
-        env: Some({ launch.env.iter() }.map(|(name, value)| format!("{name}={value}")).collect()),
+        env: Some(launch.env.iter().map(|(name, value)| format!("{name}={value}")).collect()),
         cmd: Some(launch.command.clone()).filter(|command| !command.is_empty()),
         // Docker takes an empty list for the image's own, and one empty word for none.
         entrypoint: image.entrypoint.clone().map(|words| match words.is_empty() {
@@ -101,7 +104,7 @@ fn host_config(
     };
     let memory = launch.limits.memory_bytes.map(signed);
     let (by_path, by_name): (Vec<&Device>, Vec<&Device>) =
-        { options.devices.iter() }.partition(|device| device.source.starts_with('/'));
+        options.devices.iter().partition(|device| device.source.starts_with('/'));
     let pids = launch.limits.pids.unwrap_or(options.pids_limit);
     HostConfig {
         network_mode: Some(network_mode),
@@ -122,7 +125,9 @@ fn host_config(
         security_opt: some(&options.security_opt),
         sysctls: some_map(&options.sysctls),
         ulimits: Some(
-            { options.ulimits.iter() }
+            options
+                .ulimits
+                .iter()
                 .map(|limit| ResourcesUlimits {
                     name: Some(limit.name.clone()),
                     soft: Some(limit.soft),
@@ -133,7 +138,8 @@ fn host_config(
         shm_size: (options.shm_bytes > 0).then(|| signed(options.shm_bytes)),
         oom_score_adj: options.oom_score_adj.map(Into::into),
         devices: Some(
-            { by_path.into_iter() }
+            by_path
+                .into_iter()
                 .map(|device| DeviceMapping {
                     path_on_host: Some(device.source.clone()),
                     path_in_container: Some(device.target.clone()),
@@ -171,7 +177,9 @@ fn mounts(container: &ImageLaunch, facts: &ImageFacts, files: &[FileMount]) -> V
     // What the image declares as a volume would else get a new one with every task. That is right for one
     // that runs once: the engine removes it with the container.
     let once = container.options.labels.contains_key(RUN_LABEL);
-    let declared = { facts.volumes.iter() }
+    let declared = facts
+        .volumes
+        .iter()
         .filter(|_| !once)
         .filter(|path| {
             !container.mounts.iter().any(|mount| Path::new(&mount.target) == Path::new(path))
@@ -202,8 +210,8 @@ fn engine_mount(mount: &Mount, container: &ImageLaunch) -> EngineMount {
             ..common
         },
         MountSource::Volume(volume) => {
-            let slot = volume.name.is_none();
-            let slot = slot.then(|| (SLOT_LABEL.to_owned(), container.slot.clone()));
+            let slot =
+                volume.name.is_none().then(|| (SLOT_LABEL.to_owned(), container.slot.clone()));
             let labels = volume.labels.clone().into_iter().chain(slot);
             EngineMount {
                 typ: Some(MountType::VOLUME),

@@ -120,7 +120,7 @@ fn volumes_of_an_image_that_runs_once_go_with_the_container() {
     let label = (RUN_LABEL.to_owned(), "web".to_owned());
     once.options.labels = [label].into();
     let body = body(&launch(), &once, EngineKind::Docker);
-    let targets: Vec<String> = { mounted(&body).into_iter() }.map(|(target, _)| target).collect();
+    let targets: Vec<String> = mounted(&body).into_iter().map(|(target, _)| target).collect();
     assert_eq!(targets, ["/etc/resolv.conf"]);
 }
 

@@ -43,8 +43,7 @@ impl EngineChoice {
             EngineChoice::Off => None,
             EngineChoice::Socket(path) => Some(path.clone()),
             EngineChoice::Found => tasks_at.or_else(|| {
-                let mut sockets = SOCKETS.into_iter().map(PathBuf::from);
-                sockets.find(|path| path.exists() && !is_own(path))
+                SOCKETS.into_iter().map(PathBuf::from).find(|path| path.exists() && !is_own(path))
             }),
         }
     }
@@ -94,11 +93,14 @@ fn lower_limits(socket: &Path) -> Vec<(&'static str, i64)> {
         return Vec::new();
     };
     let all = [("nofile", limits.max_open_files), ("nproc", limits.max_processes)];
-    let lower = all.into_iter().filter_map(|(name, limit)| match limit.hard_limit {
-        LimitValue::Value(most) if most < PODMAN_LIMIT => Some((name, i64::try_from(most).ok()?)),
-        LimitValue::Value(_) | LimitValue::Unlimited => None,
-    });
-    lower.collect()
+    all.into_iter()
+        .filter_map(|(name, limit)| match limit.hard_limit {
+            LimitValue::Value(most) if most < PODMAN_LIMIT => {
+                Some((name, i64::try_from(most).ok()?))
+            }
+            LimitValue::Value(_) | LimitValue::Unlimited => None,
+        })
+        .collect()
 }
 
 /// PID of the process that listens on a socket.
@@ -198,24 +200,26 @@ pub(super) async fn connect(socket: &Path) -> Result<Engine, EngineError> {
 async fn agree(socket: &Path) -> Result<Engine, EngineError> {
     let failed = |error| EngineError::of(error, socket);
     let path = socket.to_string_lossy();
-    let docker =
-        Docker::connect_with_unix(&path, TIMEOUT_S, API_DEFAULT_VERSION).map_err(failed)?;
-    let docker = docker.with_request_modifier(|mut request| {
-        if let Some(login) = request.headers_mut().get_mut(LOGIN_HEADER)
-            && let Some(url_safe) = url_safe(login)
-        {
-            *login = url_safe;
-        }
-        request
-    });
-    let docker = docker.negotiate_version().await.map_err(failed)?;
+    let docker = Docker::connect_with_unix(&path, TIMEOUT_S, API_DEFAULT_VERSION)
+        .map_err(failed)?
+        .with_request_modifier(|mut request| {
+            if let Some(login) = request.headers_mut().get_mut(LOGIN_HEADER)
+                && let Some(url_safe) = url_safe(login)
+            {
+                *login = url_safe;
+            }
+            request
+        })
+        .negotiate_version()
+        .await
+        .map_err(failed)?;
     let version = docker.version().await.map_err(failed)?;
     let components = version.components.unwrap_or_default();
     let podman = components.iter().any(|component| component.name.starts_with("Podman"));
     let info = docker.info().await;
     Ok(Engine {
         docker,
-        root: { info.ok() }.and_then(|info| info.docker_root_dir.map(PathBuf::from)),
+        root: info.ok().and_then(|info| info.docker_root_dir.map(PathBuf::from)),
         kind: if podman { EngineKind::Podman } else { EngineKind::Docker },
         socket: socket.to_owned(),
         limits: if podman { lower_limits(socket) } else { Vec::new() },

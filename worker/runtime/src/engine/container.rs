@@ -42,8 +42,11 @@ pub(super) async fn start_container(
         }
         return Err(why);
     }
-    let found = engine.docker.inspect_container(container, None).await;
-    let found = found.map_err(|error| EngineError::of(error, &engine.socket))?;
+    let found = engine
+        .docker
+        .inspect_container(container, None)
+        .await
+        .map_err(|error| EngineError::of(error, &engine.socket))?;
     let seen = state::observation(&found.state.unwrap_or_default());
     shared.record_running(task, &seen);
     info!(%task, container, "container started");
@@ -60,8 +63,10 @@ pub(super) async fn stop_signal(
         Err(error) if status(&error) == Some(NOT_FOUND) => None,
         found => found?.config,
     };
-    let own = found.and_then(|config| config.stop_signal).filter(|signal| !signal.is_empty());
-    Ok(own.unwrap_or_else(|| policy.signal.to_string()))
+    Ok(found
+        .and_then(|config| config.stop_signal)
+        .filter(|signal| !signal.is_empty())
+        .unwrap_or_else(|| policy.signal.to_string()))
 }
 
 pub(super) async fn kill(

@@ -31,12 +31,10 @@ impl Shared {
         let cancel = CancellationToken::new();
         let tell = |message| self.tell(task, &cancel, message);
         let image = || image::ensure(engine, container, &tell);
-        let facts = self.with_room(task, engine, &cancel, image).await;
-        let facts = facts.map_err(refused)?;
+        let facts = self.with_room(task, engine, &cancel, image).await.map_err(refused)?;
         self.pulled.note(&facts, (self.config.now)());
         create_directories(container).map_err(refused)?;
-        let created = self.create_with(engine, launch, container, &facts, &cancel);
-        let created = created.await;
+        let created = self.create_with(engine, launch, container, &facts, &cancel).await;
         if created.is_err()
             && let Err(error) = self.files.remove(task)
         {
@@ -62,8 +60,7 @@ impl Shared {
         cancel: &CancellationToken,
     ) -> Result<String, RuntimeError> {
         let task = launch.id;
-        let files = self.files.write(launch);
-        let files = files.map_err(|source| RuntimeError::Prepare {
+        let files = self.files.write(launch).map_err(|source| RuntimeError::Prepare {
             task,
             path: self.config.files_dir.clone(),
             source,
@@ -75,8 +72,9 @@ impl Shared {
             self.tell(task, cancel, format!("waits for volume driver {drivers}"));
         }
         let create = || create_container(engine, &container.name, &body);
-        let created = self.with_room(task, engine, cancel, create).await;
-        created.map_err(|why| RuntimeError::Engine { task, why })
+        self.with_room(task, engine, cancel, create)
+            .await
+            .map_err(|why| RuntimeError::Engine { task, why })
     }
 
     /// Waits for the engine, unless the task is stopped meanwhile.
@@ -128,8 +126,7 @@ async fn create_container(
     let created = match create().await {
         // Left by an earlier attempt, whose answer was lost.
         Err(error) if is_conflict(&error) => {
-            let removed = remove_container(engine, name).await;
-            removed.map_err(failed)?;
+            remove_container(engine, name).await.map_err(failed)?;
             create().await
         }
         created => created,
@@ -140,14 +137,19 @@ async fn create_container(
 /// Names the drivers of a task's volumes that are not the engine's own. One that is not installed is looked for
 /// by the engine for long, and one volume after another.
 fn volume_drivers(container: &ImageLaunch) -> Option<String> {
-    let drivers = container.mounts.iter().filter_map(|mount| {
-        let MountSource::Volume(volume) = &mount.source else {
-            return None;
-        };
-        volume.driver.as_deref().filter(|driver| *driver != "local")
-    });
-    let drivers = drivers.collect::<BTreeSet<_>>().into_iter();
-    let names = drivers.collect::<Vec<_>>().join(", ");
+    let names = container
+        .mounts
+        .iter()
+        .filter_map(|mount| {
+            let MountSource::Volume(volume) = &mount.source else {
+                return None;
+            };
+            volume.driver.as_deref().filter(|driver| *driver != "local")
+        })
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .collect::<Vec<_>>()
+        .join(", ");
     (!names.is_empty()).then_some(names)
 }
 

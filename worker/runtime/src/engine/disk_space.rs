@@ -33,7 +33,7 @@ impl DiskSpace {
         let used = found.blocks().saturating_sub(found.blocks_free());
         Some(Self {
             used: used.saturating_mul(found.fragment_size()),
-            free: { found.blocks_available() }.saturating_mul(found.fragment_size()),
+            free: found.blocks_available().saturating_mul(found.fragment_size()),
         })
     }
 

@@ -40,11 +40,10 @@ impl TaskAccess for EngineRuntime {
         let container = self.shared.registry.get(task).map_err(AccessError::new)?.container;
         let engine = client::ready(&self.shared.state).await.map_err(AccessError::new)?;
         let refused = |error| AccessError::new(EngineError::of(error, &engine.socket));
-        let exec = engine.docker.create_exec(&container, create(order)).await;
-        let exec = exec.map_err(refused)?.id;
+        let exec = engine.docker.create_exec(&container, create(order)).await.map_err(refused)?.id;
         let terminal = order.terminal.is_some();
-        let stream = attach(&engine.socket, &exec, terminal).await;
-        let (read, write) = stream.map_err(AccessError::new)?.into_split();
+        let (read, write) =
+            attach(&engine.socket, &exec, terminal).await.map_err(AccessError::new)?.into_split();
         let mut program = ContainerProgram {
             docker: engine.docker.clone(),
             exec,
@@ -70,10 +69,11 @@ impl TaskAccess for EngineRuntime {
         let TaskObservation::Running { pid, .. } = entry.observation else {
             return Err(AccessError::new("the task does not run"));
         };
-        let started = start_ticks(pid).ok().flatten();
-        let started = started.filter(|_| self.is_of_task(task, pid));
-        let start_ticks =
-            started.ok_or_else(|| AccessError::new("the task does not run any more"))?;
+        let start_ticks = start_ticks(pid)
+            .ok()
+            .flatten()
+            .filter(|_| self.is_of_task(task, pid))
+            .ok_or_else(|| AccessError::new("the task does not run any more"))?;
         let order = HelperOrder::Files {
             process: ProcessRecord { pid, start_ticks },
             cgroup: None,
@@ -171,8 +171,10 @@ fn told_apart(code: i32, last: &[u8]) -> i32 {
 /// Sends a signal to a command and its children, if it runs. The engine has no call for it.
 async fn send(docker: &Docker, exec: &str, signal: Signal) {
     let seen = docker.inspect_exec(exec).await;
-    let running = seen.ok().filter(|seen| seen.running == Some(true));
-    let pid = running.and_then(|seen| i32::try_from(seen.pid?).ok());
+    let pid = seen
+        .ok()
+        .filter(|seen| seen.running == Some(true))
+        .and_then(|seen| i32::try_from(seen.pid?).ok());
     if let Some(pid) = pid.filter(|pid| *pid > 1).map(Pid::from_raw) {
         // It may have ended just now.
         let _ = killpg(pid, signal).or_else(|_| kill(pid, signal));

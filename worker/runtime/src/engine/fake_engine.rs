@@ -112,8 +112,7 @@ impl FakeEngine {
             image_limits: ImageLimits::default(),
             iptables: &[],
             disk_space: |dir| {
-                let free = std::fs::read_to_string(dir.join("free")).ok()?;
-                let free = free.parse().ok()?;
+                let free = std::fs::read_to_string(dir.join("free")).ok()?.parse().ok()?;
                 Some(DiskSpace { used: 0, free })
             },
             now: || UNIX_EPOCH + Duration::from_secs(1_800_000_000),

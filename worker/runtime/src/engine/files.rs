@@ -65,9 +65,13 @@ impl TaskFiles {
 
     /// Lists the tasks that have files.
     pub(super) fn tasks(&self) -> Vec<TaskId> {
-        let entries = fs::read_dir(&self.root).into_iter().flatten().flatten();
-        let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-        names.filter_map(|name| name.parse().ok()).collect()
+        fs::read_dir(&self.root)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            .filter_map(|name| name.parse().ok())
+            .collect()
     }
 
     /// Writes the files of a task, and returns those that its container gets.

@@ -77,7 +77,8 @@ async fn succeeds(program: &str, args: &[&str]) -> bool {
     command.args(["-w", "5"]).args(args);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     command.kill_on_drop(true);
-    let ended = timeout(TIMEOUT, command.status()).await;
-    let ended = ended.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-    ended.is_ok_and(|status| status.success())
+    timeout(TIMEOUT, command.status())
+        .await
+        .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        .is_ok_and(|status| status.success())
 }

@@ -77,8 +77,11 @@ pub(super) async fn ensure(
             | EngineError::Silent { .. }) => error,
         });
     }
-    let found = engine.docker.inspect_image(&name).await;
-    let found = found.map_err(|error| EngineError::of(error, &engine.socket))?;
+    let found = engine
+        .docker
+        .inspect_image(&name)
+        .await
+        .map_err(|error| EngineError::of(error, &engine.socket))?;
     let known = here.and_then(|here| here.id);
     let pulled = known != found.id;
     let facts = facts(name.clone(), found, pulled);
@@ -101,11 +104,13 @@ pub(super) async fn ask_registry(
         .inspect_registry_image(image.as_str(), login)
         .await
         .map_err(|error| error.to_string())?;
-    let digest = found.descriptor.digest.unwrap_or_default();
-    let digest = digest.parse().map_err(|error| format!("{error}"))?;
-    let platforms = found.platforms.into_iter();
-    let linux = platforms.filter(|platform| platform.os.as_deref() == Some("linux"));
-    let processors = linux.filter_map(|platform| platform.architecture);
+    let digest =
+        found.descriptor.digest.unwrap_or_default().parse().map_err(|error| format!("{error}"))?;
+    let processors = found
+        .platforms
+        .into_iter()
+        .filter(|platform| platform.os.as_deref() == Some("linux"))
+        .filter_map(|platform| platform.architecture);
     Ok((digest, processors.collect()))
 }
 
@@ -200,9 +205,11 @@ const FOR_OTHERS: &str = "the service runs on other kinds of nodes only; when th
 
 /// Whether the kernel emulates other processors.
 fn emulates() -> bool {
-    let handlers = std::fs::read_dir("/proc/sys/fs/binfmt_misc");
-    let mut handlers = handlers.into_iter().flatten().flatten();
-    handlers.any(|handler| handler.file_name().to_string_lossy().starts_with("qemu-"))
+    std::fs::read_dir("/proc/sys/fs/binfmt_misc")
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|handler| handler.file_name().to_string_lossy().starts_with("qemu-"))
 }
 
 fn facts(name: String, found: ImageInspect, pulled: bool) -> Result<ImageFacts, EngineError> {

@@ -95,7 +95,8 @@ impl Shared {
         let _turn = self.collecting.lock().await;
         let (now, limits) = ((self.config.now)(), self.config.image_limits);
         let launches = self.registry.launches();
-        let in_use = { launches.iter() }
+        let in_use = launches
+            .iter()
             .filter_map(|launch| Some(launch.image.as_ref()?.image.pinned_name()))
             .collect::<BTreeSet<_>>();
         let mut unused = self.pulled.unused(&in_use, now);
@@ -176,8 +177,7 @@ mod tests {
 
     fn images(used: &[(&str, u64)]) -> Images {
         let image = |used| Pulled { id: String::new(), used_at: hour(used) };
-        let all = used.iter();
-        all.map(|(name, used)| ((*name).to_owned(), image(*used))).collect()
+        used.iter().map(|(name, used)| ((*name).to_owned(), image(*used))).collect()
     }
 
     #[test]
@@ -204,17 +204,14 @@ mod tests {
         let runtime = engine.runtime();
         let link = runtime.image_link();
         let mut questions = link.question.subscribe();
-        let question = questions.wait_for(|question| question.number > 0).await;
-        let question = question.unwrap().clone();
+        let question = questions.wait_for(|question| question.number > 0).await.unwrap().clone();
         assert_eq!(question.images, pulled.into_keys().collect());
         link.answer.send_replace(ImageAnswer {
             number: question.number,
             needed: ["web:1".to_owned()].into(),
         });
         let removals = || {
-            let calls = engine.calls().into_iter();
-            let removals = calls.filter(|call| call.starts_with("DELETE"));
-            removals.collect::<Vec<_>>()
+            engine.calls().into_iter().filter(|call| call.starts_with("DELETE")).collect::<Vec<_>>()
         };
         while removals() != ["DELETE /images/old:1"] {
             assert_eq!(removals(), [""; 0]);

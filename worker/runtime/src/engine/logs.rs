@@ -26,8 +26,7 @@ pub(super) fn stream(engine: Engine, container: &str, task: TaskId, query: LogQu
             Tail::Last(lines) => lines.to_string(),
         })
         .build();
-    let output = engine.docker.logs(container, Some(options));
-    let lines = output.map(move |piece| {
+    let lines = engine.docker.logs(container, Some(options)).map(move |piece| {
         let piece =
             piece.map_err(|error| RuntimeError::Logs { task, source: io::Error::other(error) })?;
         Ok(line(piece))

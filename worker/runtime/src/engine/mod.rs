@@ -209,8 +209,7 @@ impl EngineRuntime {
     }
 
     async fn engine(&self, task: TaskId) -> Result<Engine, RuntimeError> {
-        let engine = client::ready(&self.shared.state).await;
-        engine.map_err(|why| RuntimeError::Engine { task, why })
+        client::ready(&self.shared.state).await.map_err(|why| RuntimeError::Engine { task, why })
     }
 }
 
@@ -286,8 +285,8 @@ impl Runtime for EngineRuntime {
                 false => Err(RuntimeError::Conflict(task)),
             };
         }
-        let engine = shared.engine_for(task).await;
-        let engine = engine.map_err(|why| RuntimeError::Engine { task, why })?;
+        let engine =
+            shared.engine_for(task).await.map_err(|why| RuntimeError::Engine { task, why })?;
         let entry = shared.create(&engine, &launch, container).await?;
         shared.registry.insert(task, entry);
         Ok(())
@@ -301,8 +300,10 @@ impl Runtime for EngineRuntime {
                 Ok(engine) => {
                     let cancel = CancellationToken::new();
                     let start = || start_container(shared, &engine, task, &container);
-                    let seen = shared.with_room(task, &engine, &cancel, start).await;
-                    seen.map_err(|why| RuntimeError::Engine { task, why })
+                    shared
+                        .with_room(task, &engine, &cancel, start)
+                        .await
+                        .map_err(|why| RuntimeError::Engine { task, why })
                 }
                 Err(error) => Err(error),
             };
@@ -340,8 +341,9 @@ impl Runtime for EngineRuntime {
         }
         let engine = self.engine(task).await?;
         let ended = |seen: &TaskObservation| seen.exit().is_some();
-        let signal = stop_signal(&engine, &entry.container, policy).await;
-        let signal = signal.map_err(|error| shared.failed(task, &engine, error))?;
+        let signal = stop_signal(&engine, &entry.container, policy)
+            .await
+            .map_err(|error| shared.failed(task, &engine, error))?;
         kill(shared, &engine, task, &entry.container, &signal).await?;
         if let Ok(seen) = timeout(policy.grace, shared.registry.wait(task, ended)).await {
             return seen;
@@ -380,8 +382,8 @@ impl Runtime for EngineRuntime {
         command: &[String],
         timeout: Duration,
     ) -> Result<(), String> {
-        let entry = self.shared.registry.get(task);
-        let container = entry.map_err(|error| error.to_string())?.container;
+        let container =
+            self.shared.registry.get(task).map_err(|error| error.to_string())?.container;
         loop {
             let engine = client::answering(&self.shared.state).await;
             match exec::check(&engine, &container, command, timeout).await {

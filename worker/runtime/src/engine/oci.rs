@@ -67,10 +67,13 @@ fn enter(path: &Path) -> io::Result<()> {
 
 /// Finds the namespace of a container by the files that the daemon mounts into it.
 fn netns(spec: &Value, link: impl Fn(&Path) -> Option<PathBuf>) -> Option<PathBuf> {
-    let mounts = spec["mounts"].as_array().into_iter().flatten();
-    let own = mounts.filter(|mount| OWN_FILES.iter().any(|file| mount["destination"] == *file));
-    let mut dirs = own.filter_map(|mount| Path::new(mount["source"].as_str()?).parent());
-    dirs.find_map(link)
+    spec["mounts"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|mount| OWN_FILES.iter().any(|file| mount["destination"] == *file))
+        .filter_map(|mount| Path::new(mount["source"].as_str()?).parent())
+        .find_map(link)
 }
 
 fn join(spec: &mut Value, netns: &Path) -> Option<()> {

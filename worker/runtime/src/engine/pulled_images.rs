@@ -54,7 +54,7 @@ impl PulledImages {
     /// Does not count the time for which the node was off: its tasks return, and need their images.
     pub(super) fn skip_absence(&self, now: SystemTime) {
         let mut known = self.known.lock();
-        let away = { known.saved_at }.and_then(|at| now.duration_since(at).ok());
+        let away = known.saved_at.and_then(|at| now.duration_since(at).ok());
         // The record is an hour old at most while a daemon runs.
         let Some(away) = away.filter(|away| *away >= 2 * SAVE_EVERY) else {
             return;
@@ -88,9 +88,12 @@ impl PulledImages {
             }
         }
         self.save_later(&mut known, now);
-        let all = known.images.iter();
-        let unused = all.filter(|(name, _)| !in_use.contains(*name));
-        unused.map(|(name, image)| (name.clone(), image.clone())).collect()
+        known
+            .images
+            .iter()
+            .filter(|(name, _)| !in_use.contains(*name))
+            .map(|(name, image)| (name.clone(), image.clone()))
+            .collect()
     }
 
     /// Takes an image out of the record. Returns false if a task has come for it since it was `seen`.
@@ -146,9 +149,11 @@ mod tests {
     }
 
     fn last_used(images: &PulledImages, now: SystemTime) -> Vec<(String, SystemTime)> {
-        let unused = images.unused(&BTreeSet::new(), now);
-        let unused = unused.into_iter();
-        unused.map(|(name, image)| (name, image.used_at)).collect()
+        images
+            .unused(&BTreeSet::new(), now)
+            .into_iter()
+            .map(|(name, image)| (name, image.used_at))
+            .collect()
     }
 
     #[test]

@@ -125,8 +125,7 @@ impl Registry {
 
     pub(super) fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
         let tasks = self.tasks.lock();
-        let seen = tasks.iter();
-        seen.map(|(task, entry)| (*task, entry.observation.clone())).collect()
+        tasks.iter().map(|(task, entry)| (*task, entry.observation.clone())).collect()
     }
 
     pub(super) fn changes(&self) -> watch::Receiver<u64> {

@@ -100,8 +100,7 @@ async fn look_at(engine: &Engine) -> Result<Found, EngineError> {
 
 fn judge(info: &SystemInfo) -> Found {
     let swarm = info.swarm.as_ref().and_then(|swarm| swarm.local_node_state);
-    let runtimes = info.runtimes.as_ref();
-    let knows_runtime = runtimes.is_some_and(|known| known.contains_key(RUNTIME));
+    let knows_runtime = info.runtimes.as_ref().is_some_and(|known| known.contains_key(RUNTIME));
     let in_swarm = !matches!(swarm, Some(LocalNodeState::INACTIVE | LocalNodeState::EMPTY) | None);
     let setup = match info.live_restore_enabled {
         _ if !knows_runtime => Setup::WithoutRuntime,
@@ -174,8 +173,7 @@ async fn change(
             tokio::time::sleep(APPLY_POLL).await;
         }
     };
-    let applied = tokio::time::timeout(APPLY_TIMEOUT, applied).await;
-    applied.map_err(|_| {
+    tokio::time::timeout(APPLY_TIMEOUT, applied).await.map_err(|_| {
         format!("it has not applied {} yet: run \"systemctl restart docker\"", path.display())
     })
 }
@@ -214,7 +212,8 @@ struct Dockerd {
 impl Dockerd {
     fn find(socket: &Path) -> Result<Self, String> {
         let written = || fs::read_to_string(PID_FILE).ok()?.trim().parse().ok();
-        let pid = { peer(socket).into_iter() }
+        let pid = peer(socket)
+            .into_iter()
             .chain(std::iter::once_with(written).flatten())
             .find(|pid: &i32| is_dockerd(*pid))
             .ok_or("its process was not found")?;

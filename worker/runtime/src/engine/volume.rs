@@ -14,8 +14,13 @@ pub(super) async fn list(state: &EngineState) -> Option<BTreeSet<String>> {
         EngineState::Unusable(_) => return Some(BTreeSet::new()),
         EngineState::Ready(engine, _) => engine,
     };
-    let listed = engine.docker.list_volumes(None::<ListVolumesOptions>);
-    let volumes = listed.await.ok()?.volumes.unwrap_or_default();
+    let volumes = engine
+        .docker
+        .list_volumes(None::<ListVolumesOptions>)
+        .await
+        .ok()?
+        .volumes
+        .unwrap_or_default();
     Some(volumes.into_iter().map(|volume| volume.name).collect())
 }
 

@@ -89,8 +89,7 @@ fn index(stream: LogStream) -> usize {
 /// Returns where the character that contains byte `at` starts; `at` for text that is not UTF-8.
 fn character_start(bytes: &[u8], at: usize) -> usize {
     let continues = |at: &usize| bytes.get(*at).is_some_and(|byte| byte & 0xC0 == 0x80);
-    let start = (at.saturating_sub(3)..=at).rev().find(|at| !continues(at));
-    start.unwrap_or(at)
+    (at.saturating_sub(3)..=at).rev().find(|at| !continues(at)).unwrap_or(at)
 }
 
 /// A position in the log of one task.
@@ -137,8 +136,8 @@ impl LogReader {
             return Ok(scan); // no line matches yet: continue at the end
         }
         // A line of one stream may start before another one that ends earlier.
-        let firsts = lines.iter().map(|(first, _)| *first);
-        let start = firsts.chain(incomplete()).min().unwrap_or_default();
+        let start =
+            lines.iter().map(|(first, _)| *first).chain(incomplete()).min().unwrap_or_default();
         let mut reader = at_start();
         reader.records.seek(start)?;
         reader.from = lines.front().map_or(start, |(_, last)| *last);

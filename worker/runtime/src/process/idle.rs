@@ -42,8 +42,14 @@ impl Shared {
 
 fn switches(pid: u32) -> Option<u64> {
     let process = Process::new(i32::try_from(pid).ok()?).ok()?;
-    let threads = process.tasks().ok()?.filter_map(|thread| thread.ok()?.status().ok());
-    Some(threads.filter_map(|status| status.voluntary_ctxt_switches).sum())
+    Some(
+        process
+            .tasks()
+            .ok()?
+            .filter_map(|thread| thread.ok()?.status().ok())
+            .filter_map(|status| status.voluntary_ctxt_switches)
+            .sum(),
+    )
 }
 
 #[cfg(test)]

@@ -50,26 +50,29 @@ pub(super) fn connections(pid: u32, own_network: bool) -> ProcResult<usize> {
     if own_network {
         return Ok(open.count());
     }
-    let held = Process::new_with_root(dir)?.fd()?;
-    let held = held.filter_map(|fd| {
-        let target = fd.ok()?.target;
-        if let FDTarget::Socket(inode) = target {
-            return Some(inode);
-        }
-        None
-    });
-    let held: BTreeSet<u64> = held.collect();
+    let held: BTreeSet<u64> = Process::new_with_root(dir)?
+        .fd()?
+        .filter_map(|fd| {
+            let target = fd.ok()?.target;
+            if let FDTarget::Socket(inode) = target {
+                return Some(inode);
+            }
+            None
+        })
+        .collect();
     Ok(open.filter(|socket| held.contains(&socket.inode)).count())
 }
 
 /// The same for a process directory in `/proc`.
 fn open_in(dir: &Path) -> ProcResult<BTreeSet<Port>> {
     let outside = |local: &SocketAddr| !local.ip().to_canonical().is_loopback();
-    let tcp = listeners(dir)?.into_iter();
-    let tcp = tcp.map(|local| (Protocol::Tcp, local));
+    let tcp = listeners(dir)?.into_iter().map(|local| (Protocol::Tcp, local));
     let process = Process::new_with_root(dir.to_owned())?;
-    let udp = process.udp()?.into_iter().chain(if_any(process.udp6())?);
-    let udp = udp.map(|socket| (Protocol::Udp, socket.local_address));
+    let udp = process
+        .udp()?
+        .into_iter()
+        .chain(if_any(process.udp6())?)
+        .map(|socket| (Protocol::Udp, socket.local_address));
     let open = tcp.chain(udp).filter(|(_, local)| outside(local));
     // A kernel without SCTP has no such file.
     let sctp = fs::read_to_string(dir.join("net/sctp/eps")).unwrap_or_default();
@@ -85,8 +88,10 @@ fn listeners(dir: &Path) -> ProcResult<Vec<SocketAddr>> {
         return Ok(listening);
     }
     // A kernel that cannot list sockets otherwise.
-    let listening = tcp(dir)?.filter(|socket| socket.state == TcpState::Listen);
-    Ok(listening.map(|socket| socket.local_address).collect())
+    Ok(tcp(dir)?
+        .filter(|socket| socket.state == TcpState::Listen)
+        .map(|socket| socket.local_address)
+        .collect())
 }
 
 /// Lists the TCP sockets in the network namespace of a process, also those of connections.
@@ -99,7 +104,7 @@ fn tcp(dir: &Path) -> ProcResult<impl Iterator<Item = TcpNetEntry> + use<>> {
 fn sockets(dir: &Path) -> Option<usize> {
     let count = |file: &str, kind: &str| {
         let counts = fs::read_to_string(dir.join("net").join(file)).ok()?;
-        let line = { counts.lines() }.find_map(|line| line.strip_prefix(kind))?;
+        let line = counts.lines().find_map(|line| line.strip_prefix(kind))?;
         line.split_whitespace().nth(1)?.parse::<usize>().ok()
     };
     // A kernel without IPv6 has no such file.
@@ -154,8 +159,8 @@ mod tests {
         let open = own();
         assert!(!ports.iter().any(|port| open.contains(port)), "{open:?}");
 
-        let inside = TcpListener::bind("127.0.0.1:0").unwrap();
-        let inside = inside.local_addr().unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let inside = listener.local_addr().unwrap();
         assert!(!own().contains(&(Protocol::Tcp, inside.port())));
         let all = tcp_listeners(std::process::id()).unwrap();
         assert!(all.contains(&inside), "{all:?}");

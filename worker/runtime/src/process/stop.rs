@@ -126,8 +126,12 @@ impl Shared {
         let named = Signal::from_named_raw(signal)
             .ok_or_else(|| failed(io::Error::from(io::ErrorKind::InvalidInput)))?;
         let record = self.registry.dir(task)?.running().map_err(failed)?;
-        let process = record.map(|record| Process::reopen(record.process));
-        let Some(process) = process.transpose().map_err(failed)?.flatten() else {
+        let Some(process) = record
+            .map(|record| Process::reopen(record.process))
+            .transpose()
+            .map_err(failed)?
+            .flatten()
+        else {
             return Ok(true); // ended by itself; the record of that is on its way
         };
         // The default action of signals does not apply to the init process of a PID namespace.

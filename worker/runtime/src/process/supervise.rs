@@ -62,8 +62,8 @@ pub(super) fn spawn(shared: &Shared, task: TaskId) -> Result<Process, RuntimeErr
 /// Sends a task's secrets and configs to its supervisor, and returns a handle to that.
 fn send_files(child: &mut Child, files: &[TaskFile]) -> io::Result<Process> {
     // The child is not reaped yet, so its PID cannot have been reused.
-    let shim = Process::open(child.id())?;
-    let shim = shim.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
+    let shim =
+        Process::open(child.id())?.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
     if let Some(mut pipe) = child.stdin.take() {
         match pipe.write_all(&task_file::encode(files)?) {
             // The supervisor has ended, and records the reason itself.

@@ -29,8 +29,7 @@ pub(super) fn find(wanted: Option<&str>, groups: &[String]) -> Result<Account, S
     if !groups.is_empty() {
         let accounts = read()?;
         for name in groups {
-            let gid = accounts.group(name);
-            let gid = gid.ok_or_else(|| SetupError::NoSuchGroup(name.clone()))?;
+            let gid = accounts.group(name).ok_or_else(|| SetupError::NoSuchGroup(name.clone()))?;
             account.groups.push(gid);
         }
     }
@@ -92,11 +91,14 @@ fn resolve(wanted: &str, passwd: &str, group: &str) -> Result<Account, SetupErro
 
     let group_entries: Vec<_> = group.lines().map(fields).collect();
     if let Some(named) = named_group {
-        let gid = named.parse().ok().or_else(|| {
-            let entry = group_entries.iter().find(|e| e.first().is_some_and(|g| g == named))?;
-            number(entry, 2)
-        });
-        let gid = gid.ok_or_else(|| SetupError::NoSuchGroup(named.to_owned()))?;
+        let gid = named
+            .parse()
+            .ok()
+            .or_else(|| {
+                let entry = group_entries.iter().find(|e| e.first().is_some_and(|g| g == named))?;
+                number(entry, 2)
+            })
+            .ok_or_else(|| SetupError::NoSuchGroup(named.to_owned()))?;
         return Ok(Account { uid, gid, groups: vec![gid], home });
     }
     // Supplementary groups. They are dropped on purpose when a group is given.

@@ -70,14 +70,19 @@ pub(super) fn enter(
     visitor: &Visitor<'_>,
 ) -> Result<BTreeMap<String, String>, SetupError> {
     let not_running = || io::Error::from(io::ErrorKind::NotFound);
-    let record = dir.launch().and_then(|record| record.ok_or_else(not_running));
-    let record = record.map_err(step("cannot read the launch record"))?;
+    let record = dir
+        .launch()
+        .and_then(|record| record.ok_or_else(not_running))
+        .map_err(step("cannot read the launch record"))?;
     let launch = record.launch;
-    let running = dir.running().and_then(|record| record.ok_or_else(not_running));
-    let running = running.map_err(step("the task does not run"))?;
+    let running = dir
+        .running()
+        .and_then(|record| record.ok_or_else(not_running))
+        .map_err(step("the task does not run"))?;
     // The record identifies the process even if its PID was reused.
-    let process = Process::reopen(running.process).and_then(|found| found.ok_or_else(not_running));
-    let process = process.map_err(step("the task does not run"))?;
+    let process = Process::reopen(running.process)
+        .and_then(|found| found.ok_or_else(not_running))
+        .map_err(step("the task does not run"))?;
 
     record.cgroups.join(Group::Task(launch.id))?;
     // The daemon's standing is not for others. Best effort: a container may forbid it.
@@ -113,8 +118,7 @@ fn execute(
     words: &[OsString],
 ) -> Result<Option<ExitStatus>, SetupError> {
     let env = enter(dir, &Visitor::default())?;
-    let name = words.first().map(|word| word.to_string_lossy().into_owned());
-    let name = name.unwrap_or_default();
+    let name = words.first().map(|word| word.to_string_lossy().into_owned()).unwrap_or_default();
     let program = command::find(&name, env.get("PATH").map_or("", String::as_str))?;
     let reaper = Reaper::open();
     let mut command = match &reaper {
@@ -130,9 +134,13 @@ fn execute(
             command
         }
     };
-    let child =
-        command.args(words.iter().skip(1)).env_clear().envs(env).stdin(Stdio::null()).spawn();
-    let mut child = child.map_err(command::cannot_execute(name.as_ref(), program.as_ref()))?;
+    let mut child = command
+        .args(words.iter().skip(1))
+        .env_clear()
+        .envs(env)
+        .stdin(Stdio::null())
+        .spawn()
+        .map_err(command::cannot_execute(name.as_ref(), program.as_ref()))?;
     let ended = match reaper {
         // It ends the command in time.
         Some(_) => child.wait().map(Some),

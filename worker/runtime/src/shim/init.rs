@@ -44,8 +44,9 @@ pub(super) fn run(dir: &TaskDir) -> ExitCode {
 }
 
 fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError> {
-    let record = dir.launch().map_err(step("cannot read the launch record"))?;
-    let record = record
+    let record = dir
+        .launch()
+        .map_err(step("cannot read the launch record"))?
         .ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
         .map_err(step("there is no launch record"))?;
     let launch = record.launch;

@@ -42,8 +42,10 @@ pub(super) fn set(options: &LaunchOptions) -> Result<(), SetupError> {
     let (_, hard) = getrlimit(Resource::RLIMIT_CORE).map_err(step(failed))?;
     setrlimit(Resource::RLIMIT_CORE, 0, hard).map_err(step(failed))?;
     for (name, limit) in &options.ulimits {
-        let known = RESOURCES.iter().find(|(known, _)| known == name);
-        let (_, resource) = known.ok_or_else(|| SetupError::NoSuchLimit(name.clone()))?;
+        let (_, resource) = RESOURCES
+            .iter()
+            .find(|(known, _)| known == name)
+            .ok_or_else(|| SetupError::NoSuchLimit(name.clone()))?;
         let Ulimit { soft, hard } = limit;
         let most = unlimited(*resource);
         setrlimit(*resource, soft.unwrap_or(most), hard.unwrap_or(most))

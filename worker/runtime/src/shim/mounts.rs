@@ -62,7 +62,7 @@ fn check_source(bind: &Bind, hidden: &[PathBuf]) -> Result<Bind, SetupError> {
 
 /// Resolves the part of a path that exists.
 fn without_links(path: &Path) -> PathBuf {
-    let known = { path.ancestors() }.find_map(|known| {
+    let known = path.ancestors().find_map(|known| {
         let rest = path.strip_prefix(known).ok()?;
         Some((known.canonicalize().ok()?, rest))
     });
@@ -165,8 +165,11 @@ fn mount_bind(wanted: &Bind, hidden: &[PathBuf]) -> Result<(), SetupError> {
         restrict(target, wanted.read_only)?;
     }
     // A mount of a parent directory would expose a hidden one again.
-    let exposed = hidden.iter().filter_map(|path| path.strip_prefix(&wanted.source).ok());
-    exposed.map(|inner| target.join(inner)).try_for_each(|path| mask(&path))
+    hidden
+        .iter()
+        .filter_map(|path| path.strip_prefix(&wanted.source).ok())
+        .map(|inner| target.join(inner))
+        .try_for_each(|path| mask(&path))
 }
 
 /// Resolves a directory in a volume, whose links must not lead out of it.
@@ -185,8 +188,10 @@ fn volume_part(volume: &Path, subpath: &Path) -> Result<PathBuf, SetupError> {
 fn restrict(target: &Path, wanted: bool) -> Result<(), SetupError> {
     let failed = "cannot list the task's mounts";
     let target = target.canonicalize().map_err(step(failed))?;
-    let mounts = Process::myself().and_then(|own| own.mountinfo());
-    let mounts = mounts.map_err(io::Error::other).map_err(step(failed))?;
+    let mounts = Process::myself()
+        .and_then(|own| own.mountinfo())
+        .map_err(io::Error::other)
+        .map_err(step(failed))?;
     for mount in mounts {
         let point = unescape(&mount.mount_point);
         if !point.starts_with(&target) {

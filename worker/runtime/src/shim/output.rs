@@ -35,8 +35,10 @@ impl Output {
         child: &mut Child,
         [stdout, stderr]: [PipeReader; 2],
     ) -> io::Result<ExitStatus> {
-        let pid = i32::try_from(child.id()).ok().and_then(rustix::process::Pid::from_raw);
-        let pid = pid.ok_or_else(|| io::Error::other("impossible process number"))?;
+        let pid = i32::try_from(child.id())
+            .ok()
+            .and_then(rustix::process::Pid::from_raw)
+            .ok_or_else(|| io::Error::other("impossible process number"))?;
         let pidfd = rustix::process::pidfd_open(pid, PidfdFlags::empty())?;
         let mut open = vec![(LogStream::Stdout, stdout), (LogStream::Stderr, stderr)];
         for (_, pipe) in &open {

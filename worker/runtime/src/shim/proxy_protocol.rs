@@ -54,14 +54,14 @@ impl ProxyProtocolRelay {
     /// until it does, connections are refused as without a relay.
     pub(super) fn start(netns: &Path, ports: &BTreeSet<u16>) -> Result<Self, SetupError> {
         let failed = "cannot set up the PROXY protocol";
-        let inside = Netns::open(netns).map_err(io::Error::other);
-        let inside = inside.map_err(step(failed))?;
-        let made = inside.run_in(|| {
-            let listeners = ports.iter().map(|port| Ok((*port, listen()?)));
-            listeners.collect::<io::Result<Vec<_>>>()
-        });
-        let listeners = made.map_err(io::Error::other).flatten();
-        let listeners = listeners.map_err(step(failed))?;
+        let inside = Netns::open(netns).map_err(io::Error::other).map_err(step(failed))?;
+        let listeners = inside
+            .run_in(|| {
+                ports.iter().map(|port| Ok((*port, listen()?))).collect::<io::Result<Vec<_>>>()
+            })
+            .map_err(io::Error::other)
+            .flatten()
+            .map_err(step(failed))?;
         let rules = redirect_rules(&listeners).map_err(step(failed))?;
         nft::commit(Some(inside.as_fd()), &rules)
             .map_err(io::Error::other)
@@ -75,8 +75,8 @@ impl ProxyProtocolRelay {
                 log_error(format_args!("supervisor: the PROXY protocol has ended: {error}"));
             }
         };
-        let thread = thread::Builder::new().name("relay".to_owned()).spawn(work);
-        let thread = thread.map_err(step(failed))?;
+        let thread =
+            thread::Builder::new().name("relay".to_owned()).spawn(work).map_err(step(failed))?;
         Ok(Self { finish, thread })
     }
 

@@ -164,9 +164,12 @@ fn check(program: &OsStr, words: &[OsString], timeout: Duration) -> Result<u8, S
 
 fn start(program: &OsStr, words: &[OsString]) -> Result<Pid, SetupError> {
     let name = words.first().map_or(program, OsString::as_os_str);
-    let child =
-        Command::new(program).arg0(name).args(words.iter().skip(1)).stdin(Stdio::null()).spawn();
-    let child = child.map_err(command::cannot_execute(name, program))?;
+    let child = Command::new(program)
+        .arg0(name)
+        .args(words.iter().skip(1))
+        .stdin(Stdio::null())
+        .spawn()
+        .map_err(command::cannot_execute(name, program))?;
     Ok(Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX)))
 }
 
@@ -248,8 +251,11 @@ fn end_children() {
 
 fn children() -> Vec<Pid> {
     let own = Pid::this().as_raw();
-    let all = procfs::process::all_processes().into_iter().flatten();
-    let stats = all.filter_map(|process| process.ok()?.stat().ok());
-    let children = stats.filter(|stat| stat.ppid == own);
-    children.map(|stat| Pid::from_raw(stat.pid)).collect()
+    procfs::process::all_processes()
+        .into_iter()
+        .flatten()
+        .filter_map(|process| process.ok()?.stat().ok())
+        .filter(|stat| stat.ppid == own)
+        .map(|stat| Pid::from_raw(stat.pid))
+        .collect()
 }

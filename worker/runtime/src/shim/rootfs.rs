@@ -76,8 +76,10 @@ pub(super) fn enter_root(dir: &TaskDir, launch: &TaskLaunch) -> Result<Root, Set
 /// Makes the root read-only, but for what is mounted in it.
 pub(super) fn make_read_only() -> Result<(), SetupError> {
     let failed = "cannot make the task's root read-only";
-    let mounts = Process::myself().and_then(|own| own.mountinfo());
-    let mounts = mounts.map_err(io::Error::other).map_err(step(failed))?;
+    let mounts = Process::myself()
+        .and_then(|own| own.mountinfo())
+        .map_err(io::Error::other)
+        .map_err(step(failed))?;
     let flags = MsFlags::MS_NODEV | MsFlags::MS_RDONLY;
     for part in [""].iter().chain(&SYSTEM_DIRS) {
         let point = Path::new("/").join(part);

@@ -32,21 +32,25 @@ pub(super) fn read() -> Vec<RunDir> {
     // `/lib` is usually a link to `/usr/lib`.
     let linked = fs::canonicalize(UNITS[2]).is_ok_and(|path| path == Path::new(UNITS[1]));
     let units = texts(&UNITS[..if linked { 2 } else { 3 }], "service");
-    let tmpfiles = tmpfiles.iter().flat_map(|text| of_tmpfiles(text));
-    let mut dirs: Vec<_> = tmpfiles.chain(units.iter().flat_map(|text| of_unit(text))).collect();
+    let mut dirs: Vec<_> = tmpfiles
+        .iter()
+        .flat_map(|text| of_tmpfiles(text))
+        .chain(units.iter().flat_map(|text| of_unit(text)))
+        .collect();
     dirs.sort_by(|one, other| one.path.cmp(&other.path));
     dirs
 }
 
 /// Reads all files with an extension, in the order of their names.
 fn texts(dirs: &[&str], extension: &str) -> Vec<String> {
-    let entries = dirs.iter().flat_map(|dir| fs::read_dir(dir).into_iter().flatten().flatten());
-    let paths = entries.map(|entry| entry.path());
-    let mut paths: Vec<_> =
-        paths.filter(|path| path.extension().is_some_and(|it| it == extension)).collect();
+    let mut paths: Vec<_> = dirs
+        .iter()
+        .flat_map(|dir| fs::read_dir(dir).into_iter().flatten().flatten())
+        .map(|entry| entry.path())
+        .filter(|path| path.extension().is_some_and(|it| it == extension))
+        .collect();
     paths.sort_by(|one, other| one.file_name().cmp(&other.file_name()));
-    let texts = paths.iter().filter_map(|path| fs::read_to_string(path).ok());
-    texts.collect()
+    paths.iter().filter_map(|path| fs::read_to_string(path).ok()).collect()
 }
 
 /// Parses lines such as `d /run/postgresql 2775 postgres postgres - -`.
@@ -75,8 +79,10 @@ fn of_tmpfiles(text: &str) -> Vec<RunDir> {
 /// Parses `RuntimeDirectory=` of a service, and `mkdir` commands before its start.
 fn of_unit(text: &str) -> Vec<RunDir> {
     let value = |key: &str| {
-        let values = text.lines().filter_map(|line| line.strip_prefix(key)?.strip_prefix('='));
-        values.map(str::trim).collect::<Vec<_>>()
+        text.lines()
+            .filter_map(|line| line.strip_prefix(key)?.strip_prefix('='))
+            .map(str::trim)
+            .collect::<Vec<_>>()
     };
     let one = |key, default: &str| value(key).last().map_or(default, |it| it).to_owned();
     let (user, mode) = (one("User", "root"), one("RuntimeDirectoryMode", "755"));

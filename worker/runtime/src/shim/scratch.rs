@@ -50,8 +50,10 @@ pub(super) fn prepare(dir: &TaskDir, launch: &TaskLaunch) -> Result<PathBuf, Set
 
 fn run(command: &mut Command, what: &str) -> Result<(), SetupError> {
     let program = command.get_program().to_string_lossy().into_owned();
-    let output = command.env("PATH", PATH).output();
-    let output = output.map_err(step(format!("cannot {what}: {program} is needed on the node")))?;
+    let output = command
+        .env("PATH", PATH)
+        .output()
+        .map_err(step(format!("cannot {what}: {program} is needed on the node")))?;
     if output.status.success() {
         return Ok(());
     }

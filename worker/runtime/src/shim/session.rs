@@ -32,8 +32,7 @@ const HANG_UP: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };
 
 /// Runs one session. All results go to the daemon by the socket.
 pub(super) fn run() -> ExitCode {
-    let socket = io::stdin().as_fd().try_clone_to_owned();
-    let Ok(socket) = socket.map(UnixStream::from) else {
+    let Ok(socket) = io::stdin().as_fd().try_clone_to_owned().map(UnixStream::from) else {
         return ExitCode::FAILURE;
     };
     let ending = match fd_socket::receive(&socket) {
@@ -74,8 +73,7 @@ fn exec(
     if order.terminal.is_some() {
         env.insert("TERM".to_owned(), "xterm".to_owned());
     }
-    let given = order.environment.iter();
-    let given = given.filter_map(|variable| variable.split_once('='));
+    let given = order.environment.iter().filter_map(|variable| variable.split_once('='));
     env.extend(given.map(|(name, value)| (name.to_owned(), value.to_owned())));
     let name = order.command.first().map_or("", String::as_str);
     let path = env.get("PATH").map_or("", String::as_str);
@@ -87,8 +85,8 @@ fn exec(
         None => with_streams(&program, name, streams)?,
     };
     command.args(order.command.iter().skip(1)).env_clear().envs(&env);
-    let child = command.spawn();
-    let child = child.map_err(super::command::cannot_execute(name.as_ref(), program.as_ref()))?;
+    let child =
+        command.spawn().map_err(super::command::cannot_execute(name.as_ref(), program.as_ref()))?;
     // The streams end when the command closes them, and not with this process.
     drop(command);
     let fds: Vec<_> = terminal.iter().map(|open| open.outside.as_fd()).collect();

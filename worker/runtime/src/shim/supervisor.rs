@@ -117,8 +117,7 @@ fn run_task(
     let pipe = || io::pipe().map_err(step("cannot make a pipe"));
     let log = LogWriter::open(dir.path()).map_err(step("cannot open the log"))?;
     // Secrets and configs go to the init process, and its error message comes back.
-    let pair = UnixStream::pair().map_err(step("cannot make a socket pair"));
-    let (status, status_end) = pair?;
+    let (status, status_end) = UnixStream::pair().map_err(step("cannot make a socket pair"))?;
     let (stdout, stdout_end) = pipe()?;
     let (stderr, stderr_end) = pipe()?;
     let status_end = OwnedFd::from(status_end);
@@ -135,8 +134,9 @@ fn run_task(
 
     let ran = wait_until_executed(dir, &child, status, files, now).and_then(|setup_error| {
         priority::reset(); // a task waits for its supervisor when it prints much
-        let kept = Output::new(log, now).copy_until_exit(&mut child, [stdout, stderr]);
-        let exit = kept.map_err(step("cannot watch the task"))?;
+        let exit = Output::new(log, now)
+            .copy_until_exit(&mut child, [stdout, stderr])
+            .map_err(step("cannot watch the task"))?;
         Ok(setup_error.map_or_else(|| reason(exit), ExitReason::NotStarted))
     });
     if ran.is_err() {

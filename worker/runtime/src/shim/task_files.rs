@@ -41,8 +41,8 @@ pub(super) fn run(
         || step("the streams did not arrive")(io::Error::from(io::ErrorKind::InvalidInput));
     let (input, output) = streams.next().zip(streams.next()).ok_or_else(missing)?;
     let begin = |source| {
-        let begun = fd_socket::send(socket, &HelperReply::Begun(source), &[]);
-        begun.map_err(step("the daemon is gone"))
+        fd_socket::send(socket, &HelperReply::Begun(source), &[])
+            .map_err(step("the daemon is gone"))
     };
     let done = match order {
         FilesOrder::Read { path, prefix } => {
@@ -78,8 +78,9 @@ fn failed(message: String) -> Ending {
 /// Enters the mount namespace of a process, as root with the default rights of tasks.
 fn enter(process: ProcessRecord) -> Result<(), SetupError> {
     let gone = || io::Error::from(io::ErrorKind::NotFound);
-    let process = Process::reopen(process).and_then(|found| found.ok_or_else(gone));
-    let process = process.map_err(step("the task does not run"))?;
+    let process = Process::reopen(process)
+        .and_then(|found| found.ok_or_else(gone))
+        .map_err(step("the task does not run"))?;
     nix::sched::setns(process.fd(), CloneFlags::CLONE_NEWNS)
         .map_err(step("cannot enter the task"))?;
     nix::unistd::chdir("/").map_err(step("cannot enter the task's root"))?;

@@ -192,8 +192,7 @@ async fn health_checks_leave_no_zombies_to_a_program_that_does_not_reap() {
     let first = pid(&start(&runtime, launch).await);
     let check = async |script: &str, millis| {
         let command = ["/bin/sh", "-c", script].map(str::to_owned);
-        let checked = runtime.check(task, &command, Duration::from_millis(millis));
-        checked.await
+        runtime.check(task, &command, Duration::from_millis(millis)).await
     };
     check("sleep 987 | cat", 200).await.unwrap_err();
     check("setsid sleep 987 & true", 20_000).await.unwrap();
@@ -266,9 +265,11 @@ async fn a_task_that_runs_takes_none_of_the_few_watches_that_a_user_has() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     start(&runtime, bench.launch(&["sleep", "1000"])).await;
-    let open = fs::read_dir("/proc/self/fd").unwrap().flatten();
-    let open = open.filter_map(|fd| fs::read_link(fd.path()).ok());
-    let watches = open.filter(|file| file.to_string_lossy().contains("inotify"));
+    let watches = fs::read_dir("/proc/self/fd")
+        .unwrap()
+        .flatten()
+        .filter_map(|fd| fs::read_link(fd.path()).ok())
+        .filter(|file| file.to_string_lossy().contains("inotify"));
     assert_eq!(watches.count(), 0);
 }
 

@@ -5,8 +5,11 @@ use weft_runtime::{Limits, NanoCpus, TaskLaunch};
 /// First file of this name in the groups of a task, v1 or v2.
 fn setting(group: &str, names: &[&str]) -> String {
     let dirs = cgroup_dirs(group);
-    let files = dirs.iter().flat_map(|dir| names.iter().map(|name| dir.join(name)));
-    let texts: Vec<_> = files.filter_map(|file| fs::read_to_string(file).ok()).collect();
+    let texts: Vec<_> = dirs
+        .iter()
+        .flat_map(|dir| names.iter().map(|name| dir.join(name)))
+        .filter_map(|file| fs::read_to_string(file).ok())
+        .collect();
     texts.first().unwrap_or_else(|| panic!("no {names:?} in {dirs:?}")).trim().to_owned()
 }
 

@@ -10,8 +10,8 @@ async fn lines_carry_time_and_stream() {
     let launch = bench.shell("echo out; sleep 0.2; printf 'err' >&2");
     let task = launch.id;
     run(&runtime, launch).await;
-    let lines = runtime.logs(task, LogQuery::default()).await.unwrap();
-    let lines: Vec<_> = lines.map(Result::unwrap).collect().await;
+    let lines: Vec<_> =
+        runtime.logs(task, LogQuery::default()).await.unwrap().map(Result::unwrap).collect().await;
     let seen: Vec<_> = lines.iter().map(|line| (line.stream, &line.bytes[..])).collect();
     assert_eq!(seen, [(LogStream::Stdout, &b"out"[..]), (LogStream::Stderr, &b"err"[..])]);
     assert!(before <= lines[0].time && lines[0].time < lines[1].time && lines[1].time <= now());

@@ -239,8 +239,8 @@ async fn groups_capabilities_limits_and_kernel_parameters_are_as_asked() {
 async fn a_task_has_its_own_limit_of_open_files_whatever_the_daemons_is() {
     // Only the soft limit can be raised again, and in a container root may be unable to raise the hard one.
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
-    let raised = setrlimit(Resource::RLIMIT_NOFILE, 1024, 524_288);
-    let hard = raised.map_or(hard.min(524_288), |()| 524_288);
+    let hard =
+        setrlimit(Resource::RLIMIT_NOFILE, 1024, 524_288).map_or(hard.min(524_288), |()| 524_288);
     setrlimit(Resource::RLIMIT_NOFILE, 1024, hard).unwrap();
     let bench = Bench::new();
     let runtime = bench.open().await;

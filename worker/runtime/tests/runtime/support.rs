@@ -175,8 +175,13 @@ pub(crate) async fn exit(runtime: &ProcessRuntime, task: TaskId) -> Exit {
 }
 
 pub(crate) async fn output(runtime: &ProcessRuntime, task: TaskId) -> String {
-    let lines = runtime.logs(task, LogQuery::default()).await.unwrap();
-    let lines: Vec<_> = lines.map(|line| line.unwrap().bytes).collect().await;
+    let lines: Vec<_> = runtime
+        .logs(task, LogQuery::default())
+        .await
+        .unwrap()
+        .map(|line| line.unwrap().bytes)
+        .collect()
+        .await;
     lines.iter().map(|line| format!("{}\n", String::from_utf8_lossy(line))).collect()
 }
 
@@ -282,8 +287,10 @@ pub(crate) fn cgroup_dirs(name: &str) -> Vec<PathBuf> {
 
 /// Lists the children of a process, zombies included.
 pub(crate) fn children(parent: u32) -> Vec<u32> {
-    let pids = fs::read_dir("/proc").unwrap().flatten();
-    let pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
+    let pids = fs::read_dir("/proc")
+        .unwrap()
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let of_parent = |pid: &u32| {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
         let fields = stat.rsplit_once(") ").map(|(_, rest)| rest.to_owned());

@@ -20,8 +20,12 @@ impl RetainedTasks {
         self.tasks.retain(|id, _| active.contains(id));
         let told = desired.tasks.iter().filter(|(id, _)| active.contains(id));
         self.tasks.extend(told.map(|(id, task)| (*id, task.clone())));
-        let attached = self.tasks.values().flat_map(|task| &task.spec.networks);
-        let needed: BTreeSet<_> = attached.map(|network| network.id).collect();
+        let needed: BTreeSet<_> = self
+            .tasks
+            .values()
+            .flat_map(|task| &task.spec.networks)
+            .map(|network| network.id)
+            .collect();
         self.networks.retain(|id, _| needed.contains(id));
         let told = desired.networks.iter().filter(|(id, _)| needed.contains(id));
         self.networks.extend(told.map(|(id, network)| (*id, network.clone())));

@@ -115,8 +115,7 @@ impl Upstreams {
         if among.is_empty() {
             return Err(ForwardError::NoUpstream);
         }
-        let numbered = among.iter().copied().enumerate();
-        let mut waiting = numbered.cycle().skip(first).take(among.len());
+        let mut waiting = among.iter().copied().enumerate().cycle().skip(first).take(among.len());
         let mut refusal = None;
         let Patience { resend, turn, total } = self.patience;
         let all_tries = async {
@@ -145,8 +144,7 @@ impl Upstreams {
                 }
             }
         };
-        let answer = timeout(total, all_tries).await.ok().flatten();
-        answer.or(refusal).ok_or(ForwardError::NoAnswer)
+        timeout(total, all_tries).await.ok().flatten().or(refusal).ok_or(ForwardError::NoAnswer)
     }
 
     /// Returns the resolvers that the node names now, and the index of the one to ask first.

@@ -66,12 +66,14 @@ pub fn save_names(dir: &Path, names: &BTreeMap<TaskId, TaskNames>) -> io::Result
         });
     }
     let place = |network| places.get(&Arc::as_ptr(network)).copied();
-    let tasks = names.iter().map(|(task, names)| SavedTask {
-        task: *task,
-        networks: names.table.networks().iter().filter_map(place).collect(),
-        outside: names.outside.clone(),
-    });
-    let tasks = tasks.collect();
+    let tasks = names
+        .iter()
+        .map(|(task, names)| SavedTask {
+            task: *task,
+            networks: names.table.networks().iter().filter_map(place).collect(),
+            outside: names.outside.clone(),
+        })
+        .collect();
     let saved = serde_json::to_vec(&Saved { networks, tasks })?;
     durable::replace_volatile(&dir.join(FILE), &saved)
 }
@@ -84,13 +86,16 @@ pub fn load_names(dir: &Path) -> io::Result<BTreeMap<TaskId, TaskNames>> {
     let file = BufReader::new(File::open(dir.join(FILE))?);
     let saved: Saved<NetworkNames> = serde_json::from_reader(file)?;
     let networks: Vec<_> = saved.networks.into_iter().map(Arc::new).collect();
-    let tasks = saved.tasks.into_iter().map(|saved| {
-        let on = saved.networks.iter().filter_map(|at| networks.get(*at));
-        let names = TaskNames {
-            table: Arc::new(DnsTable::in_order(on.cloned().collect())),
-            outside: saved.outside,
-        };
-        (saved.task, names)
-    });
-    Ok(tasks.collect())
+    Ok(saved
+        .tasks
+        .into_iter()
+        .map(|saved| {
+            let on = saved.networks.iter().filter_map(|at| networks.get(*at));
+            let names = TaskNames {
+                table: Arc::new(DnsTable::in_order(on.cloned().collect())),
+                outside: saved.outside,
+            };
+            (saved.task, names)
+        })
+        .collect())
 }

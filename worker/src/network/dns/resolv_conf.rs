@@ -72,8 +72,7 @@ pub fn task_resolv_conf(node: &ResolvConf, may_forward: bool) -> String {
 /// its own ones.
 pub fn host_resolv_conf(node: &ResolvConf, own: &[IpAddr]) -> String {
     let mut text = String::new();
-    let nodes = node.nameservers.iter().filter(|_| own.is_empty());
-    let nodes = nodes.map(|server| match server {
+    let nodes = node.nameservers.iter().filter(|_| own.is_empty()).map(|server| match server {
         SocketAddr::V6(server) if server.scope_id() != 0 => {
             format!("{}%{}", server.ip(), server.scope_id())
         }

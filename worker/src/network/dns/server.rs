@@ -151,10 +151,11 @@ impl Responder {
     ) -> bool {
         let Pending { request, forwarding } = pending;
         let answer = match (&forwarding, request.queries.first(), self.forwards.try_acquire()) {
-            (Forwarding::To(upstreams), Some(question), Ok(_permit)) => {
-                let asked = upstreams.ask(packet, question).await;
-                asked.inspect_err(|error| tracing::debug!(%error, "dns question failed")).ok()
-            }
+            (Forwarding::To(upstreams), Some(question), Ok(_permit)) => upstreams
+                .ask(packet, question)
+                .await
+                .inspect_err(|error| tracing::debug!(%error, "dns question failed"))
+                .ok(),
             _ => None,
         };
         let limit = answer::size_limit(&request, transport);

@@ -109,8 +109,9 @@ impl DnsTable {
     /// found there, unless it is the whole name of something else.
     fn find(&self, name: &LowerName) -> Option<(&NetworkNames, &Entry)> {
         let networks = || self.networks.iter().map(|of| &**of);
-        let plain = networks().find_map(|of| Some((of, of.names.get(name)?)));
-        plain.or_else(|| networks().find_map(|of| Some((of, of.qualified(name)?))))
+        networks()
+            .find_map(|of| Some((of, of.names.get(name)?)))
+            .or_else(|| networks().find_map(|of| Some((of, of.qualified(name)?))))
     }
 
     /// Looks up one question. `rotation` rotates the order of the addresses (DNS round-robin); a
@@ -158,11 +159,14 @@ impl DnsTable {
     /// Returns the name by which this task finds something on a network: with the network's name
     /// behind it, where another network takes precedence.
     fn name_on(&self, network: &NetworkNames, name: &Name) -> Name {
-        let found = self.find(&LowerName::new(name));
-        let hidden = found.is_some_and(|(on, _)| !std::ptr::eq(on, network));
-        let qualified = network.network.as_ref().filter(|_| hidden);
-        let qualified = qualified.and_then(|of| name.clone().append_domain(of).ok());
-        qualified.unwrap_or_else(|| name.clone())
+        let hidden =
+            self.find(&LowerName::new(name)).is_some_and(|(on, _)| !std::ptr::eq(on, network));
+        network
+            .network
+            .as_ref()
+            .filter(|_| hidden)
+            .and_then(|of| name.clone().append_domain(of).ok())
+            .unwrap_or_else(|| name.clone())
     }
 }
 

@@ -62,28 +62,32 @@ pub fn run(dir: &Path) -> io::Result<()> {
 /// Answers for all tasks whose names are known.
 fn answer(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
     // First all addresses: questions wait there.
-    let tasks = Netns::list(NetnsPaths::below(run_dir).dir()).map_err(io::Error::other)?;
-    let tasks = tasks.iter().filter_map(|path| {
-        let task = NetnsPaths::task_at(path)?;
-        let sockets = bind_in(Netns::open(path).ok()?);
-        let sockets = sockets.inspect_err(|error| warn!(%task, %error, "no lookups"));
-        Some((task, sockets.ok()?))
-    });
-    let tasks: Vec<(TaskId, Sockets)> = tasks.collect();
+    let tasks: Vec<(TaskId, Sockets)> = Netns::list(NetnsPaths::below(run_dir).dir())
+        .map_err(io::Error::other)?
+        .iter()
+        .filter_map(|path| {
+            let task = NetnsPaths::task_at(path)?;
+            let sockets = bind_in(Netns::open(path).ok()?)
+                .inspect_err(|error| warn!(%task, %error, "no lookups"));
+            Some((task, sockets.ok()?))
+        })
+        .collect();
     let mut names = load_names(dir)?;
     let resolvers = NodeResolvers::read(RESOLV_CONF);
     let node = Arc::new(Upstreams::new(resolvers.subscribe()));
     tokio::spawn(resolvers.follow(CancellationToken::new()));
-    let servers = tasks.into_iter().filter_map(|(task, sockets)| {
-        let TaskNames { table, outside } = names.remove(&task)?;
-        let outside = match outside {
-            Outside::Nobody => Forwarding::Denied,
-            Outside::Node => Forwarding::To(Arc::clone(&node)),
-            Outside::Own(servers) => Forwarding::To(Arc::new(Upstreams::fixed(servers))),
-        };
-        DnsServer::start(sockets, table, outside).ok()
-    });
-    Ok(servers.collect())
+    Ok(tasks
+        .into_iter()
+        .filter_map(|(task, sockets)| {
+            let TaskNames { table, outside } = names.remove(&task)?;
+            let outside = match outside {
+                Outside::Nobody => Forwarding::Denied,
+                Outside::Node => Forwarding::To(Arc::clone(&node)),
+                Outside::Own(servers) => Forwarding::To(Arc::new(Upstreams::fixed(servers))),
+            };
+            DnsServer::start(sockets, table, outside).ok()
+        })
+        .collect())
 }
 
 /// Returns when a daemon has run for some seconds.

@@ -97,8 +97,11 @@ impl DriftMonitor {
         loop {
             self.collect_notices();
             let next_check = self.tracker.next_check();
-            let told = self.monitors.values().map(|monitor| Box::pin(monitor.notices.readable()));
-            let told: Vec<_> = told.collect();
+            let told: Vec<_> = self
+                .monitors
+                .values()
+                .map(|monitor| Box::pin(monitor.notices.readable()))
+                .collect();
             let told = async {
                 if told.is_empty() {
                     std::future::pending().await
@@ -158,8 +161,8 @@ fn table(thing: &KernelObject) -> Option<&str> {
 }
 
 fn log_repair(repair: &Repair) {
-    let named = repair.things.iter().take(NAMED).map(ToString::to_string);
-    let mut things = named.collect::<Vec<_>>().join(", ");
+    let mut things =
+        repair.things.iter().take(NAMED).map(ToString::to_string).collect::<Vec<_>>().join(", ");
     if let Some(more) = repair.things.len().checked_sub(NAMED).filter(|more| *more > 0) {
         things = format!("{things} and {more} more");
     }

@@ -85,8 +85,11 @@ impl RepairTracker {
 
     /// Returns the time of the next check.
     pub(super) fn next_check(&self) -> Option<Instant> {
-        let drifted = self.0.values().filter(|drift| drift.is_incomplete());
-        drifted.filter_map(|drift| drift.next_check).min()
+        self.0
+            .values()
+            .filter(|drift| drift.is_incomplete())
+            .filter_map(|drift| drift.next_check)
+            .min()
     }
 
     /// Begins a round. Returns the namespaces to check, with the missing objects.

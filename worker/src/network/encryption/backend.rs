@@ -48,10 +48,9 @@ pub async fn probe(choice: WireguardChoice, run_dir: &Path) -> Result<WireguardK
     }
     let dir = run_dir.join("netns");
     let path = dir.join("probe");
-    let made = std::fs::create_dir_all(&dir)
+    let netns = std::fs::create_dir_all(&dir)
         .map_err(|error| format!("cannot make {}: {error}", dir.display()))
-        .and_then(|()| Netns::ensure(&path).map_err(|error| error_chain(&error)));
-    let netns = made?;
+        .and_then(|()| Netns::ensure(&path).map_err(|error| error_chain(&error)))?;
     let found = match choice {
         WireguardChoice::Only(WireguardKind::Kernel) => kernel(&netns).await,
         WireguardChoice::Only(WireguardKind::Userspace) => userspace(&netns),
@@ -72,8 +71,10 @@ async fn kernel(netns: &Netns) -> Result<WireguardKind, String> {
         let netlink = Netlink::open(netns).map_err(|error| error_chain(&error))?;
         let name = IfName::new(WG0).map_err(|error| error_chain(&error))?;
         let alias = Alias::new("probe").map_err(|error| error_chain(&error))?;
-        let made = netlink.ensure_wireguard(&name, &alias, 1440, &netlink);
-        let device = made.await.map_err(|error| error_chain(&error))?;
+        let device = netlink
+            .ensure_wireguard(&name, &alias, 1440, &netlink)
+            .await
+            .map_err(|error| error_chain(&error))?;
         let spoken = Wireguard::open_in(netns).and_then(|mut kernel| kernel.peers(&name));
         device.delete().await.map_err(|error| error_chain(&error))?;
         spoken.map_err(|error| error_chain(&error))

@@ -54,9 +54,13 @@ impl KernelDevice {
         });
         let peers: Vec<_> = news.filter_map(|spec| peer(spec, &known)).collect();
         self.kernel.set_peers(name, &peers)?;
-        let left = known.iter().filter(|peer| !peers_to_remove.contains(&peer.public_key));
-        let left = left.flat_map(|peer| &peer.addresses).copied();
-        Ok(left.chain(spec.peers.iter().map(|peer| peer.address)).collect())
+        Ok(known
+            .iter()
+            .filter(|peer| !peers_to_remove.contains(&peer.public_key))
+            .flat_map(|peer| &peer.addresses)
+            .copied()
+            .chain(spec.peers.iter().map(|peer| peer.address))
+            .collect())
     }
 }
 
@@ -76,14 +80,12 @@ fn peer<'a>(spec: &'a PeerSpec, known: &[PeerState]) -> Option<Peer<'a>> {
 /// to another one.
 fn peers_to_remove(known: &[PeerState], spec: &DeviceSpec) -> Vec<[u8; 32]> {
     let goes = |known: &&PeerState| {
-        let mut wanted = spec.peers.iter();
-        let wanted = wanted.any(|peer| peer.public_key.0 == known.public_key);
+        let wanted = spec.peers.iter().any(|peer| peer.public_key.0 == known.public_key);
         let kept = known.addresses.iter().any(|ip| spec.keep.contains(ip));
         let taken = |ip: &IpAddr| spec.peers.iter().any(|peer| peer.address == *ip);
         !wanted && (!kept || known.addresses.iter().any(taken))
     };
-    let peers_to_remove = known.iter().filter(goes);
-    peers_to_remove.map(|peer| peer.public_key).collect()
+    known.iter().filter(goes).map(|peer| peer.public_key).collect()
 }
 
 #[cfg(test)]

@@ -240,9 +240,13 @@ impl Encryption {
                 }
                 WireguardBackend::Process(process) => process.configure(spec.clone()).await?,
             };
-            let absent = spec.keep.iter().filter(|address| !there.contains(address));
-            let absent = absent.filter(|address| plan::is_needed(address, tunnels, shared));
-            let absent: Vec<_> = absent.map(ToString::to_string).collect();
+            let absent: Vec<_> = spec
+                .keep
+                .iter()
+                .filter(|address| !there.contains(address))
+                .filter(|address| plan::is_needed(address, tunnels, shared))
+                .map(ToString::to_string)
+                .collect();
             if absent.is_empty() {
                 tunnel.applied = Some(spec);
             } else {

@@ -58,25 +58,27 @@ pub async fn tunnel_peers(run_dir: &Path) -> Result<Vec<TunnelPeer>, EncryptionE
     }
     let netns = Netns::open(&path).map_err(EncryptionError::Namespace)?;
     let name = IfName::new(WG0)?;
-    let tunnel = Netlink::open(&netns)?.link(&name).await?;
-    let Some(tunnel) = tunnel.filter(|link| link.up) else {
+    let Some(tunnel) = Netlink::open(&netns)?.link(&name).await?.filter(|link| link.up) else {
         return Ok(Vec::new());
     };
     if tunnel.kind == LinkKind::Wireguard {
         let known = Wireguard::open_in(&netns)?.peers(&name)?;
         let peers = known.into_iter().flat_map(|peer| {
             let handshake = peer.last_handshake.map(Handshake::At);
-            let addresses = peer.addresses.into_iter();
-            addresses.map(move |address| TunnelPeer { address, handshake })
+            peer.addresses.into_iter().map(move |address| TunnelPeer { address, handshake })
         });
         return Ok(peers.collect());
     }
     let socket = run_dir.join("encryption").join(SOCKET);
-    let asked = tokio::task::spawn_blocking(move || Client::connect(&socket)?.status());
-    let status = asked.await.map_err(|_| EncryptionError::Lost)??;
-    let peers = status.peers.iter().map(|peer| TunnelPeer {
-        address: peer.address,
-        handshake: peer.since_handshake.map(Handshake::Ago),
-    });
-    Ok(peers.collect())
+    let status = tokio::task::spawn_blocking(move || Client::connect(&socket)?.status())
+        .await
+        .map_err(|_| EncryptionError::Lost)??;
+    Ok(status
+        .peers
+        .iter()
+        .map(|peer| TunnelPeer {
+            address: peer.address,
+            handshake: peer.since_handshake.map(Handshake::Ago),
+        })
+        .collect())
 }

@@ -45,8 +45,7 @@ pub fn tunnels(
 ) -> Result<Tunnels, String> {
     let nodes: BTreeMap<_, _> =
         desired.peers.values().map(|peer| (peer.node, tunnel_address(peer.number))).collect();
-    let this = desired.peers.get(&me);
-    let this = this.ok_or("no manager told this node its number yet")?;
+    let this = desired.peers.get(&me).ok_or("no manager told this node its number yet")?;
     Ok(Tunnels {
         local: tunnel_address(this.number),
         port: this.data_ports.wireguard,
@@ -66,9 +65,10 @@ pub fn tunnel_mtu(underlay_mtu: u32, data_addr: IpAddr) -> u32 {
 /// Returns true if the node with this tunnel address shares an overlay network with this one. The
 /// routing mesh does not count: it includes all nodes, even those that were never reachable.
 pub(super) fn is_needed(address: &IpAddr, tunnels: &Tunnels, shared: &SharedNetworks) -> bool {
-    let mut needed =
-        shared.iter().filter(|(_, networks)| networks.iter().any(|vni| *vni != Vni::INGRESS));
-    needed.any(|(node, _)| tunnels.nodes.get(node).copied().map(IpAddr::V4) == Some(*address))
+    shared
+        .iter()
+        .filter(|(_, networks)| networks.iter().any(|vni| *vni != Vni::INGRESS))
+        .any(|(node, _)| tunnels.nodes.get(node).copied().map(IpAddr::V4) == Some(*address))
 }
 
 /// Builds the WireGuard configuration. A node whose keys are unknown, such as after a restart while

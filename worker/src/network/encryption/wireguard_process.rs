@@ -74,8 +74,8 @@ impl WireguardProcess {
         if self.connection.is_none() {
             self.connection = self.connect().await.ok();
         }
-        let there = inside.link(&IfName::new(WG0)?).await?;
-        let there = there.is_some_and(|link| link.kind == LinkKind::Tun);
+        let there =
+            inside.link(&IfName::new(WG0)?).await?.is_some_and(|link| link.kind == LinkKind::Tun);
         let fits = |connection: &Connection| there && connection.client.greeting().listen == listen;
         if self.connection.as_ref().is_some_and(fits) {
             return Ok(false);
@@ -99,12 +99,9 @@ impl WireguardProcess {
         spec: DeviceSpec,
     ) -> Result<BTreeSet<IpAddr>, EncryptionError> {
         let mut connection = self.connection.take().ok_or(EncryptionError::Unprepared)?;
-        let work = move || {
-            let told = connection.client.configure(&spec);
-            told.map(|status| (connection, status))
-        };
-        let told = tokio::task::spawn_blocking(work).await;
-        let (connection, status) = told.map_err(|_| EncryptionError::Lost)??;
+        let work = move || connection.client.configure(&spec).map(|status| (connection, status));
+        let (connection, status) =
+            tokio::task::spawn_blocking(work).await.map_err(|_| EncryptionError::Lost)??;
         self.connection = Some(connection);
         Ok(status.peers.iter().map(|peer| peer.address).collect())
     }
@@ -135,8 +132,7 @@ impl WireguardProcess {
             }
             Ok(())
         };
-        let stopped = tokio::task::spawn_blocking(work).await;
-        stopped.map_err(|_| EncryptionError::Lost)?
+        tokio::task::spawn_blocking(work).await.map_err(|_| EncryptionError::Lost)?
     }
 
     fn start(&mut self, host: &Netlink, listen: SocketAddr) -> Result<(), EncryptionError> {
@@ -165,8 +161,7 @@ impl WireguardProcess {
                 .stdout(Stdio::null())
                 .stderr(stderr);
             // Encrypted packets use the host's network namespace.
-            let spawned = host.netns().run_in(|| command.spawn());
-            spawned.map_err(io::Error::other)?
+            host.netns().run_in(|| command.spawn()).map_err(io::Error::other)?
         };
         match spawned() {
             Ok(child) => {
@@ -216,8 +211,7 @@ impl WireguardProcess {
             let _ = thread::Builder::new().name("encryptor-end".to_owned()).spawn(watch);
             Ok(Connection { client, gone })
         };
-        let connected = tokio::task::spawn_blocking(work).await;
-        connected.map_err(|_| EncryptionError::Lost)?
+        tokio::task::spawn_blocking(work).await.map_err(|_| EncryptionError::Lost)?
     }
 
     fn start_failed(&self, source: io::Error) -> EncryptionError {

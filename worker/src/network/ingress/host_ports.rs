@@ -41,8 +41,7 @@ impl HostPorts {
             }
             // A running task has its ports already; an earlier daemon checked.
             let checked = task.status.state >= TaskState::Starting;
-            let mut ports = task.spec.host_ports.iter();
-            let taken = ports.find(|port| {
+            let taken = task.spec.host_ports.iter().find(|port| {
                 !checked && port_in_use(host, own, (port.protocol, port.published), port.address)
             });
             match taken {

@@ -112,18 +112,19 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
             };
             let value = [address, Field::DestinationPort];
             let map = Set::map(format!("{name}_{slots}"), key, value);
-            let of_this_size =
-                services.iter().filter(|(_, backends)| table_size(backends.len()) == slots);
-            let elements = of_this_size.flat_map(|(service, backends)| {
-                let slots = assign_slots(backends, turn, service_number(*service));
-                slots.into_iter().map(|(slot, to)| {
-                    let mut key = service_key(*service);
-                    key.push(Value::Number(slot));
-                    let ipv4 = IpAddr::V4(*to.ip());
-                    let addr = if *v6 { derived_ipv6(ipv4) } else { ipv4 };
-                    (key, vec![Value::from(addr), Value::Port(to.port())])
-                })
-            });
+            let elements = services
+                .iter()
+                .filter(|(_, backends)| table_size(backends.len()) == slots)
+                .flat_map(|(service, backends)| {
+                    let slots = assign_slots(backends, turn, service_number(*service));
+                    slots.into_iter().map(|(slot, to)| {
+                        let mut key = service_key(*service);
+                        key.push(Value::Number(slot));
+                        let ipv4 = IpAddr::V4(*to.ip());
+                        let addr = if *v6 { derived_ipv6(ipv4) } else { ipv4 };
+                        (key, vec![Value::from(addr), Value::Port(to.port())])
+                    })
+                });
             // A port without slots in this map falls through to the next rule.
             choices.push(vec![
                 of_family,
@@ -151,9 +152,11 @@ fn to_http_router(rules: &mut Ruleset, mesh: &Mesh) -> Vec<Vec<Expr>> {
         ("nodes4", Field::Ip4Destination, host),
         ("nodes6", Field::Ip6Destination, derived_ipv6(host)),
     ] {
-        let of_family = mesh.nodes.iter();
-        let of_family = of_family.filter(|node| node.is_ipv6() == addr.is_ipv6());
-        let elements = of_family.map(|node| (vec![Value::from(*node)], Vec::new()));
+        let elements = mesh
+            .nodes
+            .iter()
+            .filter(|node| node.is_ipv6() == addr.is_ipv6())
+            .map(|node| (vec![Value::from(*node)], Vec::new()));
         rules.set(Set::new(name, [to]), elements);
         lead.push(vec![
             Expr::iifname(WEFT0),

@@ -86,8 +86,7 @@ impl Mesh {
         let this = desired.peers.get(&me).ok_or(NoMesh::NoNumber)?;
         let (pool, number) = (this.ingress_pool, this.number);
         let slice = IngressSlice::of(pool, number).ok_or(NoMesh::PoolTooSmall { pool, number })?;
-        let others = desired.peers.values().filter(|peer| peer.node != me);
-        let peers = others.filter_map(|peer| {
+        let peers = desired.peers.values().filter(|peer| peer.node != me).filter_map(|peer| {
             let slice = IngressSlice::of(pool, peer.number)?;
             let data_addr = peer.data_addr;
             Some((peer.number, Peer { data_addr, slice }))
@@ -122,8 +121,10 @@ impl Mesh {
         let managers = desired.managers.iter();
         reserved.extend(managers.map(|addr| (Protocol::Tcp, addr.port())));
         let published = || {
-            let ports = desired.published.values();
-            ports.filter(|port| !reserved.contains(&(port.protocol, port.port)))
+            desired
+                .published
+                .values()
+                .filter(|port| !reserved.contains(&(port.protocol, port.port)))
         };
         let restricted =
             published().filter_map(|port| Some(((port.protocol, port.port), port.address?)));
@@ -174,8 +175,10 @@ impl Mesh {
 
     /// Returns the ports where tasks reach HTTP routes. One that is published belongs to its service.
     pub(super) fn http(&self) -> impl Iterator<Item = (Protocol, u16)> {
-        let ports = self.http.iter().map(|port| (Protocol::Tcp, *port));
-        ports.filter(|port| !self.ports.contains_key(port))
+        self.http
+            .iter()
+            .map(|port| (Protocol::Tcp, *port))
+            .filter(|port| !self.ports.contains_key(port))
     }
 
     /// Returns the addresses at which this node answers restricted ports.
@@ -244,16 +247,20 @@ pub(super) fn addresses_in<'own>(
     net: IpNet,
 ) -> impl Iterator<Item = IpAddr> {
     let loopback = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
-    let own = own.into_iter().copied().chain(loopback);
-    own.filter(move |addr| net.contains(addr))
+    own.into_iter().copied().chain(loopback).filter(move |addr| net.contains(addr))
 }
 
 /// Returns addresses that several nodes report, each for itself, like virtual machines behind a
 /// hypervisor's NAT. From here they do not lead to any of the other nodes.
 fn ambiguous_addresses(desired: &Desired) -> BTreeSet<Ipv4Addr> {
     let mut seen = BTreeSet::new();
-    let all = desired.peers.values().flat_map(|peer| &peer.ipv4_addrs);
-    all.copied().filter(|ip| !seen.insert(*ip)).collect()
+    desired
+        .peers
+        .values()
+        .flat_map(|peer| &peer.ipv4_addrs)
+        .copied()
+        .filter(|ip| !seen.insert(*ip))
+        .collect()
 }
 
 /// Returns true if a task may open connections to the outside: it has no network at all, or one

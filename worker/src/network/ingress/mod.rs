@@ -188,8 +188,7 @@ impl Ingress {
             Err(error) if error.errno() == Some(Errno::EOPNOTSUPP) => ReplyRouting::PolicyRouting,
             Err(error) => return Err(MeshError::NetnsRules(error)),
         };
-        let veths = inner.veths.sync(&netlink, &mesh, devices.mtu, tasks);
-        let unfinished = veths.await?;
+        let unfinished = inner.veths.sync(&netlink, &mesh, devices.mtu, tasks).await?;
         let links = MeshLinks {
             host0: devices.host0.index(),
             vxi: devices.vxi.index(),
@@ -311,8 +310,7 @@ impl IngressPlane for Ingress {
                     let task = desired.tasks.get(id);
                     task.is_some_and(|task| task.ingress_addr.is_some())
                 };
-                let tasks = tasks.keys().filter(of_mesh);
-                tasks.map(|id| (*id, problem.clone())).collect()
+                tasks.keys().filter(of_mesh).map(|id| (*id, problem.clone())).collect()
             }
         }
     }

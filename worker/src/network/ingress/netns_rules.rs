@@ -92,8 +92,7 @@ fn anti_spoofing(rules: &mut Ruleset, mesh: &Mesh) {
     for (name, source, v6) in families {
         let key = [Field::InputName, source];
         // Without IPv6 on this node a task has no address of its own in that family.
-        let tasks = mesh.tasks.iter().filter(|_| !v6 || mesh.has_ipv6());
-        let own = tasks.map(|(offset, port)| {
+        let own = mesh.tasks.iter().filter(|_| !v6 || mesh.has_ipv6()).map(|(offset, port)| {
             let ipv4 = IpAddr::V4(port.addr);
             let addr = if v6 { derived_ipv6(ipv4) } else { ipv4 };
             (vec![ifname(*offset), Value::from(addr)], Vec::new())
@@ -118,12 +117,19 @@ fn input(rules: &mut Ruleset) {
 
 fn forward(rules: &mut Ruleset, mesh: &Mesh) {
     for (name, destination, v6) in NODES {
-        let of_family = mesh.nodes.iter().filter(|node| node.is_ipv6() == v6);
-        let elements = of_family.map(|node| (vec![Value::from(*node)], Vec::new()));
+        let elements = mesh
+            .nodes
+            .iter()
+            .filter(|node| node.is_ipv6() == v6)
+            .map(|node| (vec![Value::from(*node)], Vec::new()));
         rules.set(Set::new(name, [destination]), elements);
     }
-    let published = mesh.ports.keys().copied().chain(mesh.http());
-    let published = published.map(|service| (service_key(service), Vec::new()));
+    let published = mesh
+        .ports
+        .keys()
+        .copied()
+        .chain(mesh.http())
+        .map(|service| (service_key(service), Vec::new()));
     rules.set(Set::new("pub", SERVICE), published);
     let free = mesh.tasks.iter().filter(|(_, port)| port.egress);
     rules.set(

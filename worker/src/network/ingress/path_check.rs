@@ -95,8 +95,7 @@ async fn check(
         }
         PathEnd::Remote(node) => {
             missing.extend(missing_entries(&netlink, mesh, to, node).await?);
-            let mut peers = mesh.peers.values();
-            let peer = peers.find(|peer| peer.slice.net().contains(&to));
+            let peer = mesh.peers.values().find(|peer| peer.slice.net().contains(&to));
             peer.map(|peer| IpNet::V4(peer.slice.net()))
         }
     };
@@ -129,8 +128,8 @@ async fn missing_entries(
     to: Ipv4Addr,
     node: IpAddr,
 ) -> Result<Vec<PathElement>, MeshError> {
-    let mut peers = mesh.peers.iter();
-    let Some((number, peer)) = peers.find(|(_, peer)| peer.slice.net().contains(&to)) else {
+    let Some((number, peer)) = mesh.peers.iter().find(|(_, peer)| peer.slice.net().contains(&to))
+    else {
         return Ok(vec![PathElement::Neighbour, PathElement::Forwarding]);
     };
     let vxi = netlink.device(&IfName::new(VXI)?).await?;

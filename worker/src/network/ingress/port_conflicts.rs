@@ -23,8 +23,10 @@ impl PortConflicts {
     pub(super) fn new_conflicts(&mut self, mesh: &Mesh, host: &Netns) -> Vec<(Protocol, u16)> {
         let published = mesh.ports.keys().copied().collect();
         let before = std::mem::replace(&mut self.known, published);
-        let new = self.known.difference(&before).copied();
-        new.filter(|port| port_in_use(host, &mesh.own, *port, mesh.restricted.get(port).copied()))
+        self.known
+            .difference(&before)
+            .copied()
+            .filter(|port| port_in_use(host, &mesh.own, *port, mesh.restricted.get(port).copied()))
             .collect()
     }
 }

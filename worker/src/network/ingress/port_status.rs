@@ -54,13 +54,15 @@ pub async fn port_status(
 /// tasks.
 fn backends(found: &Contents, port: (Protocol, u16)) -> BTreeSet<SocketAddrV4> {
     let of = service_key(port);
-    let elements = found.values().flatten();
-    let slots = elements.filter(|(key, _)| key.len() > of.len() && key.starts_with(&of));
-    let to = slots.filter_map(|(_, to)| match to.as_slice() {
-        [Value::Ip4(addr), Value::Port(port)] => Some(SocketAddrV4::new(*addr, *port)),
-        _ => None,
-    });
-    to.collect()
+    found
+        .values()
+        .flatten()
+        .filter(|(key, _)| key.len() > of.len() && key.starts_with(&of))
+        .filter_map(|(_, to)| match to.as_slice() {
+            [Value::Ip4(addr), Value::Port(port)] => Some(SocketAddrV4::new(*addr, *port)),
+            _ => None,
+        })
+        .collect()
 }
 
 async fn foreign_drop(host: Netns) -> Result<Option<String>, NftError> {

@@ -114,8 +114,7 @@ pub(super) fn inner_routes(mesh: &Mesh, links: &MeshLinks, replies: ReplyRouting
 /// Returns the neighbour entries of the VXLAN device.
 pub(super) fn neighbours(mesh: &Mesh) -> BTreeMap<IpAddr, Mac> {
     let peer = |(number, peer): (&NodeNumber, &Peer)| (peer.slice.router(), node_mac(*number));
-    let peers = mesh.peers.iter().map(peer);
-    let all = peers.chain([(REPLY_NEXT_HOP, REPLY_MAC)]);
+    let all = mesh.peers.iter().map(peer).chain([(REPLY_NEXT_HOP, REPLY_MAC)]);
     let mut neighbours = BTreeMap::new();
     for (ip, mac) in all.map(|(ip, mac)| (IpAddr::V4(ip), mac)) {
         neighbours.insert(ip, mac);

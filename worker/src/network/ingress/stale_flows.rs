@@ -69,8 +69,9 @@ impl FlowTargets {
         if self.in_pool(flow.destination).is_some() {
             return false;
         }
-        let task = self.in_pool(flow.reply_source);
-        let task = task.map(|addr| SocketAddrV4::new(addr, flow.reply_source_port));
+        let task = self
+            .in_pool(flow.reply_source)
+            .map(|addr| SocketAddrV4::new(addr, flow.reply_source_port));
         match self.backends((protocol, flow.destination_port), flow.destination) {
             // Without a task the flow is older than the port, or from a time between two tasks.
             Some(backends) => task.is_none_or(|task| !backends.contains(&task)),
@@ -84,8 +85,7 @@ impl FlowTargets {
             None => addr.is_loopback() || self.own.contains(&addr),
             Some(net) => addresses_in(&self.own, *net).any(|own| own == addr),
         };
-        let backends = self.ports.get(&port).filter(|_| answered);
-        backends.map(Vec::as_slice)
+        self.ports.get(&port).filter(|_| answered).map(Vec::as_slice)
     }
 
     /// Returns the mesh address behind `addr`, which may be its derived IPv6 address.
@@ -124,8 +124,7 @@ pub(super) async fn drop_stale_flows(host: &Netns, by: &FlowTargets) -> Result<(
         forget(FlowKind::Unanswered, Protocol::Tcp)?;
         forget(FlowKind::UnansweredSctp, Protocol::Sctp)
     };
-    let forgotten = tokio::task::spawn_blocking(work).await;
-    forgotten.map_err(MeshError::Lost)?.map_err(MeshError::Flows)
+    tokio::task::spawn_blocking(work).await.map_err(MeshError::Lost)?.map_err(MeshError::Flows)
 }
 
 /// Returns the protocol of a flow, if ports are published for it.

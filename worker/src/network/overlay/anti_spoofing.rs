@@ -56,8 +56,10 @@ pub(super) fn rules(overlay: &Overlay, keep: &BTreeSet<TaskId>) -> Result<Rulese
 /// Returns the allowed addresses of the local tasks.
 fn contents(overlay: &Overlay) -> Result<Contents, BadName> {
     let mut contents = Contents::new();
-    let ports = overlay.ports.iter();
-    let addresses = ports.flat_map(|(task, port)| port.ips().map(move |ip| (task, port.mac, ip)));
+    let addresses = overlay
+        .ports
+        .iter()
+        .flat_map(|(task, port)| port.ips().map(move |ip| (task, port.mac, ip)));
     for (task, mac, ip) in addresses {
         let name = port_name(*task)?.to_string();
         let key = [Value::Ifname(name), Value::Mac(mac.0), Value::from(ip)];
@@ -81,6 +83,9 @@ fn contents(overlay: &Overlay) -> Result<Contents, BadName> {
 
 /// Returns the key prefixes of these tasks' elements.
 fn ports(tasks: &BTreeSet<TaskId>) -> Result<BTreeSet<Value>, BadName> {
-    let names = tasks.iter().map(|task| port_name(*task));
-    names.map(|name| name.map(|name| Value::Ifname(name.to_string()))).collect()
+    tasks
+        .iter()
+        .map(|task| port_name(*task))
+        .map(|name| name.map(|name| Value::Ifname(name.to_string())))
+        .collect()
 }

@@ -164,8 +164,7 @@ async fn apply(devices: &OverlayDevices, step: Step) -> Result<(), NetlinkError>
 /// # Errors
 /// When the kernel refuses.
 pub async fn delete_tunnel(devices: &OverlayDevices) -> Result<(), NetworkError> {
-    let deleted = devices.tunnel.delete().await;
-    deleted.map_err(|cause| NetworkError::Link {
+    devices.tunnel.delete().await.map_err(|cause| NetworkError::Link {
         of: devices.netlink.netns().location().to_string(),
         cause: Box::new(cause),
     })

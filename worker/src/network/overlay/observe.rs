@@ -37,8 +37,8 @@ pub(super) async fn read_forwarding(
             FdbVia::Learnt | FdbVia::Own => {}
         }
     }
-    let neighbours = devices.bridge.neighbours().await?.into_iter();
-    let permanent = neighbours.filter(|neighbour| neighbour.permanent);
+    let permanent =
+        devices.bridge.neighbours().await?.into_iter().filter(|neighbour| neighbour.permanent);
     known.neighbours =
         permanent.filter_map(|neighbour| Some((neighbour.ip, neighbour.mac?))).collect();
     Ok(known)
@@ -47,8 +47,7 @@ pub(super) async fn read_forwarding(
 /// Lists the bridge ports of tasks.
 async fn task_ports(netlink: &Netlink) -> Result<BTreeMap<IfName, TaskId>, NetlinkError> {
     let links = netlink.links().await?;
-    let ports = links.iter().filter_map(|link| Some((link.name.clone(), alias::task_of(link)?)));
-    Ok(ports.collect())
+    Ok(links.iter().filter_map(|link| Some((link.name.clone(), alias::task_of(link)?))).collect())
 }
 
 /// Opens the namespace of a network; `None` if it does not exist.
@@ -88,8 +87,10 @@ pub async fn traffic(
     };
     let of = || format!("network {network}");
     let name = tunnel_name().map_err(|cause| NetworkError::Name { of: of(), cause })?;
-    let tunnel = netlink.link(&name).await;
-    let tunnel = tunnel.map_err(|cause| NetworkError::Link { of: of(), cause: Box::new(cause) })?;
+    let tunnel = netlink
+        .link(&name)
+        .await
+        .map_err(|cause| NetworkError::Link { of: of(), cause: Box::new(cause) })?;
     Ok(tunnel.map(|tunnel| tunnel.counters))
 }
 

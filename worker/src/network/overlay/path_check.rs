@@ -41,8 +41,9 @@ pub async fn missing_pieces(
         ports.push(port_name(task).map_err(named)?);
     }
     let names = [IfName::new(BRIDGE).map_err(named)?, tunnel_name().map_err(named)?];
-    let checked = check(&netlink, &names, &ports, to).await;
-    checked.map_err(|cause| NetworkError::Link { of: of(), cause: Box::new(cause) })
+    check(&netlink, &names, &ports, to)
+        .await
+        .map_err(|cause| NetworkError::Link { of: of(), cause: Box::new(cause) })
 }
 
 async fn check(

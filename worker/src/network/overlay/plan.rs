@@ -57,8 +57,9 @@ pub(super) fn stale_ports(
     wanted: &Overlay,
     keep: &BTreeSet<weft_proto::TaskId>,
 ) -> Vec<weft_kernel::netlink::IfName> {
-    let ports = known.ports.iter();
-    ports
+    known
+        .ports
+        .iter()
         .filter(|(_, task)| !wanted.ports.contains_key(task) && !keep.contains(task))
         .map(|(name, _)| name.clone())
         .collect()

@@ -14,10 +14,11 @@ pub fn backend_nodes(desired: &Desired) -> BTreeSet<NodeId> {
     let slices = slices(desired);
     let endpoints = desired.endpoints.values().map(|endpoint| endpoint.node);
     let published = desired.published.values().flat_map(|port| &port.backends);
-    let routed = desired.http_services.values();
-    let routed = routed.flat_map(|service| &service.backends);
-    let addresses = published.map(|to| to.addr).chain(routed.map(|to| to.addr));
-    let on_mesh = addresses.filter_map(|addr| slices.get(&slice(addr)).copied());
+    let routed = desired.http_services.values().flat_map(|service| &service.backends);
+    let on_mesh = published
+        .map(|to| to.addr)
+        .chain(routed.map(|to| to.addr))
+        .filter_map(|addr| slices.get(&slice(addr)).copied());
     endpoints.chain(on_mesh).collect()
 }
 
@@ -60,12 +61,14 @@ pub fn eject<'a>(desired: &'a Desired, silent: &BTreeSet<NodeId>) -> Cow<'a, Des
 
 /// Maps the first address of each node's slice of the routing mesh to the node.
 fn slices(desired: &Desired) -> BTreeMap<Ipv4Addr, NodeId> {
-    let peers = desired.peers.values();
-    let slices = peers.filter_map(|peer| {
-        let slice = IngressSlice::of(peer.ingress_pool, peer.number)?;
-        Some((slice.net().network(), peer.node))
-    });
-    slices.collect()
+    desired
+        .peers
+        .values()
+        .filter_map(|peer| {
+            let slice = IngressSlice::of(peer.ingress_pool, peer.number)?;
+            Some((slice.net().network(), peer.node))
+        })
+        .collect()
 }
 
 /// Returns the first address of the slice that contains an address.
@@ -152,17 +155,20 @@ mod tests {
     /// Lists, for each service, the nodes whose tasks accept connections: on the network, and
     /// behind its port.
     fn takers(desired: &Desired) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let ports = (1_u8..).zip(desired.published.values());
-        let takers = ports.map(|(service, port)| {
-            let id = ServiceId::from_entropy(service.into());
-            let ready = desired.endpoints.values();
-            let ready = ready.filter(|endpoint| endpoint.service == id && endpoint.ready);
-            let of = |node: NodeId| (1..=5).find(|n| self::node(*n) == node).unwrap();
-            let ready = ready.map(|endpoint| of(endpoint.node)).collect();
-            let behind = port.backends.iter().map(|to| to.addr.octets()[2]);
-            (ready, behind.collect())
-        });
-        takers.collect()
+        (1_u8..)
+            .zip(desired.published.values())
+            .map(|(service, port)| {
+                let id = ServiceId::from_entropy(service.into());
+                let ready = desired
+                    .endpoints
+                    .values()
+                    .filter(|endpoint| endpoint.service == id && endpoint.ready);
+                let of = |node: NodeId| (1..=5).find(|n| self::node(*n) == node).unwrap();
+                let ready = ready.map(|endpoint| of(endpoint.node)).collect();
+                let behind = port.backends.iter().map(|to| to.addr.octets()[2]);
+                (ready, behind.collect())
+            })
+            .collect()
     }
 
     #[test]
@@ -174,8 +180,7 @@ mod tests {
         assert_eq!(takers(&ejected), expected.map(|nodes| (nodes.clone(), nodes)));
         assert_eq!(*eject(&desired, &BTreeSet::new()), desired);
         assert_eq!(ejected.endpoints.len(), desired.endpoints.len());
-        let routed = ejected.http_services.values();
-        let routed = routed.map(|service| service.backends.len());
+        let routed = ejected.http_services.values().map(|service| service.backends.len());
         assert_eq!(routed.collect::<Vec<_>>(), [1, 1, 2]);
     }
 

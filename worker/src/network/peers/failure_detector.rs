@@ -125,11 +125,17 @@ impl FailureDetector {
         self.awake += TICK.saturating_sub(late);
         self.update_silent(now);
         let awake = self.awake;
-        let suspects = self.peers.iter().filter(|(_, peer)| peer.is_suspect(awake));
-        let suspects: BTreeSet<_> = suspects.map(|(peer, _)| *peer).collect();
-        let due = self.peers.iter().filter(|(_, peer)| peer.due <= now);
-        let (mut urgent, mut others): (Vec<_>, Vec<_>) =
-            due.partition(|(to, peer)| peer.urgent || suspects.contains(to));
+        let suspects: BTreeSet<_> = self
+            .peers
+            .iter()
+            .filter(|(_, peer)| peer.is_suspect(awake))
+            .map(|(peer, _)| *peer)
+            .collect();
+        let (mut urgent, mut others): (Vec<_>, Vec<_>) = self
+            .peers
+            .iter()
+            .filter(|(_, peer)| peer.due <= now)
+            .partition(|(to, peer)| peer.urgent || suspects.contains(to));
         urgent.sort_by_key(|(_, peer)| peer.due);
         others.sort_by_key(|(_, peer)| peer.due);
         let chosen =
@@ -164,8 +170,7 @@ impl FailureDetector {
 
     /// Lists the unresponsive peers.
     pub(super) fn silent(&self) -> BTreeSet<Ipv4Addr> {
-        let silent = self.peers.iter().filter(|(_, peer)| peer.silent);
-        silent.map(|(peer, _)| *peer).collect()
+        self.peers.iter().filter(|(_, peer)| peer.silent).map(|(peer, _)| *peer).collect()
     }
 
     fn update_silent(&mut self, now: Instant) {
@@ -198,8 +203,7 @@ impl Peer {
 
     /// Returns how long the oldest unanswered probe has been waiting.
     fn age(&self, awake: Duration) -> Duration {
-        let first = self.unanswered.front();
-        first.map_or(Duration::ZERO, |(_, asked)| awake.saturating_sub(*asked))
+        self.unanswered.front().map_or(Duration::ZERO, |(_, asked)| awake.saturating_sub(*asked))
     }
 
     /// Returns true if a reply is overdue, but the peer may still be alive.
@@ -208,8 +212,9 @@ impl Peer {
     }
 
     fn timeout(&self, now: Instant) -> Duration {
-        let hiccup = self.hiccup.filter(|(_, until)| now < *until);
-        hiccup.map_or(PROBE_TIMEOUT, |(length, _)| PROBE_TIMEOUT.max(length * 2))
+        self.hiccup
+            .filter(|(_, until)| now < *until)
+            .map_or(PROBE_TIMEOUT, |(length, _)| PROBE_TIMEOUT.max(length * 2))
     }
 
     fn record_reply(&mut self, number: u16, awake: Duration, now: Instant) {

@@ -80,8 +80,10 @@ impl Prober {
         if let Some(thread) = &mut self.thread {
             if thread.peers != peers {
                 thread.peers.clone_from(&peers);
-                let sent = thread.sender.send(peers);
-                sent.map_err(|_| "the thread that asks them has ended".to_owned())?;
+                thread
+                    .sender
+                    .send(peers)
+                    .map_err(|_| "the thread that asks them has ended".to_owned())?;
             }
             return Ok(());
         }
@@ -96,8 +98,10 @@ impl Prober {
                 silent.send_replace(Arc::default());
             }
         };
-        let started = thread::Builder::new().name("peers".to_owned()).spawn(work);
-        started.map_err(|error| error.to_string())?;
+        thread::Builder::new()
+            .name("peers".to_owned())
+            .spawn(work)
+            .map_err(|error| error.to_string())?;
         // The thread has just started to receive.
         let _ = sender.send(peers.clone());
         self.thread = Some(ProberThread { netns, peers, sender });
@@ -202,10 +206,12 @@ fn encode_suspects(suspects: &[Ipv4Addr]) -> Vec<u8> {
 }
 
 fn decode_suspects(payload: &[u8]) -> Vec<Ipv4Addr> {
-    let suspects = payload.strip_prefix(PAYLOAD_MAGIC).unwrap_or_default();
-    let suspects = suspects.chunks_exact(4);
-    let suspects = suspects.filter_map(|peer| Some(<[u8; 4]>::try_from(peer).ok()?.into()));
-    suspects.collect()
+    payload
+        .strip_prefix(PAYLOAD_MAGIC)
+        .unwrap_or_default()
+        .chunks_exact(4)
+        .filter_map(|peer| Some(<[u8; 4]>::try_from(peer).ok()?.into()))
+        .collect()
 }
 
 fn log_changes(peers: &Peers, before: &BTreeSet<Ipv4Addr>, now: &BTreeSet<Ipv4Addr>) {

@@ -150,8 +150,11 @@ mod tests {
         let most = |turn| {
             let shares = shares(11, turn);
             let most = *shares.values().max().unwrap();
-            let lucky = shares.into_iter().filter(|(_, slots)| *slots == most);
-            lucky.map(|(backend, _)| backend).collect::<Vec<_>>()
+            shares
+                .into_iter()
+                .filter(|(_, slots)| *slots == most)
+                .map(|(backend, _)| backend)
+                .collect::<Vec<_>>()
         };
         assert_eq!(most(0), [0, 1, 2, 3, 4]);
         assert_eq!(most(2), [2, 3, 4, 5, 6]);

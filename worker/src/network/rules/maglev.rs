@@ -72,8 +72,7 @@ mod tests {
             let before = slots(0..count, count);
             for after in [slots(0..count + 1, count + 1), slots(0..count, count / 2)] {
                 assert_eq!(after.len(), 840);
-                let moved = before.iter().zip(&after).filter(|(one, other)| one != other);
-                let moved = moved.count();
+                let moved = before.iter().zip(&after).filter(|(one, other)| one != other).count();
                 assert!(moved <= 120, "{count}: {moved}");
             }
         }

@@ -84,8 +84,7 @@ pub async fn invalidate(netns: &Netns, table: &str) -> Result<(), NftError> {
         }
         nft.commit(&batch)
     };
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|source| Err(NftError::Lost { source }))
+    tokio::task::spawn_blocking(work).await.unwrap_or_else(|source| Err(NftError::Lost { source }))
 }
 
 fn sync_table(
@@ -136,8 +135,9 @@ pub async fn replace_elements(netns: &Netns, from: Ruleset, to: Ruleset) -> Resu
         let replaced = replace_in_table(&mut nft, &from, &to)?;
         Ok((replaced, nft))
     };
-    let done = tokio::task::spawn_blocking(work).await;
-    let (replaced, nft) = done.unwrap_or_else(|source| Err(NftError::Lost { source }))?;
+    let (replaced, nft) = tokio::task::spawn_blocking(work)
+        .await
+        .unwrap_or_else(|source| Err(NftError::Lost { source }))?;
     close(nft);
     Ok(replaced)
 }

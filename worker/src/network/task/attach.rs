@@ -107,15 +107,14 @@ async fn sync_rules(
     let caller = Caller(caller_number(net.id));
     // The marks of IPVS depend on all addresses together.
     if let Some(before) = before.filter(|_| backend == VipBackend::Nftables) {
-        let changed = vip::diff(&before.services.vips, &net.services.vips);
-        let [from, to] = changed.map(|vips| vip::rules(backend, &vips, caller));
+        let [from, to] = vip::diff(&before.services.vips, &net.services.vips)
+            .map(|vips| vip::rules(backend, &vips, caller));
         if rules::replace_elements(netns, from, to).await? {
             return Ok(());
         }
     }
     let rules = vip::rules(backend, &net.services.vips, caller);
-    let synced = TableSync::default().sync(netns, rules).await;
-    synced.map(drop)
+    TableSync::default().sync(netns, rules).await.map(drop)
 }
 
 /// Drops conntrack entries that lead elsewhere than a new packet to a virtual IP would, so that the
@@ -144,10 +143,10 @@ pub async fn drop_stale_flows(
         })
     };
     let work = move || conntrack::delete_unconnected_flows(&netns, stale).map(drop);
-    let forgotten = tokio::task::spawn_blocking(work).await;
-    let forgotten =
-        forgotten.unwrap_or_else(|lost| Err(ConntrackError::Talk(io::Error::other(lost))));
-    forgotten.map_err(|cause| NetworkError::Flows { of: of(), cause })
+    tokio::task::spawn_blocking(work)
+        .await
+        .unwrap_or_else(|lost| Err(ConntrackError::Talk(io::Error::other(lost))))
+        .map_err(|cause| NetworkError::Flows { of: of(), cause })
 }
 
 /// Returns true if flows from before may lead elsewhere than new ones: a backend takes no new

@@ -57,8 +57,8 @@ pub(super) fn whole(mut packet: Vec<u8>) -> Vec<u8> {
 }
 
 fn checksum(header: &[u8]) -> [u8; 2] {
-    let words = header.chunks(2);
-    let sum: u32 = words.map(|word| u32::from(u16::from_be_bytes([word[0], word[1]]))).sum();
+    let sum: u32 =
+        header.chunks(2).map(|word| u32::from(u16::from_be_bytes([word[0], word[1]]))).sum();
     let folded = (sum & 0xffff) + (sum >> 16);
     let folded = (folded & 0xffff) + (folded >> 16);
     (!u16::try_from(folded).unwrap()).to_be_bytes()
@@ -88,8 +88,8 @@ pub(super) fn missed(netns: &Netns) -> usize {
     let counters = oracle(netns, "cat", &["/proc/net/snmp"]);
     let mut lines = counters.lines().filter_map(|line| line.strip_prefix("Udp: "));
     let (names, values) = (lines.next().unwrap(), lines.next().unwrap());
-    let mut pairs = names.split(' ').zip(values.split(' '));
-    let (_, missed) = pairs.find(|(name, _)| *name == "NoPorts").unwrap();
+    let (_, missed) =
+        names.split(' ').zip(values.split(' ')).find(|(name, _)| *name == "NoPorts").unwrap();
     missed.parse().unwrap()
 }
 

@@ -115,8 +115,7 @@ async fn of_a_hundred_thousand_foreign_packets_none_enters_an_encrypted_network_
     send(std::slice::from_ref(&forged));
     assert_eq!(missed(&task), COUNT);
     let ear = Ear::of(&task);
-    let said = overheard(&world, &ear, VXLAN).into_iter();
-    let said: Vec<_> = said.map(whole).collect();
+    let said: Vec<_> = overheard(&world, &ear, VXLAN).into_iter().map(whole).collect();
     for packets in [std::slice::from_ref(&forged), said.as_slice()] {
         send(packets);
         assert_eq!(ear.heard(), COUNT);

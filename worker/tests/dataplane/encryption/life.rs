@@ -111,8 +111,7 @@ async fn a_node_that_cannot_encrypt_refuses_the_task_and_says_why() {
     world.planes[0] = plane;
     let (desired, active) = (world.desired(1), world.active(1));
     let round = world.planes[0].reconcile(&desired, &active).await;
-    let refused = round.tasks[&world.placed("ask.1").id()].clone();
-    let refused = refused.unwrap_err();
+    let refused = round.tasks[&world.placed("ask.1").id()].clone().unwrap_err();
     for words in ["is encrypted", "neither a module nor TUN devices"] {
         assert!(refused.contains(words), "{refused}");
     }
@@ -126,8 +125,7 @@ async fn a_port_that_is_taken_is_a_reason_that_the_task_is_told() {
     let taken = world.host(1).run_in(|| std::net::UdpSocket::bind(address)).unwrap().unwrap();
     let (desired, active) = (world.desired(1), world.active(1));
     let round = world.planes[0].reconcile(&desired, &active).await;
-    let refused = round.tasks[&world.placed("ask.1").id()].clone();
-    let refused = refused.unwrap_err();
+    let refused = round.tasks[&world.placed("ask.1").id()].clone().unwrap_err();
     assert!(refused.contains("51840"), "{refused}");
     drop(taken);
     world.reconcile().await;

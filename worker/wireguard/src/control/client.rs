@@ -48,9 +48,10 @@ impl Client {
         let failed = |source| ControlError::Io { path: path.to_owned(), source };
         let mut stream = UnixStream::connect(path).map_err(failed)?;
         let patience = Some(TIMEOUT);
-        let limited =
-            stream.set_read_timeout(patience).and_then(|()| stream.set_write_timeout(patience));
-        limited.map_err(failed)?;
+        stream
+            .set_read_timeout(patience)
+            .and_then(|()| stream.set_write_timeout(patience))
+            .map_err(failed)?;
         match answer(&mut stream).map_err(failed)? {
             Answer::Greeting(greeting) => Ok(Client { path: path.to_owned(), stream, greeting }),
             Answer::Status(_) | Answer::Unknown => {
@@ -85,8 +86,8 @@ impl Client {
     /// # Errors
     /// The process does not end.
     pub fn end(mut self) -> Result<(), ControlError> {
-        let sent = frame::write(&mut self.stream, &Request::End);
-        let ended = sent.and_then(|()| frame::read(&mut self.stream));
+        let ended = frame::write(&mut self.stream, &Request::End)
+            .and_then(|()| frame::read(&mut self.stream));
         match ended {
             Ok(None) => Ok(()),
             // It ended before it received the request.
@@ -126,7 +127,7 @@ impl Client {
 }
 
 fn answer(stream: &mut UnixStream) -> io::Result<Answer> {
-    let bytes = frame::read(stream)?;
-    let bytes = bytes.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
+    let bytes =
+        frame::read(stream)?.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
     frame::parse(&bytes)
 }

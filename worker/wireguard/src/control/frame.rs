@@ -12,8 +12,10 @@ const MESSAGE_MAX: u32 = 64 << 20;
 
 pub(super) fn write(to: &mut impl Write, message: &impl Serialize) -> io::Result<()> {
     let bytes = Zeroizing::new(serde_json::to_vec(message)?);
-    let length = u32::try_from(bytes.len()).ok().filter(|length| *length <= MESSAGE_MAX);
-    let length = length.ok_or_else(|| io::Error::from(io::ErrorKind::FileTooLarge))?;
+    let length = u32::try_from(bytes.len())
+        .ok()
+        .filter(|length| *length <= MESSAGE_MAX)
+        .ok_or_else(|| io::Error::from(io::ErrorKind::FileTooLarge))?;
     to.write_all(&length.to_le_bytes())?;
     to.write_all(&bytes)?;
     to.flush()

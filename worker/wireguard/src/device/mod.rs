@@ -91,8 +91,8 @@ struct Shared {
 /// # Errors
 /// The namespace cannot be entered, or the kernel has no TUN devices.
 pub fn create_tun(netns: &Netns, name: &str) -> Result<Tun, DeviceError> {
-    let made = netns.run_in(|| Tun::create(name, KERNEL_QUEUE));
-    let tun = made
+    let tun = netns
+        .run_in(|| Tun::create(name, KERNEL_QUEUE))
         .map_err(DeviceError::Namespace)?
         .map_err(|source| DeviceError::Tun { name: name.to_owned(), source })?;
     if let Ok(name) = IfName::new(name) {
@@ -130,8 +130,10 @@ impl Device {
                 // The receiver is gone when the process ends.
                 let _ = tell.send(part(&shared));
             };
-            let started = thread::Builder::new().name(name.to_owned()).spawn(work);
-            started.map_err(DeviceError::Thread)?;
+            thread::Builder::new()
+                .name(name.to_owned())
+                .spawn(work)
+                .map_err(DeviceError::Thread)?;
         }
         Ok(Device { shared, failures })
     }

@@ -179,8 +179,7 @@ impl Peer {
         }
         let state = &mut *state;
         let active = state.keys.get_key_value(&state.active);
-        let others = state.keys.iter().rev();
-        let others = others.filter(|(epoch, _)| **epoch != state.active);
+        let others = state.keys.iter().rev().filter(|(epoch, _)| **epoch != state.active);
         for (epoch, key) in active.into_iter().chain(others) {
             let mut session =
                 Session::new(cx.me, this.key, (*epoch, key), false, (cx.indices, cx.now));
@@ -247,8 +246,7 @@ impl State {
     /// Returns the position of the session used for sending.
     fn sending_index(&self) -> Option<usize> {
         let index = self.sending?;
-        let mut sessions = self.sessions.iter();
-        sessions.position(|session| session.index == index && session.alive)
+        self.sessions.iter().position(|session| session.index == index && session.alive)
     }
 
     fn sending(&self) -> Option<&Session> {

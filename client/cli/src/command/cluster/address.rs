@@ -17,6 +17,5 @@ pub(super) struct AddressArgs {
 }
 
 pub(super) fn wire_availability(chosen: Option<Availability>) -> i32 {
-    let chosen = chosen.map(wire::Availability::from);
-    chosen.unwrap_or_default().into()
+    chosen.map(wire::Availability::from).unwrap_or_default().into()
 }

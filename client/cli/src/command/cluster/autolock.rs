@@ -51,8 +51,8 @@ impl AutolockArgs {
         };
         let request = wire::SetAutolockRequest { autolock };
         let client = context.connect().await?;
-        let answer = client.control().set_autolock(request).await;
-        let answer = answer.map_err(RequestError::from)?.into_inner();
+        let answer =
+            client.control().set_autolock(request).await.map_err(RequestError::from)?.into_inner();
         let key = Zeroizing::new(answer.unlock_key);
         report_behind(&answer.behind);
         Ok(Some(if autolock {
@@ -77,16 +77,15 @@ pub(super) async fn unlock(context: &CliContext, args: &UnlockArgs) -> anyhow::R
     // A mistyped key is detected here, and never sent.
     let key = UnlockKey::parse(&key)?;
     let request = wire::UnlockRequest { unlock_key: key.reveal().as_str().to_owned() };
-    let answer = client.local().unlock(request).await;
-    answer.map_err(RequestError::from)?;
+    client.local().unlock(request).await.map_err(RequestError::from)?;
     output::text("This manager is unlocked and back in the cluster.")
 }
 
 pub(super) async fn unlock_key(context: &CliContext, args: &UnlockKeyArgs) -> anyhow::Result<()> {
     let request = wire::GetUnlockKeyRequest { rotate: args.rotate };
     let client = context.connect().await?;
-    let answer = client.control().get_unlock_key(request).await;
-    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let answer =
+        client.control().get_unlock_key(request).await.map_err(RequestError::from)?.into_inner();
     let key = Zeroizing::new(answer.unlock_key);
     report_behind(&answer.behind);
     if args.quiet {

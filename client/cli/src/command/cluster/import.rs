@@ -58,7 +58,7 @@ pub(super) async fn run(context: &CliContext, args: ImportArgs) -> anyhow::Resul
     let options = ImportOptions { only: args.only, stopped: args.stopped, dry_run: args.dry_run };
     let done = weft_docker::import_swarm(&args.docker_host, &cluster, &options).await?;
     output::text(&rendered(&done, args.dry_run))?;
-    let commands: Vec<&str> = { done.iter() }.filter_map(|done| done.command.as_deref()).collect();
+    let commands: Vec<&str> = done.iter().filter_map(|done| done.command.as_deref()).collect();
     if !commands.is_empty() {
         eprintln!(
             "\nCreate the secrets from files with their data, and import again:\n  {}",

@@ -41,8 +41,12 @@ async fn state(
     let ask = async |stale| {
         let read = Some(wire::ReadOptions { stale, min_revision: 0 });
         let request = wire::GetClusterRequest { read };
-        let answer = client.control().get_cluster(request).await;
-        answer.map(tonic::Response::into_inner).map_err(RequestError::from)
+        client
+            .control()
+            .get_cluster(request)
+            .await
+            .map(tonic::Response::into_inner)
+            .map_err(RequestError::from)
     };
     match ask(false).await {
         Ok(cluster) => Ok((cluster, None)),
@@ -59,8 +63,8 @@ pub(super) async fn run(context: &CliContext, args: &InfoArgs) -> anyhow::Result
     if context.context_in_use()?.is_some() {
         return remote_info(&client, args).await;
     }
-    let local = client.local().info(wire::InfoRequest {}).await;
-    let mut local = local.map_err(RequestError::from)?.into_inner();
+    let mut local =
+        client.local().info(wire::InfoRequest {}).await.map_err(RequestError::from)?.into_inner();
     let mut cluster = None;
     if local.state == "manager" {
         match state(&client).await {

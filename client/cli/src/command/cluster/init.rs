@@ -66,8 +66,14 @@ fn init_request(args: InitArgs) -> wire::InitRequest {
 pub(crate) async fn run(context: &CliContext, args: InitArgs) -> anyhow::Result<()> {
     let recovered = args.force_new_cluster;
     let request = init_request(args);
-    let answer = context.connect().await?.local().init(request).await;
-    let made = answer.map_err(RequestError::from)?.into_inner();
+    let made = context
+        .connect()
+        .await?
+        .local()
+        .init(request)
+        .await
+        .map_err(RequestError::from)?
+        .into_inner();
     if recovered {
         return output::text(&render::cluster::recovered(&made.fenced, &made.addr));
     }

@@ -51,8 +51,10 @@ fn read_token(given: Option<String>, file: Option<&Path>) -> anyhow::Result<Stri
     };
     let text = if file.as_os_str() == "-" {
         let mut text = Zeroizing::new(String::new());
-        let read = io::stdin().take(MAX_TOKEN_BYTES).read_to_string(&mut text);
-        read.context("cannot read the join token from standard input")?;
+        io::stdin()
+            .take(MAX_TOKEN_BYTES)
+            .read_to_string(&mut text)
+            .context("cannot read the join token from standard input")?;
         text
     } else {
         text_file::read(file).with_context(|| format!("cannot read {}", file.display()))?
@@ -74,8 +76,8 @@ pub(crate) async fn run(context: &CliContext, args: JoinArgs) -> anyhow::Result<
     let client = context.connect().await?;
     let mut told = false;
     let joined = loop {
-        let answer = client.local().join(request.clone()).await;
-        let answer = answer.map_err(RequestError::from)?.into_inner();
+        let answer =
+            client.local().join(request.clone()).await.map_err(RequestError::from)?.into_inner();
         if !answer.waits {
             break answer;
         }

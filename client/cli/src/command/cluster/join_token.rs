@@ -187,8 +187,8 @@ async fn create(
         approve: limits.approve,
     };
     let client = context.connect().await?;
-    let answer = client.control().create_join_token(request).await;
-    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let answer =
+        client.control().create_join_token(request).await.map_err(RequestError::from)?.into_inner();
     if quiet {
         return output::text(&answer.token);
     }
@@ -204,11 +204,11 @@ async fn create(
 async fn ls(context: &CliContext, args: &LsArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let request = wire::ListJoinTokensRequest {};
-    let answer = client.control().list_join_tokens(request).await;
-    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let answer =
+        client.control().list_join_tokens(request).await.map_err(RequestError::from)?.into_inner();
     let now = Timestamp::from_millis(answer.now_ms);
-    let tokens = answer.tokens.into_iter();
-    let rows: Vec<TokenRow> = tokens.map(|token| render::join_token::row(token, now)).collect();
+    let rows: Vec<TokenRow> =
+        answer.tokens.into_iter().map(|token| render::join_token::row(token, now)).collect();
     if args.quiet && !args.output.is_json() {
         return output::lines(&rows.iter().map(|row| &row.id).collect::<Vec<_>>());
     }

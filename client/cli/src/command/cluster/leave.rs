@@ -18,8 +18,15 @@ pub(crate) struct LeaveArgs {
 /// Runs `weft cluster leave` and `weft leave`.
 pub(crate) async fn run(context: &CliContext, args: &LeaveArgs) -> anyhow::Result<()> {
     let request = wire::LeaveRequest { force: args.force };
-    let answer = context.connect().await?.local().leave(request).await;
-    let note = answer.map_err(RequestError::from)?.into_inner().note;
+    let note = context
+        .connect()
+        .await?
+        .local()
+        .leave(request)
+        .await
+        .map_err(RequestError::from)?
+        .into_inner()
+        .note;
     if note.is_empty() {
         return output::text("This node left the cluster.");
     }

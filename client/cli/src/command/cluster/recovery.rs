@@ -92,8 +92,14 @@ pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::R
         );
     }
     let request = wire::BackupRequest { at_ms: context.now().as_millis() };
-    let answer = context.connect().await?.control().backup(request).await;
-    let mut parts = answer.map_err(RequestError::from)?.into_inner();
+    let mut parts = context
+        .connect()
+        .await?
+        .control()
+        .backup(request)
+        .await
+        .map_err(RequestError::from)?
+        .into_inner();
     let mut bytes = Vec::new();
     while let Some(part) = parts.message().await.map_err(RequestError::from)? {
         bytes.extend_from_slice(&part.data);
@@ -156,11 +162,17 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
     });
     let size = bytes.len();
     let data: Vec<Part> = bytes.chunks(CHUNK_BYTES).map(|part| Part::Data(part.to_vec())).collect();
-    let parts = std::iter::once(head).chain(data);
-    let parts = parts.map(|part| wire::RestorePart { part: Some(part) });
+    let parts =
+        std::iter::once(head).chain(data).map(|part| wire::RestorePart { part: Some(part) });
     let request = futures::stream::iter(parts.collect::<Vec<_>>());
-    let answer = context.connect().await?.local().restore(request).await;
-    let made = answer.map_err(RequestError::from)?.into_inner();
+    let made = context
+        .connect()
+        .await?
+        .local()
+        .restore(request)
+        .await
+        .map_err(RequestError::from)?
+        .into_inner();
     let summary = Summary {
         cluster_id: made.cluster_id,
         revision: made.revision,
@@ -198,8 +210,14 @@ pub(super) async fn update_addr(context: &CliContext, args: UpdateAddrArgs) -> a
         advertise_addr: args.advertise_addr,
         data_path_addr: args.data_path_addr,
     };
-    let answer = context.connect().await?.local().update_address(request).await;
-    let moved = answer.map_err(RequestError::from)?.into_inner();
+    let moved = context
+        .connect()
+        .await?
+        .local()
+        .update_address(request)
+        .await
+        .map_err(RequestError::from)?
+        .into_inner();
     let moved =
         Addresses { advertise_addr: moved.advertise_addr, data_path_addr: moved.data_path_addr };
     match args.format {

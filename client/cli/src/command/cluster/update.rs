@@ -107,9 +107,10 @@ impl HttpArgs {
 
 /// Parses a network, or the address of a single machine.
 fn network(text: &str) -> Result<IpNet, String> {
-    let one = text.parse::<IpAddr>().map(IpNet::from);
-    let net = one.or_else(|_| text.parse::<IpNet>());
-    net.map_err(|_| "expected an address or a network, e.g. 10.0.0.5 or 10.0.0.0/24".to_owned())
+    text.parse::<IpAddr>()
+        .map(IpNet::from)
+        .or_else(|_| text.parse::<IpNet>())
+        .map_err(|_| "expected an address or a network, e.g. 10.0.0.5 or 10.0.0.0/24".to_owned())
 }
 
 /// Removes items from a list, and adds those that it lacks.
@@ -149,15 +150,19 @@ async fn update(
 
 /// Changes the settings of HTTP routing as they are now.
 async fn update_http(context: &CliContext, client: &Client, args: &HttpArgs) -> anyhow::Result<()> {
-    let root = args.acme_root.as_ref().map(|path| {
-        let read = text_file::read(path).map(|text| text.as_str().to_owned());
-        read.with_context(|| format!("cannot read --acme-root {}", path.display()))
-    });
-    let root = root.transpose()?;
+    let root = args
+        .acme_root
+        .as_ref()
+        .map(|path| {
+            text_file::read(path)
+                .map(|text| text.as_str().to_owned())
+                .with_context(|| format!("cannot read --acme-root {}", path.display()))
+        })
+        .transpose()?;
     until_current(async || {
         let request = wire::GetClusterRequest::default();
-        let answer = client.control().get_cluster(request).await;
-        let cluster = answer.map_err(RequestError::from)?.into_inner();
+        let cluster =
+            client.control().get_cluster(request).await.map_err(RequestError::from)?.into_inner();
         let settings = cluster.settings.unwrap_or_default().http;
         let mut settings = HttpSettings::try_from(settings.unwrap_or_default())?;
         args.apply(&mut settings, root.as_ref());

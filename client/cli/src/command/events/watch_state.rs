@@ -88,17 +88,19 @@ impl WatchState {
         }
         self.seen_revision = change.revision;
         let at = Timestamp::from_millis(change.at_ms);
-        let steps = change.steps.into_iter();
-        let rows = steps.filter_map(|step| {
-            if let Some(before) = step.before.and_then(event::snapshot) {
-                self.objects.entry(before.key.clone()).or_insert(before);
-            }
-            match step.kind? {
-                StepKind::Put(object) => self.put(change.revision, at, object),
-                StepKind::Deleted(deleted) => self.deleted(change.revision, at, deleted),
-            }
-        });
-        Ok(rows.collect())
+        Ok(change
+            .steps
+            .into_iter()
+            .filter_map(|step| {
+                if let Some(before) = step.before.and_then(event::snapshot) {
+                    self.objects.entry(before.key.clone()).or_insert(before);
+                }
+                match step.kind? {
+                    StepKind::Put(object) => self.put(change.revision, at, object),
+                    StepKind::Deleted(deleted) => self.deleted(change.revision, at, deleted),
+                }
+            })
+            .collect())
     }
 
     fn put(&mut self, revision: u64, at: Timestamp, object: wire::Object) -> Option<EventRow> {
@@ -193,8 +195,7 @@ mod tests {
     fn who_resumes_learns_what_changed_the_first_time_too() {
         let mut state = WatchState::new(4);
         let mut step = put(service(5, 1, 9, 5));
-        let before = put(service(4, 1, 1, 2));
-        let Some(StepKind::Put(before)) = before.kind else {
+        let Some(StepKind::Put(before)) = put(service(4, 1, 1, 2)).kind else {
             panic!("no put");
         };
         step.before = Some(before);

@@ -94,8 +94,8 @@ pub(super) async fn run(
         }
         drained.push(node);
         Ok(())
-    });
-    let refused = refused.await;
+    })
+    .await;
     if !args.wait || drained.is_empty() {
         return refused;
     }
@@ -139,8 +139,7 @@ pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> an
 }
 
 fn names(nodes: &[Node]) -> String {
-    let names: Vec<&str> =
-        { nodes.iter() }.map(|node| node.description.hostname.as_str()).collect();
+    let names: Vec<&str> = nodes.iter().map(|node| node.description.hostname.as_str()).collect();
     names.join(" ")
 }
 
@@ -185,9 +184,11 @@ fn left(host: &str, tasks: &[Task]) -> String {
 /// never can while one of them is, which is no reason to wait.
 fn quorum(managers: &Managers, nodes: &[Node]) -> Obstacle {
     let going: BTreeSet<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
-    let voters = managers.members.iter().filter(|member| member.voter);
-    let (going, others): (Vec<_>, Vec<_>) =
-        voters.partition(|member| going.contains(member.node_id.as_str()));
+    let (going, others): (Vec<_>, Vec<_>) = managers
+        .members
+        .iter()
+        .filter(|member| member.voter)
+        .partition(|member| going.contains(member.node_id.as_str()));
     let all = going.len() + others.len();
     let needed = all / 2 + 1;
     let answers =
@@ -219,8 +220,8 @@ fn quorum(managers: &Managers, nodes: &[Node]) -> Obstacle {
 async fn tasks(client: &Client, node: &Node) -> anyhow::Result<Vec<Task>> {
     let request =
         wire::ListTasksRequest { service: String::new(), node: node.id.to_string(), read: None };
-    let answer = client.control().list_tasks(request).await;
-    let answer = answer.map_err(RequestError::from)?.into_inner();
+    let answer =
+        client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
     let tasks: Result<Vec<Task>, _> = answer.tasks.into_iter().map(Task::try_from).collect();
     let mut tasks = tasks?;
     tasks.retain(|task| !task.status.state.is_terminal());

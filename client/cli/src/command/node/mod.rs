@@ -188,8 +188,8 @@ async fn inspect(context: &CliContext, client: &Client, args: &InspectArgs) -> a
     let missing = each(&args.targets, async |target| {
         found.push(fetch::find_node(&nodes.all, &nodes.own, target)?);
         Ok(())
-    });
-    let missing = missing.await;
+    })
+    .await;
     args.details.print(&found, |node| render::inspect(node, &nodes.managers, context.now()))?;
     missing
 }
@@ -203,15 +203,15 @@ async fn ps(context: &CliContext, client: &Client, args: PsArgs) -> anyhow::Resu
             node: fetch::find_node(&nodes.all, &nodes.own, target)?.id.to_string(),
             read: client.read_options(),
         };
-        let answer = client.control().list_tasks(request).await;
-        let answer = answer.map_err(RequestError::from)?.into_inner();
+        let answer =
+            client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
         client.report_revision(answer.shown.as_ref());
         for task in answer.tasks {
             tasks.push(Task::try_from(task)?);
         }
         Ok(())
-    });
-    let missing = missing.await;
+    })
+    .await;
     if missing.is_ok() || !tasks.is_empty() {
         let mut rows = task::rows(&tasks, &task::names(&nodes.all));
         task::mark_lost(&mut rows, &nodes.all);
@@ -293,8 +293,8 @@ async fn rm(
         let id = answer.node_id;
         fewer |= managed(&id);
         output::text(&id)
-    });
-    let refused = refused.await;
+    })
+    .await;
     if fewer && let Some(margin) = before.managers.quorum() {
         // On standard error: scripts read the IDs.
         eprintln!("Before: {margin}");

@@ -60,8 +60,8 @@ pub(super) async fn run(client: &Client, args: &RoleArgs, role: Role) -> anyhow:
     let refused = each(targets, async |target| {
         changes.push(one(client, args, target, role).await?);
         Ok(())
-    });
-    let refused = refused.await;
+    })
+    .await;
     if refused.is_ok() || !changes.is_empty() {
         print(args, &changes)?;
     }
@@ -74,10 +74,8 @@ pub(super) async fn run(client: &Client, args: &RoleArgs, role: Role) -> anyhow:
 /// # Errors
 /// No manager would be left.
 fn in_order<'a>(nodes: &Nodes, targets: &'a [String], role: Role) -> anyhow::Result<Vec<&'a str>> {
-    let id = |target: &str| {
-        let found = fetch::find_node(&nodes.all, &nodes.own, target);
-        found.ok().map(|node| node.id)
-    };
+    let id =
+        |target: &str| fetch::find_node(&nodes.all, &nodes.own, target).ok().map(|node| node.id);
     let mut sorted: Vec<&str> = targets.iter().map(String::as_str).collect();
     if role == Role::Manager || sorted.len() < 2 {
         return Ok(sorted);
@@ -101,8 +99,8 @@ async fn one(client: &Client, args: &RoleArgs, target: &str, role: Role) -> anyh
         role: Some(wire::NodeRole::from(role).into()),
         ..wire::UpdateNodeRequest::default()
     };
-    let answer = client.control().update_node(request).await;
-    let updated = answer.map_err(RequestError::from)?.into_inner().node;
+    let updated =
+        client.control().update_node(request).await.map_err(RequestError::from)?.into_inner().node;
     let updated = Node::try_from(updated.unwrap_or_default())?;
     let mut change = Change {
         id: updated.id.to_string(),
@@ -154,8 +152,7 @@ async fn one(client: &Client, args: &RoleArgs, target: &str, role: Role) -> anyh
 
 /// Reports whether a node has the role: it is a voter, or no longer a member of the Raft group.
 fn is(nodes: &Nodes, id: &str, role: Role) -> bool {
-    let mut members = nodes.managers.members.iter();
-    let member = members.find(|member| member.node_id == id);
+    let member = nodes.managers.members.iter().find(|member| member.node_id == id);
     let node = nodes.all.iter().find(|node| node.id.as_str() == id);
     match role {
         Role::Manager => member.is_some_and(|member| member.voter),

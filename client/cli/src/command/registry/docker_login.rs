@@ -84,8 +84,8 @@ fn login(
     ask: impl Fn(&str, &str) -> anyhow::Result<Option<Kept>>,
 ) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
     let is_it = |key: &str| registry_of(key) == registry;
-    let own = { file.helpers.iter() }.find(|(key, _)| is_it(key));
-    let found = { file.auths.iter() }.find(|(key, _)| is_it(key));
+    let own = file.helpers.iter().find(|(key, _)| is_it(key));
+    let found = file.auths.iter().find(|(key, _)| is_it(key));
     let known = found.map_or(registry, |(key, _)| key.as_str());
     let helper = match own {
         Some((key, helper)) => Some((helper, key.as_str())),

@@ -56,8 +56,7 @@ pub(crate) struct LoginArgs {
 
 impl RegistryArgs {
     fn secret(&self) -> anyhow::Result<SecretOrConfigName> {
-        let name = login_secret(&self.registry);
-        name.with_context(|| {
+        login_secret(&self.registry).with_context(|| {
             format!(
                 "invalid registry {:?}: expected a name like registry.example:5000",
                 self.registry
@@ -90,8 +89,7 @@ pub(super) async fn run(context: &CliContext, command: RegistryCommand) -> anyho
                 fetch::secrets_or_configs(&client, SecretOrConfigKind::Secret, "").await?;
             let logins = secrets.iter().filter_map(|(secret, _)| {
                 let name = secret.spec.name.as_str().strip_prefix(LOGIN_PREFIX)?;
-                let label = secret.spec.labels.get(LOGIN_LABEL);
-                Some(label.map_or(name, String::as_str))
+                Some(secret.spec.labels.get(LOGIN_LABEL).map_or(name, String::as_str))
             });
             for registry in logins {
                 output::text(registry)?;
@@ -200,9 +198,10 @@ async fn put(
 }
 
 async fn is_known(client: &Client, name: &str) -> anyhow::Result<bool> {
-    let secrets = fetch::secrets_or_configs(client, SecretOrConfigKind::Secret, "").await?;
-    let mut secrets = secrets.iter();
-    Ok(secrets.any(|(secret, _)| secret.spec.name.as_str() == name))
+    Ok(fetch::secrets_or_configs(client, SecretOrConfigKind::Secret, "")
+        .await?
+        .iter()
+        .any(|(secret, _)| secret.spec.name.as_str() == name))
 }
 
 fn drop_answer<T>(answer: tonic::Response<T>) -> tonic::Response<()> {
@@ -212,8 +211,10 @@ fn drop_answer<T>(answer: tonic::Response<T>) -> tonic::Response<()> {
 /// Reads the password, without its line end, and builds the content of the secret.
 fn credentials(username: &str, input: impl Read) -> anyhow::Result<Data> {
     let mut password = zeroize::Zeroizing::new(String::new());
-    let read = input.take(PASSWORD_MAX).read_to_string(&mut password);
-    read.context("cannot read the password from standard input")?;
+    input
+        .take(PASSWORD_MAX)
+        .read_to_string(&mut password)
+        .context("cannot read the password from standard input")?;
     let password = password.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
         bail!("the password is empty: write it to standard input");

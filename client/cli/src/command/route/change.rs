@@ -86,12 +86,10 @@ fn described(args: &CreateArgs) -> Labels {
         ("port", args.port.map(|port| port.to_string())),
         ("tls", args.tls.clone()),
     ];
-    let settings = settings.into_iter();
-    let settings = settings.filter_map(|(key, value)| Some((key.to_owned(), value?)));
-    let others = args.opt.iter();
-    let others = others.map(|label| (label.key.clone(), label.value.clone()));
+    let settings = settings.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
+    let others = args.opt.iter().map(|label| (label.key.clone(), label.value.clone()));
     let prefix = prefix(args.name.as_deref());
-    { settings.chain(others) }.map(|(key, value)| (format!("{prefix}{key}"), value)).collect()
+    settings.chain(others).map(|(key, value)| (format!("{prefix}{key}"), value)).collect()
 }
 
 /// Checks whether a label belongs to a route of the service. `names`: those of its named routes.
@@ -143,9 +141,12 @@ fn removed(labels: &Labels, name: Option<&str>, names: &[String]) -> Result<Labe
 
 /// Names of the service's own routes.
 fn names(service: &Service) -> Vec<String> {
-    let routes = crate::render::route::read(service).routes.into_iter();
-    let own = routes.filter(|route| route.dialect == Dialect::Weft && !route.name.is_empty());
-    let mut names: Vec<String> = own.map(|route| route.name).collect();
+    let mut names: Vec<String> = crate::render::route::read(service)
+        .routes
+        .into_iter()
+        .filter(|route| route.dialect == Dialect::Weft && !route.name.is_empty())
+        .map(|route| route.name)
+        .collect();
     names.dedup();
     names
 }
@@ -156,8 +157,10 @@ pub(super) async fn create(context: &CliContext, args: &CreateArgs) -> anyhow::R
     let prefix = prefix(args.name.as_deref());
     let routes = crate::render::route::read(&service).routes.into_iter();
     let name = args.name.as_deref().unwrap_or_default();
-    let new = routes.filter(|route| route.dialect == Dialect::Weft && route.name == name);
-    let lines: Vec<String> = new.map(|route| route.line(service.spec.name.as_str())).collect();
+    let lines: Vec<String> = routes
+        .filter(|route| route.dialect == Dialect::Weft && route.name == name)
+        .map(|route| route.line(service.spec.name.as_str()))
+        .collect();
     match lines.is_empty() {
         true => output::text(&format!("{}: {prefix}* was set", service.spec.name)),
         false => output::text(&lines.join("\n")),
@@ -183,8 +186,7 @@ async fn relabel(
     let client = context.connect().await?;
     let answer = until_current(async || {
         let (old, _) = fetch::service(&client, target).await?;
-        let labels = change(&old);
-        let labels = labels.map_err(|why| anyhow!("service {}: {why}", old.spec.name))?;
+        let labels = change(&old).map_err(|why| anyhow!("service {}: {why}", old.spec.name))?;
         let label = |(key, value): (String, String)| wire::Label { key, value };
         let spec = wire::ServiceSpec {
             labels: labels.into_iter().map(label).collect(),
@@ -202,8 +204,8 @@ async fn relabel(
             async move { control.update_service(request).await }
         };
         Ok(client.retry(update).await?)
-    });
-    let answer = answer.await?;
+    })
+    .await?;
     print_warnings(&answer.warnings);
     let service = Service::try_from(answer.service.unwrap_or_default())?;
     wait::converge(context, &client, wait, &service).await?;
@@ -230,8 +232,7 @@ mod tests {
     }
 
     fn labels(pairs: &[(&str, &str)]) -> Labels {
-        let pairs = pairs.iter();
-        pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+        pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
     #[test]

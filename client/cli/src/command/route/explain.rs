@@ -72,16 +72,15 @@ pub(crate) async fn explain_url(
 }
 
 pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Result<ExitCode> {
-    let target = Target::parse(&args.url);
-    let target = target.map_err(|why| anyhow!("invalid address {:?}: {why}", args.url))?;
+    let target =
+        Target::parse(&args.url).map_err(|why| anyhow!("invalid address {:?}: {why}", args.url))?;
     let client = context.connect().await?;
-    let services = fetch::services(&client, "").await?.into_iter();
-    let services: Vec<Service> = services.map(|(service, _)| service).collect();
+    let services: Vec<Service> =
+        fetch::services(&client, "").await?.into_iter().map(|(service, _)| service).collect();
     let (tasks, nodes, _) = fetch::tasks_and_nodes(&client, "").await?;
     let entries = entries(&services, args.service_cluster.as_deref());
-    let headers = args.header.iter();
     let headers: HeaderMap =
-        headers.map(|Header(name, value)| (name.clone(), value.clone())).collect();
+        args.header.iter().map(|Header(name, value)| (name.clone(), value.clone())).collect();
     let method = args.method.to_ascii_uppercase();
     let request = target.request(&method, &headers, args.from);
     let found = weft_routes::explain(&entries, &request);
@@ -100,8 +99,10 @@ pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Res
 fn entries<'a>(services: &'a [Service], cluster: Option<&str>) -> Vec<Entry<&'a Service>> {
     let mut entries = Vec::new();
     for service in services {
-        let routes = route::read(service).routes.into_iter();
-        let here = routes.filter(|route| route.service_cluster.as_deref() == cluster);
+        let here = route::read(service)
+            .routes
+            .into_iter()
+            .filter(|route| route.service_cluster.as_deref() == cluster);
         entries.extend(here.map(|route| Entry::new(route, service)));
     }
     entries

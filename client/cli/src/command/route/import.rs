@@ -64,10 +64,14 @@ fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> a
     let file = path.display().to_string();
     let project = FileArgs::of(path).read(false)?;
     let every = ["*".to_owned()];
-    let stack = project.stack(ANY_STACK, &every, files::SOURCES);
-    let stack = stack.with_context(|| format!("{file} cannot be deployed"))?;
+    let stack = project
+        .stack(ANY_STACK, &every, files::SOURCES)
+        .with_context(|| format!("{file} cannot be deployed"))?;
     for service in &stack.services {
-        let labels = { service.spec.labels.iter() }
+        let labels = service
+            .spec
+            .labels
+            .iter()
             .map(|label| (label.key.clone(), label.value.clone()))
             .collect::<BTreeMap<_, _>>();
         let reading = weft_routes::read(&labels, &published_targets(&service.spec));
@@ -78,8 +82,7 @@ fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> a
             problem,
         };
         for route in &reading.routes {
-            let others = known.iter();
-            let others = others.map(|(name, routes)| (name.as_str(), routes.as_slice()));
+            let others = known.iter().map(|(name, routes)| (name.as_str(), routes.as_slice()));
             let conflict = weft_routes::conflict(std::slice::from_ref(route), others);
             rows.push(row(Some(route), conflict.map(|conflict| conflict.to_string())));
         }
@@ -99,18 +102,22 @@ fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> a
 
 /// Returns a label that describes a route, but on the containers, where Traefik reads it without Swarm mode.
 fn mislaid(spec: &wire::ServiceSpec) -> Option<&str> {
-    let options = { spec.task.iter() }.filter_map(|task| task.options.as_ref());
-    let labels = options.flat_map(|options| &options.labels);
-    let mut keys = labels.map(|label| label.key.as_str());
-    keys.find(|key| weft_routes::is_route_label(key))
+    let options = spec.task.iter().filter_map(|task| task.options.as_ref());
+    options
+        .flat_map(|options| &options.labels)
+        .map(|label| label.key.as_str())
+        .find(|key| weft_routes::is_route_label(key))
 }
 
 /// The same as [`weft_proto::spec::ServiceSpec::published_targets`], for a spec whose networks have no
 /// identifiers yet.
 fn published_targets(spec: &wire::ServiceSpec) -> Vec<u16> {
     let mesh = spec.ports.iter().map(|port| (port.protocol(), port.target));
-    let hosts = spec.task.iter().flat_map(|task| &task.host_ports);
-    let hosts = hosts.map(|port| (port.protocol(), port.target));
+    let hosts = spec
+        .task
+        .iter()
+        .flat_map(|task| &task.host_ports)
+        .map(|port| (port.protocol(), port.target));
     let mut targets = Vec::new();
     for (protocol, target) in mesh.chain(hosts) {
         if let Ok(target) = u16::try_from(target)
@@ -185,8 +192,11 @@ mod tests {
         assert_eq!(route, Some("http://shop.example.com -> web:80"));
         let route = of("api").route.as_deref();
         assert_eq!(route, Some("http://api.example.com -> api:9000"));
-        let clash = [of("web"), of("old")].map(|row| row.problem.clone());
-        let clash = clash.into_iter().flatten().collect::<String>();
+        let clash = [of("web"), of("old")]
+            .map(|row| row.problem.clone())
+            .into_iter()
+            .flatten()
+            .collect::<String>();
         assert!(clash.contains("shop.example.com belongs to service"), "{clash}");
         let problem = of("mislaid").problem.as_deref().unwrap();
         assert!(problem.contains("move it to deploy.labels"), "{problem}");

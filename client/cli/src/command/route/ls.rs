@@ -34,8 +34,7 @@ impl Row for RouteRow {
 pub(super) async fn run(context: &CliContext, list: ListArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(list.read);
     let (services, certificates) = fetch::services_and_certificates(&client, "").await?;
-    let services = services.into_iter().map(|(service, _)| service);
-    let services: Vec<Service> = services.collect();
+    let services: Vec<Service> = services.into_iter().map(|(service, _)| service).collect();
     let (tasks, nodes, _) = fetch::tasks_and_nodes(&client, "").await?;
     let mut rows = route::rows(&services, &tasks, &nodes);
     route_certificate::describe(&mut rows, &certificates);

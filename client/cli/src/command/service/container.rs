@@ -413,8 +413,9 @@ fn labels(labels: Vec<Label>) -> Vec<wire::Label> {
 }
 
 fn capability(text: &str) -> Result<String, String> {
-    let name = capability_name(text).map(str::to_owned);
-    name.ok_or_else(|| "expected a capability such as NET_ADMIN, or ALL".to_owned())
+    capability_name(text)
+        .map(str::to_owned)
+        .ok_or_else(|| "expected a capability such as NET_ADMIN, or ALL".to_owned())
 }
 
 fn device(text: &str) -> Result<wire::Device, String> {

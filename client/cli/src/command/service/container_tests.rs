@@ -108,8 +108,7 @@ fn what_is_replaced_keeps_its_place() {
 fn a_host_may_have_several_addresses() {
     let hosts = |task: &wire::TaskSpec| {
         let options = task.options.clone().unwrap_or_default();
-        let hosts = options.extra_hosts.into_iter();
-        hosts.map(|host| host.addr).collect::<Vec<_>>()
+        options.extra_hosts.into_iter().map(|host| host.addr).collect::<Vec<_>>()
     };
     let task = created("--image a --host db:192.0.2.1 --host db:fd00::1 --host db:192.0.2.1");
     assert_eq!(hosts(&task), ["192.0.2.1", "fd00::1"]);

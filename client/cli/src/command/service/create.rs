@@ -166,7 +166,7 @@ fn spec(
             runtime: wire::Runtime::Process.into(),
             env: env::merge(&entries, lookup).map_err(anyhow::Error::msg)?,
             networks: args.network,
-            files: { args.secret.into_iter().chain(args.config) }.map(Into::into).collect(),
+            files: args.secret.into_iter().chain(args.config).map(Into::into).collect(),
             constraints: args.constraint.iter().map(ToString::to_string).collect(),
             preferences: args.placement_pref.iter().map(preference).collect(),
             reserved_generic: args.generic_resource.into_iter().map(Into::into).collect(),

@@ -21,8 +21,11 @@ pub(super) async fn share_login(
     if !asked {
         return Ok(());
     }
-    let image = { spec.task.as_ref() }.and_then(|task| task.image.as_ref());
-    let image = image.context("--with-registry-auth is for images: specify one with --image")?;
+    let image = spec
+        .task
+        .as_ref()
+        .and_then(|task| task.image.as_ref())
+        .context("--with-registry-auth is for images: specify one with --image")?;
     registry::share_login(context, client, &image.reference.parse()?).await
 }
 

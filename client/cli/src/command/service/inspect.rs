@@ -45,13 +45,16 @@ pub(super) async fn run(context: &CliContext, args: &InspectArgs) -> anyhow::Res
     let missing = each(&args.targets, async |target| {
         services.push(fetch::service(&client, target).await?);
         Ok(())
-    });
-    let missing = missing.await;
+    })
+    .await;
     if services.is_empty() {
         return missing;
     }
-    let networks = fetch::networks(&client, "").await?;
-    let networks = { networks.into_iter() }.map(|network| (network.id, network)).collect();
+    let networks = fetch::networks(&client, "")
+        .await?
+        .into_iter()
+        .map(|network| (network.id, network))
+        .collect();
     let now = context.now();
     let shown = services.iter().map(|(service, counts)| Shown {
         service,

@@ -108,10 +108,7 @@ impl Warnings {
 /// Sorts entries that were there before as they were: what is removed and added in one command
 /// has not moved.
 pub(super) fn keep_order<T>(list: &mut [T], old: &[T], same: impl Fn(&T, &T) -> bool) {
-    list.sort_by_key(|entry| {
-        let place = old.iter().position(|old| same(old, entry));
-        place.unwrap_or(old.len())
-    });
+    list.sort_by_key(|entry| old.iter().position(|old| same(old, entry)).unwrap_or(old.len()));
 }
 
 impl ListChanges {
@@ -192,7 +189,7 @@ impl ListChanges {
             id == target || names.get(id).is_some_and(|name| name == target)
         };
         let old = attached.clone();
-        for gone in { self.network_rm.iter() }.filter(|gone| left != Some(gone.as_str())) {
+        for gone in self.network_rm.iter().filter(|gone| left != Some(gone.as_str())) {
             warnings.remove(attached, "network", gone, |network| is(network, gone));
         }
         for added in &self.network_add {

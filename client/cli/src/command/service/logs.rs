@@ -92,8 +92,8 @@ pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<
     let names = client.continued();
     let request =
         wire::ServiceLogsRequest { read: client.read_options(), ..request(&args, context.now()) };
-    let answer = client.control().service_logs(request).await;
-    let mut lines = answer.map_err(RequestError::from)?.into_inner();
+    let mut lines =
+        client.control().service_logs(request).await.map_err(RequestError::from)?.into_inner();
     while let Some(line) = lines.message().await.map_err(RequestError::from)? {
         if !args.raw {
             sources.learn(&names, &line).await;
@@ -115,8 +115,8 @@ pub(super) async fn pass_on(
         all: true,
         ..wire::ServiceLogsRequest::default()
     };
-    let answer = client.control().service_logs(request).await;
-    let mut lines = answer.map_err(RequestError::from)?.into_inner();
+    let mut lines =
+        client.control().service_logs(request).await.map_err(RequestError::from)?.into_inner();
     let mut known = *passed;
     while let Some(line) = lines.message().await.map_err(RequestError::from)? {
         if line.note.is_empty() && known > 0 {

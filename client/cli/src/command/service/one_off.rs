@@ -155,7 +155,7 @@ async fn follow(context: &CliContext, client: &Client, service: &Service) -> any
             Err(error) if is_transient(&error) => Vec::new(),
             Err(error) => return Err(error),
         };
-        let newest = { tasks.iter() }.max_by_key(|task| (task.meta.created_at, task.id));
+        let newest = tasks.iter().max_by_key(|task| (task.meta.created_at, task.id));
         match newest.map(|task| (task, step(task, heard))) {
             Some((task, Step::Listen)) => {
                 progress.clear();
@@ -274,7 +274,7 @@ fn spec(
         let key = label.key.as_str();
         [STACK_LABEL, DOCKER_STACK_LABEL].contains(&key) || asked.iter().any(|one| one.key == key)
     };
-    let labels = { settings.labels.iter() }.filter(|label| needed(label) && label.key != run.key);
+    let labels = settings.labels.iter().filter(|label| needed(label) && label.key != run.key);
     Ok(wire::ServiceSpec {
         name: match &args.name {
             Some(name) => name.to_string(),

@@ -59,8 +59,7 @@ fn a_volume_of_each_task_is_not_that_of_the_run() {
         like.spec = settings.try_into().unwrap();
         let spec = spec(&like, &args("weft run --like web true"), &|_| None, 1).unwrap();
         let mounts = spec.task.unwrap().mounts;
-        let shown = mounts.iter().map(|mount| (mount.kind(), mount.target.clone()));
-        shown.collect::<Vec<_>>()
+        mounts.iter().map(|mount| (mount.kind(), mount.target.clone())).collect::<Vec<_>>()
     };
     let shared = (wire::mount::Kind::Volume, "/shareddata".to_owned());
     assert_eq!(mounts(true), std::slice::from_ref(&shared));

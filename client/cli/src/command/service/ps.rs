@@ -72,8 +72,8 @@ pub(super) async fn run(context: &CliContext, args: PsArgs) -> anyhow::Result<()
         let (service, _) = fetch::service(&client, target).await?;
         notes.extend(service::notes(&service, context.now()));
         Ok(())
-    });
-    let missing = missing.await;
+    })
+    .await;
     if missing.is_ok() || !rows.is_empty() {
         args.list.print(rows, |rows| {
             let table = task::table(rows, context.now());

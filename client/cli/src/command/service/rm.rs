@@ -39,8 +39,8 @@ pub(super) async fn run(context: &CliContext, args: &RmArgs) -> anyhow::Result<(
         output::text(target)?;
         removed.push((service, nodes));
         Ok(())
-    });
-    let refused = refused.await;
+    })
+    .await;
     let waited = each(&removed, async |(service, nodes)| {
         wait::removed_everywhere(context, &client, &args.wait, service, nodes).await
     });

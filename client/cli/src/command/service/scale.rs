@@ -54,8 +54,8 @@ pub(super) async fn run(context: &CliContext, args: &ScaleArgs) -> anyhow::Resul
         let name = service.spec.name.clone();
         changed.push(service);
         output::text(&format!("{name} scaled to {}", scale.replicas))
-    });
-    let refused = refused.await;
+    })
+    .await;
     let waited =
         each(&changed, async |service| wait::converge(context, &client, &args.wait, service).await);
     both(refused, waited.await)

@@ -49,8 +49,8 @@ pub(super) async fn run(
         let name = service.spec.name.to_string();
         changed.push(service);
         output::text(&name)
-    });
-    let refused = refused.await;
+    })
+    .await;
     let waited =
         each(&changed, async |service| wait::converge(context, &client, &args.wait, service).await);
     both(refused, waited.await)

@@ -98,9 +98,10 @@ fn spec(
 
 async fn network_names(client: &Client) -> anyhow::Result<Networks> {
     let all = fetch::networks(client, "").await?;
-    let named =
-        all.into_iter().map(|network| (network.id.to_string(), network.spec.name.to_string()));
-    Ok(named.collect())
+    Ok(all
+        .into_iter()
+        .map(|network| (network.id.to_string(), network.spec.name.to_string()))
+        .collect())
 }
 
 pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::Result<()> {

@@ -62,8 +62,11 @@ fn what_is_added_takes_no_place_of_another_entry() {
     let ports = |line: &str| {
         let spec = changed(line).unwrap();
         let task = spec.task.unwrap();
-        let all = spec.ports.iter().chain(&task.host_ports);
-        all.map(|p| (p.published, p.target)).collect::<Vec<_>>()
+        spec.ports
+            .iter()
+            .chain(&task.host_ports)
+            .map(|p| (p.published, p.target))
+            .collect::<Vec<_>>()
     };
     assert_eq!(ports("--publish-add 9000:90"), [(8080, 80), (9000, 90)]);
     assert_eq!(ports("--publish-add 8081:80"), [(8080, 80), (8081, 80)]);

@@ -117,15 +117,18 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
 }
 
 fn is_overtaken(error: &anyhow::Error) -> bool {
-    let refused = error.downcast_ref::<RequestError>();
-    refused.is_some_and(RequestError::is_overtaken)
+    error.downcast_ref::<RequestError>().is_some_and(RequestError::is_overtaken)
 }
 
 /// Registries of all images of a stack.
 fn registries(stack: &Stack) -> BTreeSet<String> {
-    let tasks = stack.services.iter().filter_map(|service| service.spec.task.as_ref());
-    let images = tasks.filter_map(|task| task.image.as_ref()?.reference.parse::<ImageRef>().ok());
-    images.map(|image| image.registry().to_owned()).collect()
+    stack
+        .services
+        .iter()
+        .filter_map(|service| service.spec.task.as_ref())
+        .filter_map(|task| task.image.as_ref()?.reference.parse::<ImageRef>().ok())
+        .map(|image| image.registry().to_owned())
+        .collect()
 }
 
 impl Cluster {
@@ -202,8 +205,10 @@ impl Deployment<'_> {
             if self.cluster.network(name).is_some() {
                 self.compare_network(wanted);
             } else if self.announce("create", "network", name)? {
-                let made = self.calls.create_network(&wanted.spec).await;
-                made.with_context(|| format!("{}: cannot create the network", wanted.place))?;
+                self.calls
+                    .create_network(&wanted.spec)
+                    .await
+                    .with_context(|| format!("{}: cannot create the network", wanted.place))?;
             }
         }
         if !self.told.is_empty() && !self.args.dry_run {
@@ -253,8 +258,10 @@ impl Deployment<'_> {
             }
             let Some(version) = version else {
                 if self.announce("create", &kind.to_string(), name)? {
-                    let made = self.calls.create_file(file, data.bytes()).await;
-                    made.with_context(|| format!("{}: cannot create the {kind}", file.place))?;
+                    self.calls
+                        .create_file(file, data.bytes())
+                        .await
+                        .with_context(|| format!("{}: cannot create the {kind}", file.place))?;
                     updated = true;
                 }
                 continue;
@@ -269,9 +276,11 @@ impl Deployment<'_> {
                 continue;
             }
             // Changes nothing where the data is the same.
-            let newest = self.calls.update_file(file, data.bytes()).await;
-            let newest =
-                newest.with_context(|| format!("{}: cannot update the {kind}", file.place))?;
+            let newest = self
+                .calls
+                .update_file(file, data.bytes())
+                .await
+                .with_context(|| format!("{}: cannot update the {kind}", file.place))?;
             if newest > version {
                 self.announce("update", &kind.to_string(), name)?;
                 updated = true;

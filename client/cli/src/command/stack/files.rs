@@ -50,8 +50,8 @@ impl FileArgs {
         let here = std::env::current_dir().context("cannot find the current directory")?;
         let mut paths = self.compose_file.clone();
         if paths.is_empty() {
-            let usual = USUAL.iter().map(PathBuf::from);
-            let Some(found) = { usual }.find(|name| here.join(name).is_file()) else {
+            let mut usual = USUAL.iter().map(PathBuf::from);
+            let Some(found) = usual.find(|name| here.join(name).is_file()) else {
                 bail!(
                     "there is no compose.yaml or docker-compose.yml here: name the stack file with \
                      -c FILE"
@@ -60,9 +60,11 @@ impl FileArgs {
             paths.push(found);
         }
         let files: anyhow::Result<Vec<SourceFile>> = paths.iter().map(|path| read(path)).collect();
-        let first = paths.first().filter(|path| path.as_path() != Path::new("-"));
-        let folder = first.and_then(|path| here.join(path).parent().map(Path::to_owned));
-        let folder = folder.unwrap_or(here);
+        let folder = paths
+            .first()
+            .filter(|path| path.as_path() != Path::new("-"))
+            .and_then(|path| here.join(path).parent().map(Path::to_owned))
+            .unwrap_or(here);
         Ok(Project::read(&files?, &folder, SOURCES, verbatim)?)
     }
 }
@@ -72,14 +74,17 @@ fn read(path: &Path) -> anyhow::Result<SourceFile> {
         true => ("standard input".to_owned(), Box::new(io::stdin().lock())),
         false => {
             let name = path.display().to_string();
-            let file = std::fs::File::open(path);
-            let file = file.with_context(|| format!("cannot read stack file {name}"))?;
+            let file = std::fs::File::open(path)
+                .with_context(|| format!("cannot read stack file {name}"))?;
             (name, Box::new(file))
         }
     };
     let mut bytes = Vec::new();
-    let read = input.by_ref().take(MAX_BYTES + 1).read_to_end(&mut bytes);
-    read.with_context(|| format!("cannot read stack file {name}"))?;
+    input
+        .by_ref()
+        .take(MAX_BYTES + 1)
+        .read_to_end(&mut bytes)
+        .with_context(|| format!("cannot read stack file {name}"))?;
     if bytes.len() as u64 > MAX_BYTES {
         bail!(
             "{name} is too large for a stack file (limit {} MiB): is it the right one?",

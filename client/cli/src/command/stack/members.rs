@@ -24,8 +24,11 @@ pub(super) async fn services(
     stack: &Name,
 ) -> anyhow::Result<Vec<(Service, Counts)>> {
     let all = fetch::services(client, "").await?;
-    let stacks = all.iter().filter_map(|(service, _)| stack_of(&service.spec.labels));
-    let stacks: BTreeSet<String> = stacks.map(str::to_owned).collect();
+    let stacks: BTreeSet<String> = all
+        .iter()
+        .filter_map(|(service, _)| stack_of(&service.spec.labels))
+        .map(str::to_owned)
+        .collect();
     if !stacks.contains(stack.as_str()) {
         bail!("{}", unknown(stack, &stacks));
     }
@@ -55,9 +58,12 @@ pub(super) async fn files(
     kind: SecretOrConfigKind,
     stack: &Name,
 ) -> anyhow::Result<Vec<SecretOrConfig>> {
-    let files = fetch::secrets_or_configs(client, kind, "").await?;
-    let files = files.into_iter().map(|(file, _)| file);
-    Ok(files.filter(|file| is_member(&file.spec.labels, stack)).collect())
+    Ok(fetch::secrets_or_configs(client, kind, "")
+        .await?
+        .into_iter()
+        .map(|(file, _)| file)
+        .filter(|file| is_member(&file.spec.labels, stack))
+        .collect())
 }
 
 /// Fetches the volumes of the cluster; none from a manager that is too old to know them.
@@ -68,8 +74,11 @@ pub(super) async fn all_volumes(client: &Client) -> anyhow::Result<Vec<Volume>> 
         Err(status) if status.code() == Code::Unimplemented => return Ok(Vec::new()),
         Err(status) => return Err(RequestError::from(status).into()),
     };
-    let volumes = listed.into_iter().filter_map(|listing| listing.volume);
-    Ok(volumes.map(Volume::try_from).collect::<Result<_, _>>()?)
+    Ok(listed
+        .into_iter()
+        .filter_map(|listing| listing.volume)
+        .map(Volume::try_from)
+        .collect::<Result<_, _>>()?)
 }
 
 /// Fetches the volumes of a stack.

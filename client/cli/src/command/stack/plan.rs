@@ -36,13 +36,11 @@ pub(super) struct ServiceUpdate {
 
 impl Cluster {
     pub(super) fn network(&self, name: &str) -> Option<&Network> {
-        let mut networks = self.networks.iter();
-        networks.find(|network| network.spec.name.as_str() == name)
+        self.networks.iter().find(|network| network.spec.name.as_str() == name)
     }
 
     pub(super) fn file(&self, kind: SecretOrConfigKind, name: &str) -> Option<&SecretOrConfig> {
-        let mut files = self.files.iter();
-        files.find(|file| file.kind == kind && file.spec.name.as_str() == name)
+        self.files.iter().find(|file| file.kind == kind && file.spec.name.as_str() == name)
     }
 
     /// Gives a secret or config a further version, as an update would.
@@ -66,14 +64,12 @@ impl Cluster {
         let new = self.settled(&keep_unsaid(spec.clone(), &old.spec), old);
         match read(&new).map(|new| new.written_like(&old.spec)) {
             Some(new) if new == old.spec => {
-                let updating =
-                    { old.update.as_ref() }.is_some_and(|update| !update.state.has_ended());
+                let updating = old.update.as_ref().is_some_and(|update| !update.state.has_ended());
                 let done = if old.spec.mode.is_job() { counts.completed } else { counts.running };
                 ServiceChange::Keep(old, !updating && done >= counts.wanted)
             }
             other => {
-                let keys = other.map(|other| changes(&old.spec, &other));
-                let keys = keys.unwrap_or_default();
+                let keys = other.map(|other| changes(&old.spec, &other)).unwrap_or_default();
                 ServiceChange::Update(old, Box::new(ServiceUpdate { spec: new, keys }))
             }
         }
@@ -109,9 +105,8 @@ impl Cluster {
             image.digest = before.digest;
             image.processors = before.processors;
         }
-        let labels: BTreeMap<&str, &str> = { spec.labels.iter() }
-            .map(|label| (label.key.as_str(), label.value.as_str()))
-            .collect();
+        let labels: BTreeMap<&str, &str> =
+            spec.labels.iter().map(|label| (label.key.as_str(), label.value.as_str())).collect();
         let pinned = before.template_labels.into_iter();
         task.template_labels = pinned
             .filter_map(|label| {

@@ -136,10 +136,13 @@ fn a_dry_run_names_what_changes_although_nothing_was_made() {
 /// Stack files of the project.
 fn samples() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../stack/tests/files");
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let paths = entries.map(|entry| entry.path());
-    let yaml = paths.filter(|path| path.extension().is_some_and(|kind| kind == "yml"));
-    yaml.collect()
+    std::fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| path.extension().is_some_and(|kind| kind == "yml"))
+        .collect()
 }
 
 /// Reads a sample, with this value for all variables; `None` if it is refused.
@@ -196,7 +199,8 @@ fn deployed(stack: &Stack) -> Cluster {
 #[test]
 fn no_sample_restarts_anything_when_it_is_deployed_again() {
     let samples = samples();
-    let stacks: Vec<Stack> = { samples.iter() }
+    let stacks: Vec<Stack> = samples
+        .iter()
         .filter_map(|path| read(path, None).or_else(|| read(path, Some("stand-in"))))
         .collect();
     assert!(stacks.len() >= 2, "the samples are gone");

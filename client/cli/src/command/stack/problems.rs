@@ -22,8 +22,9 @@ impl Cluster {
         for service in &stack.services {
             let name = service.spec.name.as_str();
             let taken = |other: &Service| other.spec.name.as_str().eq_ignore_ascii_case(name);
-            let mut services = self.services.iter().map(|(other, _)| other);
-            let Some(other) = services.find(|other| taken(other)) else {
+            let Some(other) =
+                self.services.iter().map(|(other, _)| other).find(|other| taken(other))
+            else {
                 continue;
             };
             let found = other.spec.name.as_str();
@@ -102,20 +103,19 @@ impl Cluster {
         let networks = stack
             .networks
             .iter()
-            .filter(|network| network.external && self.network(&network.spec.name).is_none());
-        let networks = networks.map(|network| {
-            let name = &network.spec.name;
-            let text = format!(
-                "there is no network {name}, which is external: create it with \"weft network \
+            .filter(|network| network.external && self.network(&network.spec.name).is_none())
+            .map(|network| {
+                let name = &network.spec.name;
+                let text = format!(
+                    "there is no network {name}, which is external: create it with \"weft network \
                  create {name}\""
-            );
-            (&network.place, text)
-        });
+                );
+                (&network.place, text)
+            });
         let files = stack
             .files
             .iter()
-            .filter(|file| file.data.is_none() && self.file(file.kind, &file.spec.name).is_none());
-        let files = files.map(|file| {
+            .filter(|file| file.data.is_none() && self.file(file.kind, &file.spec.name).is_none()).map(|file| {
             let (kind, name) = (file.kind, &file.spec.name);
             let text = format!(
                 "there is no {kind} {name}, which is external: create it with \"weft {kind} create \

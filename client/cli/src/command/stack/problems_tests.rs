@@ -83,8 +83,7 @@ fn volumes_that_are_others_than_in_the_file_are_told() {
     let (mut cluster, _) = cluster();
     let told = |cluster: &Cluster| {
         let hints = cluster.volume_hints(&stack);
-        let texts = hints.iter().map(|hint| hint.text.clone());
-        texts.collect::<Vec<_>>()
+        hints.iter().map(|hint| hint.text.clone()).collect::<Vec<_>>()
     };
     let missing = told(&cluster);
     assert_eq!(missing.len(), 1, "{missing:?}");

@@ -57,10 +57,15 @@ pub(super) async fn run(context: &CliContext, args: RmArgs) -> anyhow::Result<()
 
 async fn find(client: &Client, stack: &Name, volumes: bool) -> anyhow::Result<Members> {
     let all = fetch::services(client, "").await?;
-    let stacks = all.iter().filter_map(|(service, _)| stack_of(&service.spec.labels));
-    let stacks: BTreeSet<String> = stacks.map(str::to_owned).collect();
-    let services = all.into_iter().map(|(service, _)| service);
-    let services = services.filter(|service| members::is_member(&service.spec.labels, stack));
+    let stacks: BTreeSet<String> = all
+        .iter()
+        .filter_map(|(service, _)| stack_of(&service.spec.labels))
+        .map(str::to_owned)
+        .collect();
+    let services = all
+        .into_iter()
+        .map(|(service, _)| service)
+        .filter(|service| members::is_member(&service.spec.labels, stack));
     let mut files = Vec::new();
     for kind in [SecretOrConfigKind::Secret, SecretOrConfigKind::Config] {
         match members::files(client, kind, stack).await {
@@ -139,12 +144,12 @@ impl Object {
         match self {
             Object::File(file) => {
                 let (kind, id) = (file.kind, file.id.as_str());
-                let removed = secret_or_config::remove(calls.context, calls.client, kind, id).await;
-                removed.map(|_| Vec::new())
+                secret_or_config::remove(calls.context, calls.client, kind, id)
+                    .await
+                    .map(|_| Vec::new())
             }
             Object::Network(network) => {
-                let removed = calls.remove_network(network.id.as_str()).await;
-                removed.map(|()| Vec::new())
+                calls.remove_network(network.id.as_str()).await.map(|()| Vec::new())
             }
             Object::Volume(volume) => calls.remove_volume(volume.id.as_str()).await,
         }

@@ -53,8 +53,9 @@ impl Deployment<'_> {
             let name = &service.spec.name;
             let made = match cluster.service(&service.spec) {
                 ServiceChange::Keep(old, runs) => {
-                    let renewed = self.renew_image(old).await;
-                    let renewed = renewed
+                    let renewed = self
+                        .renew_image(old)
+                        .await
                         .with_context(|| format!("{}: cannot update {name}", service.place))?;
                     if old.stopped {
                         eprintln!(
@@ -78,16 +79,20 @@ impl Deployment<'_> {
                     if always {
                         forget_digest(&mut spec);
                     }
-                    let made = self.calls.update_service(old, spec, always).await;
-                    made.with_context(|| format!("{}: cannot update {name}", service.place))?
+                    self.calls
+                        .update_service(old, spec, always)
+                        .await
+                        .with_context(|| format!("{}: cannot update {name}", service.place))?
                 }
                 ServiceChange::Create => {
                     if !self.announce("create", "service", name)? {
                         continue;
                     }
                     self.await_dependencies(service, &mut rollout).await?;
-                    let made = self.calls.create_service(&service.spec).await;
-                    made.with_context(|| format!("{}: cannot create {name}", service.place))?
+                    self.calls
+                        .create_service(&service.spec)
+                        .await
+                        .with_context(|| format!("{}: cannot create {name}", service.place))?
                 }
             };
             rollout.present.insert(service.name.clone(), made);
@@ -145,8 +150,7 @@ impl Deployment<'_> {
             return Ok(());
         }
         let Rollout { present, settled, mut failures } = rollout;
-        let left = present.into_values();
-        let left = left.filter(|service| !settled.contains(&service.id));
+        let left = present.into_values().filter(|service| !settled.contains(&service.id));
         let (calls, args) = (self.calls, &self.args.wait);
         let wait = |service: Service| async move {
             wait::converge(calls.context, calls.client, args, &service).await

@@ -52,8 +52,7 @@ pub(super) fn add(template: Template, absent: &'static str) -> Template {
 
 /// Like Go's, but what a map does not have is an empty text: labels are texts.
 fn index(arguments: &[Value]) -> Result<Value> {
-    let (first, keys) =
-        { arguments.split_first() }.ok_or_else(|| wrong("index: expected a list"))?;
+    let (first, keys) = arguments.split_first().ok_or_else(|| wrong("index: expected a list"))?;
     let mut found = first.clone();
     for key in keys {
         found = found.index(key)?;
@@ -67,14 +66,15 @@ fn index(arguments: &[Value]) -> Result<Value> {
 /// Capitalizes each word.
 fn title(text: &str) -> String {
     let mut within = false;
-    let letters = text.chars().flat_map(|letter| {
-        let first = !std::mem::replace(&mut within, letter.is_alphanumeric());
-        match first {
-            true => letter.to_uppercase().collect::<Vec<_>>(),
-            false => vec![letter],
-        }
-    });
-    letters.collect()
+    text.chars()
+        .flat_map(|letter| {
+            let first = !std::mem::replace(&mut within, letter.is_alphanumeric());
+            match first {
+                true => letter.to_uppercase().collect::<Vec<_>>(),
+                false => vec![letter],
+            }
+        })
+        .collect()
 }
 
 fn wrong(problem: &str) -> TemplateError {
@@ -94,7 +94,8 @@ const MOST: usize = 10_000;
 
 fn number(arguments: &[Value], place: usize) -> Result<usize> {
     let number = argument(arguments, place)?.as_int();
-    let number = number.and_then(|number| usize::try_from(number).ok());
-    let number = number.ok_or_else(|| wrong("expected a number that is not negative"))?;
+    let number = number
+        .and_then(|number| usize::try_from(number).ok())
+        .ok_or_else(|| wrong("expected a number that is not negative"))?;
     Ok(number.min(MOST))
 }

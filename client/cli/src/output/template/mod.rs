@@ -67,8 +67,9 @@ impl Template {
             Missing::Shown => (MissingKey::Invalid, "<no value>"),
         };
         let template = gotmpl::Template::new("").missing_key(missing_key);
-        let template = functions::add(template, absent).parse(&text);
-        let template = template.map_err(|error| format!("invalid template: {}", reason(&error)))?;
+        let template = functions::add(template, absent)
+            .parse(&text)
+            .map_err(|error| format!("invalid template: {}", reason(&error)))?;
         Ok(Formatter { template, headings })
     }
 }
@@ -76,8 +77,7 @@ impl Template {
 impl Formatter {
     /// Formats an object.
     pub(super) fn format(&self, object: &Value) -> Result<String, Problem> {
-        let formatted = self.template.execute_to_string(object);
-        formatted.map_err(|error| {
+        self.template.execute_to_string(object).map_err(|error| {
             if let TemplateError::MissingKey { key } = &error {
                 return Problem::NoField(key.clone());
             }
@@ -87,8 +87,7 @@ impl Formatter {
 
     /// Formats the line above a table: the names of the fields.
     pub(super) fn heading(&self) -> Result<String, Problem> {
-        let headings = self.headings.iter();
-        let headings = headings.map(|(key, heading)| {
+        let headings = self.headings.iter().map(|(key, heading)| {
             let heading = Value::String(heading.as_str().into());
             (Arc::from(key.as_str()), heading)
         });

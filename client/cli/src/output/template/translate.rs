@@ -74,8 +74,7 @@ fn action_length(text: &str) -> usize {
 fn token_length(text: &str) -> usize {
     let closed = |end: &str, from: usize| {
         let inner = text.get(from..).unwrap_or_default();
-        let length = inner.find(end).map(|at| from + at + end.len());
-        length.unwrap_or(text.len())
+        inner.find(end).map(|at| from + at + end.len()).unwrap_or(text.len())
     };
     match text.chars().next() {
         Some(quote @ ('"' | '\'')) => {
@@ -85,8 +84,7 @@ fn token_length(text: &str) -> usize {
                 escaped = *letter == '\\' && !escaped;
                 ends
             };
-            let end = text.char_indices().skip(1).find(ends);
-            end.map_or(text.len(), |(at, _)| at + 1)
+            text.char_indices().skip(1).find(ends).map_or(text.len(), |(at, _)| at + 1)
         }
         Some('`') => closed("`", 1),
         Some('/') if text.starts_with("/*") => closed("*/", 2),

@@ -20,8 +20,8 @@ pub(super) fn from_json(json: &Json) -> Value {
         Json::String(text) => Value::String(text.as_str().into()),
         Json::Array(items) => Value::List(items.iter().map(from_json).collect()),
         Json::Object(fields) => {
-            let fields = fields.iter();
-            let fields = fields.map(|(key, value)| (Arc::from(key.as_str()), from_json(value)));
+            let fields =
+                fields.iter().map(|(key, value)| (Arc::from(key.as_str()), from_json(value)));
             Value::Map(Arc::new(fields.collect()))
         }
     }
@@ -43,8 +43,10 @@ pub(super) fn to_json(value: &Value) -> Json {
     } else if let Value::Map(fields) = value {
         let is_row = fields.contains_key(ROW_MARK);
         let own = |key: &str| !is_row || key.starts_with(|c: char| c.is_ascii_lowercase());
-        let fields = fields.iter().filter(|(key, _)| own(key));
-        let fields = fields.map(|(key, value)| (key.to_string(), to_json(value)));
+        let fields = fields
+            .iter()
+            .filter(|(key, _)| own(key))
+            .map(|(key, value)| (key.to_string(), to_json(value)));
         Json::Object(fields.collect::<Map<_, _>>())
     } else {
         Json::Null
@@ -56,12 +58,14 @@ pub(super) fn in_words(value: &Value, absent: &str) -> String {
     if let Value::Nil = value {
         absent.to_owned()
     } else if let Value::List(items) = value {
-        let items = items.iter().map(|item| in_words(item, ""));
-        items.collect::<Vec<_>>().join(", ")
+        items.iter().map(|item| in_words(item, "")).collect::<Vec<_>>().join(", ")
     } else if let Value::Map(fields) = value {
-        let pairs = fields.iter().filter(|(key, _)| !key.starts_with('\0'));
-        let pairs = pairs.map(|(key, value)| format!("{key}={}", in_words(value, "")));
-        pairs.collect::<Vec<_>>().join(",")
+        fields
+            .iter()
+            .filter(|(key, _)| !key.starts_with('\0'))
+            .map(|(key, value)| format!("{key}={}", in_words(value, "")))
+            .collect::<Vec<_>>()
+            .join(",")
     } else {
         value.to_string()
     }

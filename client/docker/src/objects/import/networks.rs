@@ -30,8 +30,7 @@ const NUMBERS: &str = "com.docker.network.driver.overlay.vxlanid_list";
 impl Import<'_> {
     pub(super) async fn networks(&mut self) -> Result<()> {
         let request = wire::ListNetworksRequest::default();
-        let here = self.cluster.control().list_networks(request).await?;
-        let here = here.into_inner().networks;
+        let here = self.cluster.control().list_networks(request).await?.into_inner().networks;
         for shown in &self.swarm.networks {
             let text = |field: &str| shown[field].as_str().unwrap_or_default().to_owned();
             let (id, name) = (text("Id"), text("Name"));
@@ -78,8 +77,8 @@ impl Import<'_> {
     /// with it.
     async fn network_of_nodes(&mut self) {
         let listed = |id: &&str| self.swarm.networks.iter().any(|known| known["Id"] == **id);
-        let services = self.swarm.services.iter();
-        let mut unlisted: BTreeSet<&str> = services.flat_map(Service::network_ids).collect();
+        let mut unlisted: BTreeSet<&str> =
+            self.swarm.services.iter().flat_map(Service::network_ids).collect();
         unlisted.retain(|id| !listed(id));
         for id in unlisted {
             if self.swarm.network_name(id).await == HOST_NETWORK {

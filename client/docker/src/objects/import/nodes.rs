@@ -11,8 +11,7 @@ const KIND: &str = "node";
 impl Import<'_> {
     pub(super) async fn nodes(&mut self) -> Result<()> {
         let request = wire::ListNodesRequest::default();
-        let here = self.cluster.control().list_nodes(request).await?;
-        let here = here.into_inner().nodes;
+        let here = self.cluster.control().list_nodes(request).await?.into_inner().nodes;
         for node in &self.swarm.nodes {
             let name = &node.description.hostname;
             let same = |here: &&wire::Node| hostname(here) == name;
@@ -35,8 +34,9 @@ impl Import<'_> {
     async fn label(&mut self, node: &swarm::Node, here: &wire::Node) -> Result<()> {
         let known = labels(&here.spec.clone().unwrap_or_default().labels);
         let (there, missing): (Labels, Labels) =
-            { node.spec.labels.clone().into_iter() }.partition(|(key, _)| known.contains_key(key));
-        let kept: Labels = { known.into_iter() }
+            node.spec.labels.clone().into_iter().partition(|(key, _)| known.contains_key(key));
+        let kept: Labels = known
+            .into_iter()
             .filter(|(key, value)| there.get(key).is_some_and(|other| other != value))
             .collect();
         let name = hostname(here);
@@ -70,6 +70,5 @@ fn hostname(node: &wire::Node) -> &str {
 }
 
 fn written(labels: &Labels) -> String {
-    let pairs = labels.iter().map(|(key, value)| format!("{key}={value}"));
-    pairs.collect::<Vec<_>>().join(", ")
+    labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
 }

@@ -106,8 +106,7 @@ fn word(kind: SecretOrConfigKind) -> &'static str {
 
 /// Command that creates a secret as it is in Swarm, for a file with its data.
 fn command(spec: &wire::MaterialSpec) -> String {
-    let labels = spec.labels.iter();
-    let labels = labels.map(|label| format!("--label {} ", quoted(label)));
+    let labels = spec.labels.iter().map(|label| format!("--label {} ", quoted(label)));
     let template = if spec.template { "--template " } else { "" };
     let labels = labels.collect::<String>();
     format!("weft secret create {labels}{template}{} FILE", spec.name)

@@ -17,9 +17,16 @@ const KIND: &str = "service";
 impl Import<'_> {
     pub(super) async fn services(&mut self) -> Result<()> {
         let request = wire::ListServicesRequest::default();
-        let here = self.cluster.control().list_services(request).await?;
-        let here = here.into_inner().services.into_iter();
-        let here: Vec<wire::Service> = here.filter_map(|listing| listing.service).collect();
+        let here: Vec<wire::Service> = self
+            .cluster
+            .control()
+            .list_services(request)
+            .await?
+            .into_inner()
+            .services
+            .into_iter()
+            .filter_map(|listing| listing.service)
+            .collect();
         let swarm = self.swarm;
         for service in &swarm.services {
             let name = service.name();
@@ -129,7 +136,7 @@ impl Import<'_> {
         }
         let missing = |file: &&wire::FileReference| !self.ids.has(&file.material_id);
         let missing: Vec<&str> =
-            { task.files.iter().filter(missing) }.map(|file| file.name.as_str()).collect();
+            task.files.iter().filter(missing).map(|file| file.name.as_str()).collect();
         let why = format!("create first: {}", missing.join(", "));
         (!missing.is_empty()).then_some((Outcome::Waits, why))
     }
@@ -193,8 +200,7 @@ fn read(spec: &wire::ServiceSpec) -> Result<spec::ServiceSpec> {
             file.target = format!("{dir}/{}", file.target);
         }
     }
-    let read = spec::ServiceSpec::try_from(spec);
-    read.map_err(|error| ApiError::invalid(error.to_string()))
+    spec::ServiceSpec::try_from(spec).map_err(|error| ApiError::invalid(error.to_string()))
 }
 
 /// Collects the fields that differ. Labels are one.

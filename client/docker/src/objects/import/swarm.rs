@@ -105,9 +105,11 @@ impl Service {
 
     /// Returns the networks that its spec names; none if there is no such list.
     pub(super) fn network_ids(&self) -> impl Iterator<Item = &str> {
-        let attached = self.spec["TaskTemplate"]["Networks"].as_array();
-        let attached = attached.into_iter().flatten();
-        attached.filter_map(|network| network["Target"].as_str())
+        self.spec["TaskTemplate"]["Networks"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|network| network["Target"].as_str())
     }
 
     fn is_meant(&self, name: &str) -> bool {
@@ -118,8 +120,11 @@ impl Service {
     /// Returns the networks, secrets and configs that it names; none if its spec cannot be read.
     fn used_ids(&self) -> Vec<String> {
         let spec = unknown::read::<ServiceSpec>(self.spec.clone());
-        let spec = spec.and_then(|spec| spec.lay(&wire::ServiceSpec::default(), &mut Vec::new()));
-        let task = spec.unwrap_or_default().task.unwrap_or_default();
+        let task = spec
+            .and_then(|spec| spec.lay(&wire::ServiceSpec::default(), &mut Vec::new()))
+            .unwrap_or_default()
+            .task
+            .unwrap_or_default();
         let networks = task.networks.into_iter().map(|network| network.network_id);
         let files = task.files.into_iter().map(|file| file.material_id);
         networks.chain(files).collect()
@@ -186,8 +191,7 @@ async fn get<T: DeserializeOwned>(socket: &Path, path: &str) -> Result<T> {
         )));
     }
     let status = answer.status();
-    let text = to_bytes(answer.into_body(), LIST_MAX).await;
-    let text = text.map_err(|err| {
+    let text = to_bytes(answer.into_body(), LIST_MAX).await.map_err(|err| {
         ApiError::unavailable(format!("Docker's answer about {path} broke off: {err}"))
     })?;
     let value: Value = serde_json::from_slice(&text).map_err(|err| {

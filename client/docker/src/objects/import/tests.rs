@@ -125,7 +125,7 @@ async fn run(fake: &FakeCluster, options: &ImportOptions) -> Vec<Imported> {
 }
 
 fn outcomes(done: &[Imported]) -> Vec<(&str, &str, Outcome)> {
-    { done.iter() }.map(|done| (done.kind, done.name.as_str(), done.outcome)).collect()
+    done.iter().map(|done| (done.kind, done.name.as_str(), done.outcome)).collect()
 }
 
 fn created(fake: &FakeCluster) -> Vec<wire::ServiceSpec> {
@@ -258,8 +258,8 @@ async fn a_stack_is_chosen_by_its_name_and_a_wrong_name_is_told_the_right_ones()
 
     let dir = tempfile::tempdir().unwrap();
     let socket = docker(dir.path(), "Docker/20.10.24 (linux)");
-    let refused = import_swarm(&socket, &fake.connect(), &only("shpo")).await;
-    let refused = refused.unwrap_err().to_string();
+    let refused =
+        import_swarm(&socket, &fake.connect(), &only("shpo")).await.unwrap_err().to_string();
     assert!(refused.contains("no service or stack shpo") && refused.contains("shop_web"));
 }
 

@@ -16,7 +16,7 @@ impl Import<'_> {
     pub(super) async fn volumes(&mut self, task: &wire::TaskSpec) -> Result<()> {
         for mount in &task.mounts {
             let name = &mount.source;
-            let is_known = { self.done.iter() }.any(|done| done.kind == KIND && done.name == *name);
+            let is_known = self.done.iter().any(|done| done.kind == KIND && done.name == *name);
             if mount.kind() != Kind::Volume || !is_volume_name(name) || is_known {
                 continue;
             }

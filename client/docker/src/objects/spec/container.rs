@@ -110,7 +110,9 @@ impl From<&wire::TaskSpec> for ContainerSpec {
             mounts: spec.mounts.iter().map(Into::into).collect(),
             stop_grace_period: spec.stop_grace_ms.map(nanos),
             healthcheck: spec.health.as_ref().map(Into::into),
-            hosts: { options.extra_hosts.iter() }
+            hosts: options
+                .extra_hosts
+                .iter()
                 .map(|host| format!("{} {}", host.addr, host.name))
                 .collect(),
             dns_config: DnsConfig {
@@ -191,8 +193,7 @@ impl ContainerSpec {
         options.open_stdin = self.open_stdin;
         options.read_only = self.read_only;
         options.extra_hosts = keep(&self.hosts, &shown.hosts, &options.extra_hosts, |hosts| {
-            let hosts = hosts.iter().map(|line| read_host(line));
-            Ok(hosts.collect::<Result<Vec<_>>>()?.concat())
+            Ok(hosts.iter().map(|line| read_host(line)).collect::<Result<Vec<_>>>()?.concat())
         })?;
         self.dns_config.unknown.refuse("DNSConfig")?;
         let dns = wire::DnsOptions {

@@ -117,8 +117,7 @@ pub(super) fn show<T: for<'a> From<&'a wire::FileReference>>(
     files: &[wire::FileReference],
     kind: MaterialKind,
 ) -> Vec<T> {
-    let files = files.iter().filter(|file| file.kind() == kind);
-    files.map(T::from).collect()
+    files.iter().filter(|file| file.kind() == kind).map(T::from).collect()
 }
 
 /// Reads the files of a task. One that comes back stays, with the version of its data.
@@ -132,10 +131,8 @@ pub(super) fn lay(
     if same {
         return Ok(stored.to_vec());
     }
-    let of = |kind| {
-        let files = stored.iter().filter(move |file| file.kind() == kind);
-        files.cloned().collect::<Vec<_>>()
-    };
+    let of =
+        |kind| stored.iter().filter(move |file| file.kind() == kind).cloned().collect::<Vec<_>>();
     let mut files = keep_items(
         secrets,
         &of(MaterialKind::Secret),

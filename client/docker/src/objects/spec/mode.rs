@@ -105,11 +105,12 @@ impl Mode {
 
 impl ReplicatedJob {
     fn lay(self, stored: Option<wire::ReplicatedJobMode>) -> Result<wire::ReplicatedJobMode> {
-        let shown = stored.map(|mode| wire::ServiceSpec {
-            replicated_job: Some(mode),
-            ..wire::ServiceSpec::default()
-        });
-        let shown = shown.and_then(|spec| Mode::from(&spec).replicated_job);
+        let shown = stored
+            .map(|mode| wire::ServiceSpec {
+                replicated_job: Some(mode),
+                ..wire::ServiceSpec::default()
+            })
+            .and_then(|spec| Mode::from(&spec).replicated_job);
         let at_once = self.max_concurrent.unwrap_or(1);
         let completions = self.total_completions.unwrap_or(at_once);
         Ok(wire::ReplicatedJobMode {

@@ -60,7 +60,10 @@ impl From<&wire::TaskSpec> for Placement {
             constraints: spec.constraints.clone(),
             preferences: preferences.collect(),
             max_replicas: spec.max_per_node.into(),
-            platforms: { spec.image.iter().flat_map(|image| &image.processors) }
+            platforms: spec
+                .image
+                .iter()
+                .flat_map(|image| &image.processors)
                 .map(|processor| Platform { architecture: processor.clone(), os: LINUX.to_owned() })
                 .collect(),
             unknown: Unknown::default(),
@@ -80,9 +83,12 @@ impl Placement {
         });
         spec.preferences = preferences.collect::<Result<_>>()?;
         spec.max_per_node = count("Placement.MaxReplicas", self.max_replicas)?;
-        let platforms = self.platforms.iter().filter(|p| p.os == LINUX);
-        let processors: Vec<_> =
-            platforms.map(|platform| image_processor(&platform.architecture).to_owned()).collect();
+        let processors: Vec<_> = self
+            .platforms
+            .iter()
+            .filter(|p| p.os == LINUX)
+            .map(|platform| image_processor(&platform.architecture).to_owned())
+            .collect();
         if let (Some(image), false) = (&mut spec.image, processors.is_empty()) {
             image.processors = processors;
         }

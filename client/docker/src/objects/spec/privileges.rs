@@ -94,9 +94,11 @@ impl Privileges {
             ("type", &selinux.kind),
             ("level", &selinux.level),
         ];
-        let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
-        let mut options: Vec<String> =
-            labels.map(|(key, value)| format!("label={key}:{value}")).collect();
+        let mut options: Vec<String> = labels
+            .into_iter()
+            .filter(|(_, value)| !value.is_empty())
+            .map(|(key, value)| format!("label={key}:{value}"))
+            .collect();
         if selinux.disable {
             options.push("label=disable".to_owned());
         }
@@ -127,8 +129,7 @@ impl Seccomp {
             "custom" => {
                 let bytes = STANDARD.decode(&self.profile).ok();
                 let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-                let text = text.filter(|text| text.starts_with('{'));
-                let text = text.ok_or_else(|| {
+                let text = text.filter(|text| text.starts_with('{')).ok_or_else(|| {
                     ApiError::invalid("invalid Seccomp.Profile: expected a JSON object in base64")
                 })?;
                 Ok(Some(format!("seccomp={text}")))

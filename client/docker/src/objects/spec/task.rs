@@ -94,9 +94,8 @@ impl TaskSpec {
     /// Replaces the names of networks by their IDs.
     pub(crate) fn set_network_ids(&mut self, known: &[wire::Network]) {
         for network in &mut self.networks {
-            let is_it = |known: &&wire::Network| {
-                { known.spec.iter() }.any(|spec| spec.name == network.target)
-            };
+            let is_it =
+                |known: &&wire::Network| known.spec.iter().any(|spec| spec.name == network.target);
             if let Some(known) = known.iter().find(is_it) {
                 network.target.clone_from(&known.id);
             }
@@ -117,7 +116,7 @@ impl TaskSpec {
         };
         self.placement.lay(spec)?;
         let (of_node, networks): (Vec<_>, Vec<_>) =
-            { self.networks.iter().cloned() }.partition(|network| network.target == HOST_NETWORK);
+            self.networks.iter().cloned().partition(|network| network.target == HOST_NETWORK);
         if !of_node.is_empty() || spec.options.is_some() {
             spec.options.get_or_insert_default().host_network = !of_node.is_empty();
         }

@@ -75,8 +75,9 @@ impl UpdateConfig {
             "start-first" => wire::UpdateOrder::StartFirst,
             other => return Err(invalid("Order", other, "stop-first or start-first")),
         };
-        let ratio = format!("{:.3}", self.max_failure_ratio).parse::<Ratio>();
-        let ratio = ratio.map_err(|error| ApiError::invalid(format!("{field}: {error}")))?;
+        let ratio = format!("{:.3}", self.max_failure_ratio)
+            .parse::<Ratio>()
+            .map_err(|error| ApiError::invalid(format!("{field}: {error}")))?;
         Ok(wire::UpdateConfig {
             parallelism: count("Parallelism", self.parallelism)?,
             delay_ms: keep(&self.delay, &shown.delay, &stored.delay_ms, |delay| {

@@ -57,8 +57,7 @@ impl Facts<'_> {
 /// and lists the backends.
 pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
     let ways = facts.entry_trace().map_or([].as_slice(), |front| &front.ways);
-    let rows = facts.backends.iter().map(|backend| row(backend, ways));
-    let rows = rows.collect();
+    let rows = facts.backends.iter().map(|backend| row(backend, ways)).collect();
     let mut found: Vec<Finding> = stale_warning(facts.leaderless).into_iter().collect();
     for hop in [check_node, check_published, check_firewall, check_tasks, check_balancer] {
         let finding = hop(facts);
@@ -98,8 +97,13 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
     };
     let at = front.applied;
     let newest = facts.published.as_ref().map_or(0, |port| {
-        let tasks = facts.backends.iter().map(|one| one.task.meta.version);
-        tasks.chain([port.service.meta.version]).max().unwrap_or(0)
+        facts
+            .backends
+            .iter()
+            .map(|one| one.task.meta.version)
+            .chain([port.service.meta.version])
+            .max()
+            .unwrap_or(0)
     });
     if facts.node.spec.availability == Availability::Drain {
         return warning(
@@ -262,9 +266,12 @@ fn fault(facts: &Facts<'_>, way: &NetworkPath, target: u16, backend: &Backend) -
         return missing_parts("mesh", host, way, backend)
             .or_else(|| connect_failure(data, host, Some(target), way, backend));
     }
-    let there = backend.task.node.and_then(|node| facts.seen.get(&node));
-    let there = there.and_then(|seen| seen.as_ref().ok());
-    let there = there.and_then(|seen| paths_to(&seen.ways, backend).next());
+    let there = backend
+        .task
+        .node
+        .and_then(|node| facts.seen.get(&node))
+        .and_then(|seen| seen.as_ref().ok())
+        .and_then(|seen| paths_to(&seen.ways, backend).next());
     missing_parts("way", host, way, backend)
         .or_else(|| missing_parts("mesh", &backend.hostname, there?, backend))
         .or_else(|| connect_failure(data, &backend.hostname, Some(target), there?, backend))

@@ -39,8 +39,8 @@ impl ControlService {
             protocol: request.protocol,
             port: request.port,
             called: true,
-        });
-        let order = order.map_err(ApiError::Field)?;
+        })
+        .map_err(ApiError::Field)?;
         let (view, leaderless) = self.newest_view().await;
         let node = find_entry_node(&view, request.node.trim())?;
         let published = Published::of(&view, &node, &order);
@@ -65,9 +65,10 @@ impl ControlService {
 
     /// Asks all nodes concurrently.
     async fn trace_nodes(&self, called: &Node, order: &PortQuery, backends: &[Backend]) -> Seen {
-        let taking = backends.iter().filter(|one| one.out.is_none());
-        let others = taking.filter_map(|one| one.task.node);
-        let mut orders: BTreeMap<NodeId, PortQuery> = others
+        let mut orders: BTreeMap<NodeId, PortQuery> = backends
+            .iter()
+            .filter(|one| one.out.is_none())
+            .filter_map(|one| one.task.node)
             .take(MOST_NODES)
             .map(|node| (node, PortQuery { called: false, ..*order }))
             .collect();

@@ -32,8 +32,12 @@ impl Published {
         };
         let by_hosts = state.services().filter_map(|service| {
             let wanted = (order.protocol, order.port);
-            let mut ports = service.spec.task.host_ports.iter();
-            let port = ports.find(|port| (port.protocol, port.published) == wanted)?;
+            let port = service
+                .spec
+                .task
+                .host_ports
+                .iter()
+                .find(|port| (port.protocol, port.published) == wanted)?;
             Some(Published {
                 service: Arc::clone(service),
                 target: port.target,
@@ -44,8 +48,7 @@ impl Published {
         // Several services may publish it, on different nodes.
         let by_hosts = by_hosts.max_by_key(|port| here(&port.service));
         let own = by_hosts.as_ref().is_some_and(|port| here(&port.service));
-        let by_mesh = Published::by_mesh(state, order).filter(|_| !own);
-        by_mesh.or(by_hosts)
+        Published::by_mesh(state, order).filter(|_| !own).or(by_hosts)
     }
 
     /// Finds the service that publishes the port on the routing mesh.
@@ -56,8 +59,7 @@ impl Published {
         };
         let service = state.service(id)?;
         let wanted = (order.protocol, Some(order.port));
-        let mut ports = service.ports.iter();
-        let port = ports.find(|port| (port.protocol, port.published) == wanted)?;
+        let port = service.ports.iter().find(|port| (port.protocol, port.published) == wanted)?;
         Some(Published {
             service: Arc::clone(service),
             target: port.target,
@@ -70,8 +72,7 @@ impl Published {
     pub(super) fn backends(&self, state: &State, node: &Node) -> Vec<Backend> {
         let service = ResolvedTarget::Service(Arc::clone(&self.service));
         let mut backends = backends(state, &service, |task| {
-            let addr = task.ingress_addr.map(IpAddr::V4);
-            addr.into_iter().collect()
+            task.ingress_addr.map(IpAddr::V4).into_iter().collect()
         });
         backends.retain(|one| !self.by_hosts || one.task.node == Some(node.id));
         backends

@@ -59,8 +59,8 @@ impl World {
         web.ports = vec![port];
         web.spec.ports = vec![port];
         let task = |n: u8, node: &Node| {
-            let task = fixture::task(n.into(), &web).slot(n.into()).on(node);
-            let mut task = task.state(TaskState::Running);
+            let mut task =
+                fixture::task(n.into(), &web).slot(n.into()).on(node).state(TaskState::Running);
             task.ingress_addr = Some([10, 255, n, 10].into());
             task
         };

@@ -38,11 +38,12 @@ pub(crate) fn read(keys: &Keys<'_>, ports: &[u16], route: &Route) -> Forward {
 /// `/a/,/b/:/c,/d` replaces `/a/` by `/b/`, and then `/c` by `/d`.
 fn rewrites(keys: &Keys<'_>) -> Vec<Rewrite> {
     let pairs = keys.read("reqPathSearchReplace", |text| {
-        let pairs = text.split(':').map(|pair| match pair.split_once(',') {
-            Some((from, to)) => replace(from, to),
-            None => Err("expected SEARCH,REPLACE, as in /old/,/new/".to_owned()),
-        });
-        pairs.collect::<Parsed<Vec<_>>>()
+        text.split(':')
+            .map(|pair| match pair.split_once(',') {
+                Some((from, to)) => replace(from, to),
+                None => Err("expected SEARCH,REPLACE, as in /old/,/new/".to_owned()),
+            })
+            .collect::<Parsed<Vec<_>>>()
     });
     let to = keys.get("reqPathReplace").map(|label| label.value);
     let single = keys.read("reqPathSearch", |from| replace(from, to.unwrap_or_default()));

@@ -11,8 +11,12 @@ pub(crate) fn read(keys: &Keys<'_>) -> Matches {
     let subdomains = keys.flag("serviceDomainMatchAll")
         || keys.read("serviceDomainAlgo", subdomains).unwrap_or_default();
     let hosts = |text: &str| {
-        let hosts = values::list(text).map(|text| domain(text, subdomains));
-        Ok(hosts.collect::<Parsed<Vec<_>>>()?.into_iter().flatten().collect())
+        Ok(values::list(text)
+            .map(|text| domain(text, subdomains))
+            .collect::<Parsed<Vec<_>>>()?
+            .into_iter()
+            .flatten()
+            .collect())
     };
     let secure_port = |text: &str| match source(text)? {
         Scheme::Https => Ok(()),

@@ -190,14 +190,17 @@ fn secure_port(routes: &mut Vec<Route>, port: u16, keys: &Keys<'_>) {
         keys.refuse("httpsPort", "does not go with srcPort: write one destination for each port");
         return;
     }
-    let secure = routes.iter().cloned().map(|mut route| {
-        route.matches.scheme = Some(Scheme::Https);
-        if let Action::Forward(forward) = &mut route.action {
-            forward.port = port;
-        }
-        route
-    });
-    let secure: Vec<Route> = secure.collect();
+    let secure: Vec<Route> = routes
+        .iter()
+        .cloned()
+        .map(|mut route| {
+            route.matches.scheme = Some(Scheme::Https);
+            if let Action::Forward(forward) = &mut route.action {
+                forward.port = port;
+            }
+            route
+        })
+        .collect();
     routes.extend(secure);
 }
 

@@ -123,8 +123,8 @@ pub(crate) fn condition(name: &str, values: &[String]) -> Parsed<Matches> {
             ..none
         },
         "hostregexp" => {
-            let hosts = values.iter().map(|value| host_pattern(value));
-            let hosts: Vec<Option<HostPattern>> = hosts.collect::<Parsed<_>>()?;
+            let hosts: Vec<Option<HostPattern>> =
+                values.iter().map(|value| host_pattern(value)).collect::<Parsed<_>>()?;
             Matches {
                 // A pattern for all names is none.
                 hosts: hosts.into_iter().collect::<Option<_>>().unwrap_or_default(),
@@ -212,8 +212,11 @@ pub(crate) fn host_pattern(text: &str) -> Parsed<Option<HostPattern>> {
     // Version 2 puts expressions into braces, with a name, and the rest is plain.
     let (text, plain) = match (text.find('{'), text.find('}')) {
         (Some(from), Some(to)) if from < to => {
-            let inner = text.get(from + 1..to).unwrap_or_default();
-            let inner = inner.split_once(':').map_or(".+", |(_, expression)| expression);
+            let inner = text
+                .get(from + 1..to)
+                .unwrap_or_default()
+                .split_once(':')
+                .map_or(".+", |(_, expression)| expression);
             let around = (text.get(..from), text.get(to + 1..));
             let (Some(before), Some(after)) = around else {
                 return Err(refused());

@@ -123,11 +123,15 @@ impl Parser<'_> {
 
     /// A value in backticks or quotes.
     fn quoted(&mut self) -> Parsed<String> {
-        let quote = self.next().filter(|c| matches!(c, '`' | '"' | '\''));
-        let quote = quote.ok_or("expected a value in backticks, as in Host(`app.example.com`)")?;
+        let quote = self
+            .next()
+            .filter(|c| matches!(c, '`' | '"' | '\''))
+            .ok_or("expected a value in backticks, as in Host(`app.example.com`)")?;
         let from = self.rest.peek().map_or(self.text.len(), |(at, _)| *at);
-        let end = self.rest.find(|(_, c)| *c == quote);
-        let (end, _) = end.ok_or_else(|| format!("expected {quote:?} behind the value"))?;
+        let (end, _) = self
+            .rest
+            .find(|(_, c)| *c == quote)
+            .ok_or_else(|| format!("expected {quote:?} behind the value"))?;
         let text = self.text.get(from..end).unwrap_or_default();
         // Only backticks leave backslashes alone.
         Ok(match quote {

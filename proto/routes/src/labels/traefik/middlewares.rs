@@ -94,8 +94,9 @@ pub(crate) fn apply(
             report.refuse(list.name, text);
             return;
         }
-        let part = local(name).map(str::to_ascii_lowercase);
-        let part = part.and_then(|name| definitions.middlewares.get_key_value(&name));
+        let part = local(name)
+            .map(str::to_ascii_lowercase)
+            .and_then(|name| definitions.middlewares.get_key_value(&name));
         let Some((own, part)) = part else {
             let text = format!(
                 "the middleware {name} is not among the labels of this service: write it here too"
@@ -202,8 +203,10 @@ fn replaced(regex: &str, replacement: &str) -> Parsed<Vec<Rewrite>> {
         .iter()
         .find_map(|tail| regex?.strip_suffix(tail))
         .ok_or_else(expected)?;
-    let to = ["/$1", "/${1}"].iter().find_map(|tail| replacement.strip_suffix(tail));
-    let to = to.ok_or_else(expected)?;
+    let to = ["/$1", "/${1}"]
+        .iter()
+        .find_map(|tail| replacement.strip_suffix(tail))
+        .ok_or_else(expected)?;
     let plain = |text: &str| !text.contains(|c| r"\^$*+?()[]{}|".contains(c));
     if !plain(from) || !plain(to) || from.is_empty() {
         return Err(expected());

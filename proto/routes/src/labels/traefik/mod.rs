@@ -41,8 +41,10 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
         .iter()
         .filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?, Label { name, value })))
         .collect();
-    let enabled = own.iter().find(|(key, _)| key.eq_ignore_ascii_case("enable"));
-    let enabled = enabled.map(|(_, label)| values::flag(label.value.trim()));
+    let enabled = own
+        .iter()
+        .find(|(key, _)| key.eq_ignore_ascii_case("enable"))
+        .map(|(_, label)| values::flag(label.value.trim()));
     // Other values than these are false for Traefik too.
     if own.is_empty() || enabled.is_some_and(|enabled| enabled != Ok(true)) {
         return;

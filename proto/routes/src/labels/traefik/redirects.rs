@@ -52,8 +52,10 @@ impl Move {
             _ => return Err(expected()),
         };
         let groups = [format!("${{{number}}}"), format!("${number}")];
-        let becomes = groups.iter().find_map(|group| target.strip_suffix(group.as_str()));
-        let becomes = becomes.ok_or_else(expected)?;
+        let becomes = groups
+            .iter()
+            .find_map(|group| target.strip_suffix(group.as_str()))
+            .ok_or_else(expected)?;
         let plain = |text: &str| {
             let name = text.strip_suffix('/').unwrap_or(text);
             let dotted = name.strip_suffix('.').unwrap_or(name);

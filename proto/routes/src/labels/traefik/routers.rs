@@ -68,21 +68,23 @@ fn router(
         middlewares::apply(list, definitions, &mut draft, report);
     }
     let scheme = keys.read("entrypoints", entry_points).flatten();
-    let routes = alternatives.into_iter().flat_map(|mut matches| {
-        check(keys, &matches, &draft);
-        matches.priority = priority(keys);
-        let (tls, scheme) = tls(keys, &matches, scheme);
-        matches.scheme = scheme;
-        draft.routes(Route {
-            name: name.to_owned(),
-            dialect: Dialect::Traefik,
-            service_cluster: None,
-            matches,
-            tls,
-            action: Action::Deny(404),
+    let routes: Vec<Route> = alternatives
+        .into_iter()
+        .flat_map(|mut matches| {
+            check(keys, &matches, &draft);
+            matches.priority = priority(keys);
+            let (tls, scheme) = tls(keys, &matches, scheme);
+            matches.scheme = scheme;
+            draft.routes(Route {
+                name: name.to_owned(),
+                dialect: Dialect::Traefik,
+                service_cluster: None,
+                matches,
+                tls,
+                action: Action::Deny(404),
+            })
         })
-    });
-    let routes: Vec<Route> = routes.collect();
+        .collect();
     let forwards = |route: &Route| matches!(route.action, Action::Forward(_));
     if nowhere && routes.iter().any(forwards) {
         keys.refuse("service", "noop@internal answers nothing: add a middleware that redirects");
@@ -104,8 +106,9 @@ pub(crate) fn check(keys: &Keys<'_>, matches: &Matches, draft: &Draft) {
 /// Traefik's priorities are those of all routers, which have the length of their rule by default. Here
 /// the longest path decides by default, so a priority says how far it is above or below that length.
 fn priority(keys: &Keys<'_>) -> i32 {
-    let given = keys.read("priority", values::number::<i64>);
-    let Some(given) = given.filter(|priority| *priority != 0) else {
+    let Some(given) =
+        keys.read("priority", values::number::<i64>).filter(|priority| *priority != 0)
+    else {
         return 0;
     };
     let length = keys.get("rule").map_or(0, |label| label.value.trim().len());

@@ -103,8 +103,7 @@ fn strategy(keys: &Keys<'_>) -> Balance {
         "hrw" => Ok(Balance::ClientAddress),
         _ => Err("expected wrr, p2c or hrw".to_owned()),
     };
-    let strategy = keys.read("loadbalancer.strategy", parse);
-    strategy.unwrap_or(Balance::LeastRequests)
+    keys.read("loadbalancer.strategy", parse).unwrap_or(Balance::LeastRequests)
 }
 
 fn sticky(keys: &Keys<'_>, matches: &Matches) -> Option<Balance> {

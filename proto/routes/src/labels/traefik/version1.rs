@@ -121,11 +121,14 @@ fn segments<'a>(own: &[(&'a str, Label<'a>)]) -> BTreeMap<String, Part<'a>> {
         segments.entry(name.to_owned()).or_default().push((rest, *label));
     }
     for part in segments.values_mut() {
-        let missing = common.iter().filter(|(key, _)| {
-            let same = |(other, _): &(&str, Label<'_>)| other.eq_ignore_ascii_case(key);
-            !part.iter().any(same)
-        });
-        let missing: Part<'a> = missing.copied().collect();
+        let missing: Part<'a> = common
+            .iter()
+            .filter(|(key, _)| {
+                let same = |(other, _): &(&str, Label<'_>)| other.eq_ignore_ascii_case(key);
+                !part.iter().any(same)
+            })
+            .copied()
+            .collect();
         part.extend(missing);
     }
     if segments.is_empty() {

@@ -129,15 +129,20 @@ fn rewrites(keys: &Keys<'_>, matches: &Matches) -> Vec<Rewrite> {
         None => strip.unwrap_or_default(),
     };
     let strip = Some(strip).filter(|prefixes| !prefixes.is_empty());
-    let add = rewrite.filter(|path| path != "/");
-    let add = add.map(|path| Rewrite::AddPrefix(path.trim_end_matches('/').to_owned()));
+    let add = rewrite
+        .filter(|path| path != "/")
+        .map(|path| Rewrite::AddPrefix(path.trim_end_matches('/').to_owned()));
     strip.map(Rewrite::StripPrefix).into_iter().chain(add).collect()
 }
 
 /// The texts of paths without the root, the longest first.
 pub(crate) fn prefixes(paths: &[PathPattern]) -> Vec<String> {
-    let texts = paths.iter().map(|path| path.text().trim_end_matches('/'));
-    let mut texts: Vec<String> = texts.filter(|text| !text.is_empty()).map(str::to_owned).collect();
+    let mut texts: Vec<String> = paths
+        .iter()
+        .map(|path| path.text().trim_end_matches('/'))
+        .filter(|text| !text.is_empty())
+        .map(str::to_owned)
+        .collect();
     texts.sort_by_key(|text| std::cmp::Reverse(text.len()));
     texts
 }
@@ -166,8 +171,10 @@ fn changes(keys: &Keys<'_>, set: &str, add: &str, remove: &str) -> Vec<HeaderCha
         );
     }
     let removed = keys.read(remove, |text| {
-        let names = values::list(text).map(values::changed_header);
-        names.map(|name| name.map(HeaderChange::Remove)).collect::<Parsed<Vec<_>>>()
+        values::list(text)
+            .map(values::changed_header)
+            .map(|name| name.map(HeaderChange::Remove))
+            .collect::<Parsed<Vec<_>>>()
     });
     changes.extend(removed.unwrap_or_default());
     changes

@@ -25,8 +25,7 @@ impl World {
         let runtime = Runtime::new()?;
         let nodes = {
             let _in_runtime = runtime.enter();
-            let managers = cluster.managers.iter();
-            managers.map(|host| ManagerClient::new(&host.socket())).collect()
+            cluster.managers.iter().map(|host| ManagerClient::new(&host.socket())).collect()
         };
         let nemesis = Nemesis::new(&cluster.managers, runtime.handle(), &Recorder::default())?;
         let world = World { cluster, nemesis, runtime, nodes };
@@ -80,8 +79,7 @@ impl World {
         for place in 0..self.nodes.len() {
             self.wait_read(place);
         }
-        let managers = self.cluster.managers.iter();
-        let sockets: Vec<_> = managers.map(|host| host.socket()).collect();
+        let sockets: Vec<_> = self.cluster.managers.iter().map(|host| host.socket()).collect();
         self.runtime.block_on(async { HashMonitor::start(&sockets).finish().await })?;
         self.cluster.down()
     }

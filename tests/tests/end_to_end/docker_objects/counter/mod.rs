@@ -49,8 +49,11 @@ impl Counter<'_> {
                 let answer = http_request(&cluster.client, node, &url, &[]).ok()?;
                 answer.text.ends_with(&mode).then_some(answer.text)
             })?;
-            let visits = text.lines().find_map(|line| line.strip_prefix("visits: "));
-            let visits: u32 = visits.context("no number")?.parse()?;
+            let visits: u32 = text
+                .lines()
+                .find_map(|line| line.strip_prefix("visits: "))
+                .context("no number")?
+                .parse()?;
             ensure!(visits > self.visits, "{visits} after {}", self.visits);
             let address = SocketAddr::from((node.addr(), 80));
             let mut socket = WebSocket::open(&cluster.client, address, HOST, "/total")?;
@@ -98,8 +101,8 @@ impl Counter<'_> {
         };
         cluster.wait("the same services by both tools", || {
             let docker = "stack services --format {{.Name}}:{{.Replicas}} counter";
-            let docker = self.client.docker(docker).ok()?;
-            let docker: BTreeSet<String> = docker.lines().map(str::to_owned).collect();
+            let docker: BTreeSet<String> =
+                self.client.docker(docker).ok()?.lines().map(str::to_owned).collect();
             let own = cluster.ask(&own).ok()?;
             let own: BTreeSet<String> = contract::rows(&own).iter().map(row).collect();
             (own == docker && own.contains("counter_app:3/3")).then_some(())

@@ -107,9 +107,12 @@ fn a_session_of_the_application_stays_where_it_began() {
         let rig = Rig::new(vec![service(route("a.io", forward), &tasks)]).await;
         for _ in 0..10 {
             let login = rig.send(get("a.io", "/login").body(empty()).unwrap()).await;
-            let cookies = login.headers().get_all("set-cookie").iter();
-            let cookies: Vec<&str> =
-                cookies.map(|cookie| cookie.to_str().unwrap().split(';').next().unwrap()).collect();
+            let cookies: Vec<&str> = login
+                .headers()
+                .get_all("set-cookie")
+                .iter()
+                .map(|cookie| cookie.to_str().unwrap().split(';').next().unwrap())
+                .collect();
             assert_eq!(cookies.len(), 2);
             let request = get("a.io", "/").header("cookie", cookies.join("; "));
             let number = body(login).await;

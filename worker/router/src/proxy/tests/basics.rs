@@ -211,8 +211,10 @@ fn grpc_passes_with_its_trailers() {
         let rig = Rig::new(vec![service(route("a.io", forward), &[task(1)])]).await;
         let mut client = rig.http2().await;
         for _ in 0..3 {
-            let request = Request::post("http://a.io/service/Method").header("te", "trailers");
-            let request = request.body(Full::new(Bytes::from("question"))).unwrap();
+            let request = Request::post("http://a.io/service/Method")
+                .header("te", "trailers")
+                .body(Full::new(Bytes::from("question")))
+                .unwrap();
             let response = client.send_request(request).await.unwrap();
             let answer = response.into_body().collect().await.unwrap();
             assert_eq!(answer.trailers().unwrap()["grpc-status"], "0");

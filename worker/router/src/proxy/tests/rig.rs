@@ -35,8 +35,9 @@ pub(super) type Reply = Response<BoxBody<Bytes, Infallible>>;
 
 /// Runs a test as the router's threads run.
 pub(super) fn run<F: Future>(test: F) -> F::Output {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_all().build_local(LocalOptions::default());
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build_local(LocalOptions::default());
     let within = async {
         let limit = std::time::Duration::from_secs(30);
         tokio::time::timeout(limit, test).await.unwrap()
@@ -226,8 +227,7 @@ where
     F: Fn(Request<Incoming>) -> R + Clone + 'static,
     R: Future<Output = Reply> + 'static,
 {
-    let listener = TcpListener::bind((Ipv4Addr::new(127, 0, 0, number), port)).await;
-    let listener = listener.unwrap();
+    let listener = TcpListener::bind((Ipv4Addr::new(127, 0, 0, number), port)).await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::task::spawn_local(async move {
         loop {
@@ -291,8 +291,7 @@ where
     F: Fn(TcpStream, usize) -> R + 'static,
     R: Future<Output = ()> + 'static,
 {
-    let listener = TcpListener::bind((Ipv4Addr::new(127, 0, 0, number), port)).await;
-    let listener = listener.unwrap();
+    let listener = TcpListener::bind((Ipv4Addr::new(127, 0, 0, number), port)).await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::task::spawn_local(async move {
         for number in 0.. {

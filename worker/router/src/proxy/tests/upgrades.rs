@@ -68,9 +68,9 @@ fn a_websocket_passes_by_both_protocols_and_is_no_open_request() {
         says_twice(response).await;
         assert_eq!(rig.records(1).await, ["101 web web.1 8 GET a.io/"]);
         let mut client = rig.http2().await;
-        let request = Request::connect("http://a.io/chat");
-        let request = request.extension(hyper::ext::Protocol::from_static("websocket"));
-        let request = request.header("sec-websocket-version", "13");
+        let request = Request::connect("http://a.io/chat")
+            .extension(hyper::ext::Protocol::from_static("websocket"))
+            .header("sec-websocket-version", "13");
         let response = client.send_request(request.body(empty()).unwrap()).await.unwrap();
         assert_eq!(response.status(), StatusCode::OK);
         says_twice(response).await;
@@ -92,8 +92,8 @@ fn a_websocket_in_a_stream_ends_after_the_last_words_of_its_task() {
         let route = route("a.io", Forward::to(port.await));
         let rig = Rig::new(vec![service(route, &[task(1)])]).await;
         let mut client = rig.http2().await;
-        let request = Request::connect("http://a.io/");
-        let request = request.extension(hyper::ext::Protocol::from_static("websocket"));
+        let request = Request::connect("http://a.io/")
+            .extension(hyper::ext::Protocol::from_static("websocket"));
         let response = client.send_request(request.body(empty()).unwrap()).await;
         let mut io = TokioIo::new(hyper::upgrade::on(response.unwrap()).await.unwrap());
         assert_eq!(io.read_to_end(&mut Vec::new()).await.unwrap(), WORDS);
@@ -133,10 +133,12 @@ fn tasks_may_speak_https_with_any_certificate_or_only_a_known_one() {
         let chain = vec![key.cert.der().clone()];
         let secret = rustls::pki_types::PrivatePkcs8KeyDer::from(key.signing_key.serialize_der());
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let config = rustls::ServerConfig::builder_with_provider(provider);
-        let config = config.with_safe_default_protocol_versions().unwrap();
-        let config = config.with_no_client_auth();
-        let mut config = config.with_single_cert(chain, secret.into()).unwrap();
+        let mut config = rustls::ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(chain, secret.into())
+            .unwrap();
         for (alpn, version) in [("h2", "HTTP/2.0"), ("http/1.1", "HTTP/1.1")] {
             config.alpn_protocols = vec![alpn.into()];
             let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.clone()));

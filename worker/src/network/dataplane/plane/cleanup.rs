@@ -54,16 +54,15 @@ impl<I: IngressPlane> DataPlane<I> {
         if !unknown.is_empty() {
             let netlink = overlay::open(&self.places, id).map_err(|error| error_chain(&error))?;
             if let Some(netlink) = netlink {
-                let held = overlay::attached_tasks(&netlink).await;
-                let held = held.map_err(|error| error_chain(&error))?;
+                let held =
+                    overlay::attached_tasks(&netlink).await.map_err(|error| error_chain(&error))?;
                 if !held.is_disjoint(unknown) {
                     return Ok(());
                 }
             }
         }
         self.overlays.remove(&id);
-        let left = overlay::remove(&self.places, id).await;
-        left.map_err(|error| error_chain(&error))
+        overlay::remove(&self.places, id).await.map_err(|error| error_chain(&error))
     }
 
     pub(super) fn list_namespaces(&self, problems: &mut Vec<String>) -> Vec<PathBuf> {

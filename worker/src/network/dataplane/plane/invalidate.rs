@@ -40,8 +40,9 @@ impl<I: IngressPlane> DataPlane<I> {
                         };
                         on && (all || things.iter().any(is_its_port))
                     };
-                    let tasks = self.tasks.values_mut();
-                    tasks.for_each(|task| _ = task.applied.take_if(|net| concerned(net)));
+                    self.tasks
+                        .values_mut()
+                        .for_each(|task| _ = task.applied.take_if(|net| concerned(net)));
                 }
                 ManagedNetns::Task(id) => {
                     if let Some(task) = self.tasks.get_mut(id) {
@@ -61,16 +62,15 @@ impl<I: IngressPlane> DataPlane<I> {
 
     /// Lists the network namespaces that exist now.
     pub(super) fn managed_namespaces(&self) -> BTreeMap<ManagedNetns, Netns> {
-        let overlays = self.overlays.iter();
-        let overlays = overlays
+        let overlays = self
+            .overlays
+            .iter()
             .map(|(id, held)| (ManagedNetns::Network(*id), held.joined.netlink.netns().clone()));
-        let tasks = self.tasks.iter();
-        let tasks = tasks.map(|(id, held)| (ManagedNetns::Task(*id), held.netns.clone()));
+        let tasks =
+            self.tasks.iter().map(|(id, held)| (ManagedNetns::Task(*id), held.netns.clone()));
         let ingress = self.ingress.netns().map(|netns| (ManagedNetns::Ingress, netns));
-        let tunnel = self.encryption.netns();
-        let tunnel = tunnel.map(|netns| (ManagedNetns::Encryption, netns));
+        let tunnel = self.encryption.netns().map(|netns| (ManagedNetns::Encryption, netns));
         let host = (ManagedNetns::Host, self.host.netns().clone());
-        let single = [Some(host), ingress, tunnel].into_iter().flatten();
-        single.chain(overlays).chain(tasks).collect()
+        [Some(host), ingress, tunnel].into_iter().flatten().chain(overlays).chain(tasks).collect()
     }
 }

@@ -81,8 +81,9 @@ impl<I: IngressPlane> DataPlane<I> {
     pub async fn open(config: DataPlaneConfig, ingress: I) -> Result<Self, OpenError> {
         let places = NetnsPaths::below(&config.run_dir);
         let dir = places.dir().to_owned();
-        let made = tokio::fs::create_dir_all(&dir).await;
-        made.map_err(|cause| OpenError::Directory { dir, cause })?;
+        tokio::fs::create_dir_all(&dir)
+            .await
+            .map_err(|cause| OpenError::Directory { dir, cause })?;
         let host = Netlink::open(&config.host).map_err(|cause| OpenError::Host { cause })?;
         let place = LocalNode {
             run_dir: config.run_dir,
@@ -232,8 +233,8 @@ impl<I: IngressPlane> DataPlane<I> {
                     continue;
                 }
             };
-            let settled = overlay::sync_forwarding(&joined, overlay, unknown).await;
-            let applied = settled
+            let applied = overlay::sync_forwarding(&joined, overlay, unknown)
+                .await
                 .map_err(|error| problems.push(error_chain(&error)))
                 .ok()
                 .map(|()| overlay.clone());
@@ -254,8 +255,8 @@ impl<I: IngressPlane> DataPlane<I> {
             };
             answers.insert(*id, held.map(|()| self.places.task(*id)));
         }
-        let joined = self.overlays.iter();
-        let joined: BTreeMap<_, _> = joined.map(|(id, held)| (*id, held.joined.clone())).collect();
+        let joined: BTreeMap<_, _> =
+            self.overlays.iter().map(|(id, held)| (*id, held.joined.clone())).collect();
         let mut work = Vec::new();
         for (id, held) in &mut self.tasks {
             if let (Some(Ok(net)), Some(Ok(_))) = (wanted.tasks.get(id), answers.get(id)) {
@@ -301,8 +302,8 @@ impl<I: IngressPlane> DataPlane<I> {
 
     /// Says what the resolvers answer with, for whoever takes over from them.
     fn publish_names(&self) {
-        let names = { self.tasks.iter() }
-            .filter_map(|(id, held)| Some((*id, held.resolver.as_ref()?.names())));
+        let names =
+            self.tasks.iter().filter_map(|(id, held)| Some((*id, held.resolver.as_ref()?.names())));
         let names = Some(Arc::new(names.collect()));
         self.names.send_if_modified(|told| {
             let news = *told != names;

@@ -61,12 +61,14 @@ impl<I: IngressPlane> DataPlane<I> {
         tunnels: &Tunnels,
         inside: &Netlink,
     ) {
-        let others = nodes.into_iter().filter(|node| *node != self.me);
-        let others = others.filter_map(|node| {
-            let hostname = desired.peers.get(&node)?.hostname.clone();
-            Some((*tunnels.nodes.get(&node)?, Peer { node, hostname }))
-        });
-        let others: BTreeMap<_, Peer> = others.collect();
+        let others: BTreeMap<_, Peer> = nodes
+            .into_iter()
+            .filter(|node| *node != self.me)
+            .filter_map(|node| {
+                let hostname = desired.peers.get(&node)?.hostname.clone();
+                Some((*tunnels.nodes.get(&node)?, Peer { node, hostname }))
+            })
+            .collect();
         let states = others.values().map(|peer| {
             let state = PeerState {
                 hostname: peer.hostname.clone(),
@@ -91,10 +93,7 @@ impl<I: IngressPlane> DataPlane<I> {
         };
         let netlink = match secure {
             Ok(netlink) => netlink.clone(),
-            Err(_) => {
-                let closed = self.encryption.namespace().await;
-                closed.map_err(|error| error_chain(&error))?
-            }
+            Err(_) => self.encryption.namespace().await.map_err(|error| error_chain(&error))?,
         };
         let Tunnel { local, mtu, nodes } = tunnel(tunnels);
         Ok(MeshUnderlay::Tunnel(TunnelUnderlay { netlink, local, mtu, nodes }))
@@ -137,8 +136,7 @@ impl<I: IngressPlane> DataPlane<I> {
 
 /// Returns true if this node uses an encrypted network.
 pub(super) fn needs_encryption(wanted: &NodeNetworks) -> bool {
-    let mut overlays = wanted.overlays.values();
-    overlays.any(|overlay: &Overlay| overlay.encrypted)
+    wanted.overlays.values().any(|overlay: &Overlay| overlay.encrypted)
 }
 
 /// Converts the tunnel's addresses and MTU for the network planner.

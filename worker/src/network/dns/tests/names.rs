@@ -37,7 +37,6 @@ fn names_are_read_as_they_were_written_and_networks_are_still_shared() {
     save_names(dir.path(), &written).unwrap();
     let read = load_names(dir.path()).unwrap();
     assert_eq!(read, written);
-    let shared: Vec<_> =
-        { read.values() }.filter_map(|names| names.table.networks().last()).collect();
+    let shared: Vec<_> = read.values().filter_map(|names| names.table.networks().last()).collect();
     assert!(Arc::ptr_eq(shared[0], shared[1]));
 }

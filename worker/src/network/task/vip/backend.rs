@@ -50,8 +50,9 @@ impl FromStr for VipChoice {
         if text == "auto" {
             return Ok(Self::Auto);
         }
-        let forced = VipBackend::from_name(text).map(Self::Forced);
-        forced.ok_or_else(|| format!("{text:?} balances nothing: use auto, ipvs or nftables"))
+        VipBackend::from_name(text)
+            .map(Self::Forced)
+            .ok_or_else(|| format!("{text:?} balances nothing: use auto, ipvs or nftables"))
     }
 }
 

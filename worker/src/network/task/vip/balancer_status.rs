@@ -44,9 +44,12 @@ fn contains_vip(found: &Contents, addr: IpAddr) -> bool {
 /// Returns the backends in the slots of an address, whichever map they are in.
 fn slot_backends(found: &Contents, addr: IpAddr) -> BTreeSet<IpAddr> {
     let of = Value::from(addr);
-    let elements = found.values().flatten();
-    let slots = elements.filter(|(key, _)| key.len() == 2 && key.first() == Some(&of));
-    slots.filter_map(|(_, to)| address(to.first()?)).collect()
+    found
+        .values()
+        .flatten()
+        .filter(|(key, _)| key.len() == 2 && key.first() == Some(&of))
+        .filter_map(|(_, to)| address(to.first()?))
+        .collect()
 }
 
 fn address(value: &Value) -> Option<IpAddr> {

@@ -158,8 +158,7 @@ pub(in crate::network::task) async fn sync_services(
         }
         Ok(plan.draining)
     };
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(IpvsFault::Lost)?
+    tokio::task::spawn_blocking(work).await.map_err(IpvsFault::Lost)?
 }
 
 /// Synchronizes local routes for the virtual IPs. Without them, a connection that is balanced to
@@ -182,9 +181,10 @@ pub(in crate::network::task) async fn sync_local_routes(
     let wanted: Vec<Route> = vips
         .keys()
         .filter_map(|vip| {
-            let mut own =
-                links.iter().flat_map(|link| link.addresses.iter().map(|net| (net, link.mtu)));
-            let (own, mtu) = own.find(|(net, _)| net.contains(vip))?;
+            let (own, mtu) = links
+                .iter()
+                .flat_map(|link| link.addresses.iter().map(|net| (net, link.mtu)))
+                .find(|(net, _)| net.contains(vip))?;
             Some(local_route(*vip, own.addr(), mtu).by(&loopback))
         })
         .collect();

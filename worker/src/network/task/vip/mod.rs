@@ -62,12 +62,15 @@ pub(super) fn diff(before: &Vips, now: &Vips) -> [Vips; 2] {
     // Compares both in one pass: there may be thousands, and all but one are equal.
     let unlike = |these: &Vips, others: &Vips| {
         let mut others = others.iter().peekable();
-        let unlike = these.iter().filter(|(addr, vip)| {
-            while others.next_if(|(other, _)| other < addr).is_some() {}
-            let other = others.next_if(|(other, _)| other == addr);
-            other.is_none_or(|(_, other)| other != *vip)
-        });
-        unlike.map(|(addr, vip)| (*addr, vip.clone())).collect()
+        these
+            .iter()
+            .filter(|(addr, vip)| {
+                while others.next_if(|(other, _)| other < addr).is_some() {}
+                let other = others.next_if(|(other, _)| other == addr);
+                other.is_none_or(|(_, other)| other != *vip)
+            })
+            .map(|(addr, vip)| (*addr, vip.clone()))
+            .collect()
     };
     [unlike(before, now), unlike(now, before)]
 }

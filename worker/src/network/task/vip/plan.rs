@@ -129,10 +129,12 @@ mod tests {
     /// backend.
     fn applied(wanted: &WantedServices, connections: u32) -> InstalledServices {
         let shown = |addr: &IpAddr| Backend { addr: *addr, weight: WEIGHT, connections };
-        let shown = wanted.iter().map(|(key, (how, backends))| {
-            (*key, (Some(*how), backends.iter().map(shown).collect()))
-        });
-        shown.collect()
+        wanted
+            .iter()
+            .map(|(key, (how, backends))| {
+                (*key, (Some(*how), backends.iter().map(shown).collect()))
+            })
+            .collect()
     }
 
     fn key(traffic: Traffic) -> ServiceKey {

@@ -162,8 +162,11 @@ impl World {
 
     /// Returns the numbers of the packets received by an end.
     pub(super) fn numbers(&self, end: usize) -> Vec<u32> {
-        let got = self.ends[end].got.iter();
-        got.map(|bytes| u32::from_be_bytes(bytes[36..40].try_into().unwrap())).collect()
+        self.ends[end]
+            .got
+            .iter()
+            .map(|bytes| u32::from_be_bytes(bytes[36..40].try_into().unwrap()))
+            .collect()
     }
 
     pub(super) fn epoch(&self, end: usize) -> Option<u64> {
