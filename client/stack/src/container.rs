@@ -34,10 +34,10 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
         search: texts("dns_search"),
         options: texts("dns_opt"),
     };
-    let mut size = |key| fields.get(key).and_then(|field| field.parse(amount::bytes));
+    let mut size = |key| fields.get(key).and_then(|field| field.parse(weft_units::bytes));
     let shm_bytes = size("shm_size").unwrap_or_default();
     let storage = fields.get("storage_opt").map(Field::fields).and_then(|mut fields| {
-        let size = fields.get("size").and_then(|field| field.parse(amount::bytes));
+        let size = fields.get("size").and_then(|field| field.parse(weft_units::bytes));
         fields.finish();
         size
     });

@@ -126,11 +126,11 @@ fn restart_policy(field: Field<'_>, job: bool) -> wire::RestartPolicy {
         })
     });
     policy.condition = condition.map_or(policy.condition, Into::into);
-    let delay = fields.get("delay").and_then(|field| field.parse(amount::millis));
+    let delay = fields.get("delay").and_then(|field| field.parse(weft_units::millis));
     policy.delay_ms = delay.unwrap_or(policy.delay_ms);
     let attempts = fields.get("max_attempts").and_then(|field| field.parse(amount::count));
     policy.max_attempts = attempts.unwrap_or_default();
-    let window = fields.get("window").and_then(|field| field.parse(amount::millis));
+    let window = fields.get("window").and_then(|field| field.parse(weft_units::millis));
     policy.window_ms = window.unwrap_or_default();
     fields.finish();
     policy
@@ -141,9 +141,9 @@ fn update(field: Field<'_>, default: &weft_proto::spec::UpdateConfig) -> wire::U
     let mut config = wire::UpdateConfig::from(default);
     let parallelism = fields.get("parallelism").and_then(|field| field.parse(amount::count));
     config.parallelism = parallelism.unwrap_or(config.parallelism);
-    let delay = fields.get("delay").and_then(|field| field.parse(amount::millis));
+    let delay = fields.get("delay").and_then(|field| field.parse(weft_units::millis));
     config.delay_ms = delay.unwrap_or(config.delay_ms);
-    let monitor = fields.get("monitor").and_then(|field| field.parse(amount::millis));
+    let monitor = fields.get("monitor").and_then(|field| field.parse(weft_units::millis));
     config.monitor_ms = monitor.or(config.monitor_ms);
     let action = fields.get("failure_action").and_then(|field| {
         field.parse(|text| match text {
@@ -182,7 +182,7 @@ type Both = (Option<wire::Resources>, Option<wire::Resources>);
 /// Reads `cpus`, `mem_limit` and `mem_reservation` of a service.
 fn old_resources(fields: &mut Fields<'_>) -> Both {
     let cpus = fields.get("cpus").and_then(|field| field.parse(amount::nano_cpus));
-    let mut size = |key| fields.get(key).and_then(|field| field.parse(amount::bytes));
+    let mut size = |key| fields.get(key).and_then(|field| field.parse(weft_units::bytes));
     let (limit, reservation) = (size("mem_limit"), size("mem_reservation"));
     let resources = |nano_cpus: Option<u64>, memory_bytes: Option<u64>| {
         (nano_cpus.is_some() || memory_bytes.is_some()).then(|| wire::Resources {
@@ -218,7 +218,7 @@ fn resources(field: Field<'_>, task: &mut wire::TaskSpec) {
 fn amounts(fields: &mut Fields<'_>, resources: &mut wire::Resources) {
     let cpus = fields.get("cpus").and_then(|field| field.parse(amount::nano_cpus));
     resources.nano_cpus = cpus.unwrap_or(resources.nano_cpus);
-    let memory = fields.get("memory").and_then(|field| field.parse(amount::bytes));
+    let memory = fields.get("memory").and_then(|field| field.parse(weft_units::bytes));
     resources.memory_bytes = memory.unwrap_or(resources.memory_bytes);
 }
 

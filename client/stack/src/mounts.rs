@@ -56,7 +56,7 @@ pub(crate) fn read_tmpfs(field: Field<'_>) -> Vec<wire::Mount> {
         let mut mount = of(Kind::Tmpfs, "", target)?;
         for option in options.split(',').filter(|option| !option.is_empty()) {
             match option.split_once('=').unwrap_or((option, "")) {
-                ("size", size) => mount.size_bytes = amount::bytes(size)?,
+                ("size", size) => mount.size_bytes = weft_units::bytes(size)?,
                 ("mode", mode) => {
                     let mode = u32::from_str_radix(mode, 8);
                     mount.mode = Some(mode.map_err(|_| "expected a mode in octal, e.g. 1777")?);
@@ -171,7 +171,7 @@ fn long(item: Field<'_>) -> Option<wire::Mount> {
     }
     if let Some(tmpfs) = tmpfs {
         let mut fields = tmpfs.fields();
-        let size = fields.get("size").and_then(|field| field.parse(amount::bytes));
+        let size = fields.get("size").and_then(|field| field.parse(weft_units::bytes));
         mount.size_bytes = size.unwrap_or_default();
         mount.mode = fields.get("mode").and_then(|field| field.parse(amount::mode));
         fields.finish();

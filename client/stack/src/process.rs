@@ -28,7 +28,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::TaskSpec
         user,
         hostname: hostname.map(|name| name.to_string()).unwrap_or_default(),
         stop_signal: signal.unwrap_or_default().to_owned(),
-        stop_grace_ms: grace.and_then(|field| field.parse(amount::millis)),
+        stop_grace_ms: grace.and_then(|field| field.parse(weft_units::millis)),
         health: fields.get("healthcheck").and_then(health),
         ..wire::TaskSpec::default()
     }
@@ -62,7 +62,7 @@ fn health(field: Field<'_>) -> Option<wire::HealthCheck> {
     let mut fields = field.fields();
     let off = fields.get("disable").is_some_and(Field::flag);
     let test = fields.get("test").map(test).unwrap_or_default();
-    let mut time = |key| fields.get(key).and_then(|field| field.parse(amount::millis));
+    let mut time = |key| fields.get(key).and_then(|field| field.parse(weft_units::millis));
     let check = wire::HealthCheck {
         command: if off { vec!["NONE".to_owned()] } else { test },
         interval_ms: time("interval").unwrap_or_default(),

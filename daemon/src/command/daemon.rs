@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 use weft_cli::environment;
-use weft_cli::value::duration;
 use weft_cli::value::generic::GenericResource;
 use weft_kernel::netns::Netns;
 use weft_proto::defaults;
@@ -86,7 +85,7 @@ struct ImageArgs {
     #[arg(long, value_name = "PERCENT", default_value_t = ImageLimits::default().low)]
     image_gc_low_threshold: u8,
     /// Time after which an unused image is removed in any case; 0: never
-    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = weft_units::duration)]
     image_gc_max_age: Duration,
 }
 

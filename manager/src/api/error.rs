@@ -51,6 +51,11 @@ pub(super) enum ApiError {
     NameTooNew { name: String, node: String },
     #[error("{node} cannot read constraint {constraint} yet: upgrade it first")]
     ConstraintTooNew { constraint: Constraint, node: String },
+    #[error(
+        "{node} cannot read the fraction or unit in label {label} yet: upgrade it first, or use a \
+         whole number, e.g. 1500ms or 1536M"
+    )]
+    LabelTooNew { label: String, node: String },
     #[error("{kind} {name} already exists: choose another name, or remove it first")]
     NameTaken { kind: &'static str, name: Name },
     #[error(
@@ -264,6 +269,7 @@ impl From<ApiError> for Status {
             ApiError::NetworkUsed { .. }
             | ApiError::NameTooNew { .. }
             | ApiError::ConstraintTooNew { .. }
+            | ApiError::LabelTooNew { .. }
             | ApiError::CannotEncrypt(_)
             | ApiError::OlderManager { .. }
             | ApiError::VolumeUsed { .. }

@@ -18,6 +18,14 @@ pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), Api
             node: node.description.hostname.clone(),
         });
     }
+    if let Some(label) = weft_routes::label_with_extended_units(&spec.labels)
+        && let Some(node) = state.node_without(Feature::LabelUnits)
+    {
+        return Err(ApiError::LabelTooNew {
+            label: label.to_owned(),
+            node: node.description.hostname.clone(),
+        });
+    }
     check(state, new_name_of_service(spec))
 }
 
@@ -55,6 +63,17 @@ mod tests {
         assert_eq!(taken(vec![new.clone().into(), old.clone().into()]), [true; 3]);
         old.description.features.clear();
         assert_eq!(taken(vec![new.into(), old.into()]), [false, false, true]);
+    }
+
+    #[test]
+    fn a_fraction_in_a_route_label_waits_until_every_node_can_read_it() {
+        let mut spec = fixture::service(1, 1).spec;
+        spec.labels.insert("weft.http.timeout".to_owned(), "1.5s".to_owned());
+        let mut node = fixture::node(1);
+        assert!(check_service(&fixture::state(vec![node.clone().into()]), &spec).is_ok());
+        node.description.features.remove(&Feature::LabelUnits);
+        let error = check_service(&fixture::state(vec![node.into()]), &spec).unwrap_err();
+        assert!(error.to_string().starts_with("n1 cannot read"), "{error}");
     }
 
     #[test]

@@ -24,7 +24,9 @@ mod table;
 pub use conflicts::{Conflict, conflict};
 pub use explain::{Explanation, Reason, Target, explain};
 pub use foreign_hosts::foreign_host;
-pub use labels::{Problem, Reading, is_route_label, ports, read, secrets};
+pub use labels::{
+    Problem, Reading, is_route_label, label_with_extended_units, ports, read, secrets,
+};
 pub use ordered::{ordered_hosts, ordered_name};
 pub use route::*;
 pub use table::{Entry, Request, Table};

@@ -111,11 +111,13 @@ pub enum Feature {
     HttpRouting,
     /// Services that are stopped.
     StoppedServices,
+    /// Fractions and more units in the sizes and durations of route labels.
+    LabelUnits,
 }
 
 impl Feature {
     /// All of them, which is what this release has.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -123,6 +125,7 @@ impl Feature {
         Self::Access,
         Self::HttpRouting,
         Self::StoppedServices,
+        Self::LabelUnits,
     ];
 
     /// Its name.
@@ -135,6 +138,7 @@ impl Feature {
             Self::Access => "access",
             Self::HttpRouting => "http-routing",
             Self::StoppedServices => "stopped-services",
+            Self::LabelUnits => "label-units",
         }
     }
 
@@ -148,6 +152,7 @@ impl Feature {
             Self::Access => "commands, connections and files in running tasks",
             Self::HttpRouting => "HTTP routing",
             Self::StoppedServices => "stopped services",
+            Self::LabelUnits => "fractions and the units ns, us, d, w and T in route labels",
         }
     }
 }

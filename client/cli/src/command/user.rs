@@ -6,7 +6,6 @@ use crate::output;
 use crate::output::row_format::ShownFields;
 use crate::output::{DetailArgs, FormatArgs};
 use crate::render::user as render;
-use crate::value::duration;
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use std::path::{Path, PathBuf};
@@ -52,7 +51,7 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "STACK")]
     stack: Option<Name>,
     /// Validity period of the user's certificates [default: 30d]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis, default_value_t = 0, hide_default_value = true)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis, default_value_t = 0, hide_default_value = true)]
     ttl: u64,
     /// Where to write the bundle: a new file, or a directory for NAME.weft. Anyone who has it can
     /// act as this user
@@ -96,7 +95,7 @@ pub(crate) struct UpdateArgs {
     #[arg(long, value_name = "STACK")]
     stack: Option<String>,
     /// Validity period of the user's next certificates
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     ttl: Option<u64>,
 }
 

@@ -6,7 +6,6 @@ use crate::convergence::progress::{Goal, Progress};
 use crate::convergence::progress_reporter::ProgressReporter;
 use crate::error::Interrupted;
 use crate::fetch;
-use crate::value::duration;
 use anyhow::bail;
 use clap::Args;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,7 +35,7 @@ pub(crate) struct WaitArgs {
     #[arg(short, long)]
     quiet: bool,
     /// Maximum time to wait, e.g. 30s or 10m
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "5m")]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::duration, default_value = "5m")]
     wait_timeout: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! Parses amounts of CPU and memory, and replica counts.
+//! Parses CPU and replica counts.
 
 use weft_proto::convert::MAX_REPLICAS;
 
@@ -24,28 +24,6 @@ pub(crate) fn nano_cpus(text: &str) -> Result<u64, String> {
     };
     let whole = number(whole)?.checked_mul(NANO).ok_or_else(wrong)?;
     whole.checked_add(number(&format!("{part:0<9}"))?).ok_or_else(wrong)
-}
-
-/// Parses sizes such as `1000`, `64k`, `64M`, `64MiB` or `1g` into bytes; units are powers of 1024,
-/// as in Docker.
-///
-/// # Errors
-/// The expected format.
-pub(crate) fn bytes(text: &str) -> Result<u64, String> {
-    let wrong = || "expected an amount of memory, e.g. 64M or 1G".to_owned();
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let number: u64 = number.parse().map_err(|_| wrong())?;
-    let unit = unit.to_ascii_lowercase();
-    let shift = match unit.as_str() {
-        "" | "b" => 0,
-        "k" | "kb" | "kib" => 10,
-        "m" | "mb" | "mib" => 20,
-        "g" | "gb" | "gib" => 30,
-        "t" | "tb" | "tib" => 40,
-        _ => return Err(wrong()),
-    };
-    number.checked_mul(1 << shift).ok_or_else(|| "the amount is too large".to_owned())
 }
 
 /// Parses a replica count.
@@ -77,24 +55,6 @@ mod tests {
         }
         for text in ["", ".", "-1", "1e3", "a", "0.0000000001", "99999999999999"] {
             assert!(nano_cpus(text).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn memory_has_binary_units() {
-        for (text, count) in [
-            ("1000", 1000),
-            ("64k", 64 << 10),
-            ("64M", 64 << 20),
-            ("64MiB", 64 << 20),
-            ("1g", 1 << 30),
-            ("2T", 2 << 40),
-            ("0", 0),
-        ] {
-            assert_eq!(bytes(text), Ok(count), "{text}");
-        }
-        for text in ["", "M", "-1M", "1.5G", "1X", "99999999999T"] {
-            assert!(bytes(text).is_err(), "{text}");
         }
     }
 

@@ -2,7 +2,6 @@
 
 pub(crate) mod amount;
 pub(crate) mod availability;
-pub mod duration;
 pub(crate) mod env;
 pub(crate) mod file;
 pub mod generic;

@@ -1,7 +1,6 @@
 //! Parses mounts as Docker spells them: `type=volume,source=data,target=/data,readonly`, and
 //! `data:/data:ro`.
 
-use crate::value::amount;
 use weft_proto::wire;
 use weft_proto::wire::mount::Kind;
 
@@ -42,7 +41,7 @@ pub(crate) fn parse(text: &str) -> Result<wire::Mount, String> {
             "volume-label" => mount.labels.push(label(some()?)),
             "volume-nocopy" => mount.no_copy = switch()?,
             "volume-subpath" => some()?.clone_into(&mut mount.subpath),
-            "tmpfs-size" => mount.size_bytes = amount::bytes(some()?)?,
+            "tmpfs-size" => mount.size_bytes = weft_units::bytes(some()?)?,
             "tmpfs-mode" => {
                 let mode = u32::from_str_radix(some()?, 8);
                 mount.mode = Some(mode.map_err(|_| "expected an octal mode, e.g. 1777")?);

@@ -1,6 +1,5 @@
 //! Parses points in time: as `weft` prints them, as Unix time, or as a time that has passed since.
 
-use crate::value::duration;
 use chrono::{DateTime, NaiveDate, NaiveDateTime};
 use weft_proto::time::Timestamp;
 
@@ -36,7 +35,7 @@ pub(crate) fn parse(text: &str) -> Result<TimePoint, String> {
     if let Some(millis) = date(text).or_else(|| unix_time(text)) {
         return Ok(TimePoint::At(millis));
     }
-    duration::millis(text).map(TimePoint::Ago).map_err(|_| {
+    weft_units::millis(text).map(TimePoint::Ago).map_err(|_| {
         "expected a time such as 2026-12-21T16:00:00Z, a duration such as 10m, or a Unix timestamp \
          in seconds"
             .to_owned()

@@ -1,61 +1,8 @@
-//! Parses durations, sizes and numbers as Compose files have them.
+//! Parses CPU counts, integers and file modes as Compose files have them.
 
 use std::str::FromStr;
 
 const NANO: f64 = 1e9;
-
-/// Parses a duration such as `1m30s`, `500ms` or `1.5h` into milliseconds.
-///
-/// # Errors
-/// The expected format.
-pub(crate) fn millis(text: &str) -> Result<u64, &'static str> {
-    let wrong = "expected a duration with its unit, e.g. 10s, 1m30s or 500ms";
-    if text == "0" {
-        return Ok(0);
-    }
-    let mut rest = text;
-    let mut millis = 0.0;
-    while !rest.is_empty() {
-        let (number, tail) = number(rest).ok_or(wrong)?;
-        let unit = tail.find(|c: char| c.is_ascii_digit() || c == '.');
-        let (unit, tail) = tail.split_at(unit.unwrap_or(tail.len()));
-        let scale = match unit {
-            "ns" => 1e-6,
-            "us" | "µs" => 1e-3,
-            "ms" => 1.0,
-            "s" => 1e3,
-            "m" => 60e3,
-            "h" => 3600e3,
-            "d" => 24.0 * 3600e3,
-            "w" => 7.0 * 24.0 * 3600e3,
-            _ => return Err(wrong),
-        };
-        millis += number * scale;
-        rest = tail;
-    }
-    if text.is_empty() {
-        return Err(wrong);
-    }
-    whole(millis).ok_or("the duration is too long")
-}
-
-/// Parses a size such as `64M`, `1.5gb` or `1000` into bytes; units are powers of 1024.
-///
-/// # Errors
-/// The expected format.
-pub(crate) fn bytes(text: &str) -> Result<u64, &'static str> {
-    let wrong = "expected a size, e.g. 64M or 1G";
-    let (number, unit) = number(text).ok_or(wrong)?;
-    let scale = match unit.trim().to_ascii_lowercase().as_str() {
-        "" | "b" => 0,
-        "k" | "kb" | "kib" => 1,
-        "m" | "mb" | "mib" => 2,
-        "g" | "gb" | "gib" => 3,
-        "t" | "tb" | "tib" => 4,
-        _ => return Err(wrong),
-    };
-    whole(number * 1024f64.powi(scale)).ok_or("the size is too large")
-}
 
 /// Parses a number of CPUs such as `0.5` into billionths.
 ///
@@ -118,37 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_have_units() {
-        for (text, expected) in [
-            ("0", 0),
-            ("10s", 10_000),
-            ("1m30s", 90_000),
-            ("500ms", 500),
-            ("1.5h", 5_400_000),
-            ("1h5m30s20ms", 3_930_020),
-            ("2500us", 3),
-        ] {
-            assert_eq!(millis(text), Ok(expected), "{text}");
-        }
-        for text in ["", "10", "s", "-1s", "1 s", "1x", "1.2.3s", "999999999999h"] {
-            assert!(millis(text).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn sizes_have_binary_units() {
-        for (text, expected) in [
-            ("1000", 1000),
-            ("50M", 50 << 20),
-            ("1.5gb", 3 << 29),
-            ("64 MiB", 64 << 20),
-            ("2K", 2048),
-        ] {
-            assert_eq!(bytes(text), Ok(expected), "{text}");
-        }
-        for text in ["", "M", "-1M", "1X", "99999999T"] {
-            assert!(bytes(text).is_err(), "{text}");
-        }
+    fn cpus_may_have_fractions() {
         assert_eq!(nano_cpus("0.0001"), Ok(100_000));
         assert_eq!(nano_cpus("8.00"), Ok(8_000_000_000));
         assert!(nano_cpus("2 cores").is_err());

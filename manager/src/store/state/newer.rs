@@ -7,6 +7,7 @@ use weft_proto::Role;
 use weft_proto::name::PlainName;
 use weft_proto::object::{Feature, HttpSettings};
 use weft_proto::spec::{Constraint, NODE_IP, NetworkSpec, ServiceSpec, TaskSpec};
+use weft_routes::label_with_extended_units;
 
 impl State {
     /// Returns a feature that is in use here, and that a node with only `known` ones must have to take
@@ -21,7 +22,7 @@ impl State {
                 | Feature::StoppedServices => role == Role::Manager,
                 // Nothing of it is stored.
                 Feature::Access => false,
-                Feature::Names | Feature::AddressConstraints => true,
+                Feature::Names | Feature::AddressConstraints | Feature::LabelUnits => true,
             })
             .filter(|feature| !known.contains(feature))
             .find(|feature| self.uses(*feature))
@@ -61,6 +62,9 @@ impl State {
             }
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),
+            Feature::LabelUnits => {
+                services().any(|spec| label_with_extended_units(&spec.labels).is_some())
+            }
             Feature::AddressConstraints => {
                 services().any(|spec| address_constraint(&spec.task).is_some())
                     || self.tasks().any(|task| address_constraint(&task.spec).is_some())

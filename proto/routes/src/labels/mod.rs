@@ -2,6 +2,7 @@
 
 mod address;
 mod docker_flow;
+mod extended_units;
 mod interlock;
 mod keys;
 mod limits;
@@ -13,6 +14,7 @@ mod values;
 mod weft;
 
 pub(crate) use address::Address;
+pub use extended_units::label_with_extended_units;
 
 use crate::route::{Action, Certificate, Route};
 use std::collections::{BTreeMap, BTreeSet};

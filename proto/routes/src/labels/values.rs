@@ -224,38 +224,16 @@ pub(crate) fn header_change(name: &str, value: &str) -> Parsed<HeaderChange> {
 
 /// A time, as in `90s`, `1m30s` or `500ms`; a number alone is seconds.
 pub(crate) fn duration(text: &str) -> Parsed<Duration> {
-    let expected = || "expected a time, as in 30s, 5m or 500ms".to_owned();
-    if let Ok(seconds) = text.parse() {
-        return Ok(Duration::from_secs(seconds));
-    }
-    let mut total = Duration::ZERO;
-    let mut rest = text;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(expected)?;
-        let (number, tail) = rest.split_at(digits);
-        let letters = tail.find(|c: char| c.is_ascii_digit());
-        let (unit, tail) = tail.split_at(letters.unwrap_or(tail.len()));
-        let unit = match unit {
-            "ms" => Duration::from_millis(1),
-            "s" => Duration::from_secs(1),
-            "m" => Duration::from_secs(60),
-            "h" => Duration::from_secs(3600),
-            _ => return Err(expected()),
-        };
-        let part = number.parse().ok().and_then(|number| unit.checked_mul(number));
-        total = part.and_then(|part| total.checked_add(part)).ok_or_else(expected)?;
-        rest = tail;
-    }
-    match text.is_empty() {
-        true => Err(expected()),
-        false => Ok(total),
+    match text.parse() {
+        Ok(seconds) => Ok(Duration::from_secs(seconds)),
+        Err(_) => Ok(weft_units::duration(text)?),
     }
 }
 
 /// A time limit: not zero, and not longer than a day.
 pub(crate) fn time_limit(text: &str) -> Parsed<Duration> {
     let limit = duration(text)?;
-    match limit.is_zero() || limit > Duration::from_secs(24 * 3600) {
+    match limit < Duration::from_millis(1) || limit > Duration::from_secs(24 * 3600) {
         true => Err("expected a time limit from 1ms to 24h".to_owned()),
         false => Ok(limit),
     }
@@ -263,19 +241,10 @@ pub(crate) fn time_limit(text: &str) -> Parsed<Duration> {
 
 /// A size in bytes, as in `10M`; units are powers of 1024, as for memory.
 pub(crate) fn size(text: &str) -> Parsed<u64> {
-    let lower = text.to_ascii_lowercase();
-    let digits = lower.find(|c: char| !c.is_ascii_digit()).unwrap_or(lower.len());
-    let (number, unit) = lower.split_at(digits);
-    let shift = match unit.trim() {
-        "" | "b" => Some(0),
-        "k" | "kb" | "kib" => Some(10),
-        "m" | "mb" | "mib" => Some(20),
-        "g" | "gb" | "gib" => Some(30),
-        _ => None,
-    };
-    let number: Option<u64> = number.parse().ok();
-    let size = number.zip(shift).and_then(|(number, shift)| number.checked_mul(1 << shift));
-    size.filter(|size| *size > 0).ok_or_else(|| "expected a size above 0, as in 10M".to_owned())
+    weft_units::bytes(text)
+        .ok()
+        .filter(|size| *size > 0)
+        .ok_or_else(|| "expected a size above 0, as in 10M".to_owned())
 }
 
 /// Requests in a time, as in `100/s`.

@@ -9,8 +9,14 @@ fn times_and_sizes_have_the_units_that_people_write() {
     for text in ["", "s", "5x", "1m5", "-1s", "99999999999999999999h"] {
         assert!(duration(text).is_err(), "{text}");
     }
-    let sizes =
-        [("100", 100), ("1k", 1024), ("10M", 10 << 20), ("1 GiB", 1 << 30), ("5MB", 5 << 20)];
+    let sizes = [
+        ("100", 100),
+        ("1k", 1024),
+        ("10M", 10 << 20),
+        ("1 GiB", 1 << 30),
+        ("1.5MB", 3 << 19),
+        ("5MB", 5 << 20),
+    ];
     for (text, bytes) in sizes {
         assert_eq!(size(text), Ok(bytes), "{text}");
     }

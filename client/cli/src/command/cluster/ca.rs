@@ -5,7 +5,6 @@ use crate::command::user;
 use crate::output;
 use crate::output::Format;
 use crate::render::ca as render;
-use crate::value::duration;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use std::path::PathBuf;
@@ -42,7 +41,7 @@ pub(crate) struct CaArgs {
     #[arg(short, long)]
     detach: bool,
     /// Maximum time to wait, e.g. 30s or 10m
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10m")]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::duration, default_value = "10m")]
     wait_timeout: Duration,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]

@@ -5,7 +5,6 @@ use crate::each::each;
 use crate::output::FormatArgs;
 use crate::output::row_format::ShownFields;
 use crate::render::join_token::TokenRow;
-use crate::value::duration;
 use crate::value::label::Label;
 use crate::{output, render};
 use anyhow::bail;
@@ -118,7 +117,7 @@ struct RmArgs {
 
 /// Parses a validity period, which must not be zero.
 fn ttl(text: &str) -> Result<u64, String> {
-    match duration::millis(text)? {
+    match weft_units::millis(text)? {
         0 => Err("expected more than 0; omit --ttl for a token that does not expire".to_owned()),
         millis => Ok(millis),
     }

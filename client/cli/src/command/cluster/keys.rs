@@ -5,7 +5,6 @@ use crate::output;
 use crate::output::{Format, ReadArgs};
 use crate::render::keys as render;
 use crate::render::keys::KeysInfo;
-use crate::value::duration;
 use anyhow::bail;
 use clap::Args;
 use std::time::Duration;
@@ -30,7 +29,7 @@ pub(crate) struct KeysArgs {
     #[arg(long)]
     rotate: bool,
     /// Set the interval of automatic key rotation [initially: 12h]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     every: Option<u64>,
     /// Exit immediately instead of waiting for the new key to be in use
     #[arg(short, long, requires = "rotate")]

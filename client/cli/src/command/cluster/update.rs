@@ -4,7 +4,6 @@ use crate::cli_context::CliContext;
 use crate::command::cluster::autolock::AutolockArgs;
 use crate::conflict_retry::until_current;
 use crate::output;
-use crate::value::duration;
 use anyhow::Context as _;
 use clap::Args;
 use ipnet::IpNet;
@@ -21,7 +20,7 @@ use weft_proto::wire;
 pub(crate) struct UpdateArgs {
     /// Validity period of node certificates, 1h to 2160h (90 days); shortening it renews all
     /// certificates
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     cert_ttl: Option<u64>,
     /// Allow validity periods of seconds; for tests of weft itself
     #[arg(long, hide = true, requires = "cert_ttl")]

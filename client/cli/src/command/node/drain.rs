@@ -5,7 +5,6 @@ use crate::each::{both, each};
 use crate::error::is_transient;
 use crate::render::node::Managers;
 use crate::render::time::span;
-use crate::value::duration;
 use crate::{fetch, output};
 use anyhow::bail;
 use clap::Args;
@@ -33,7 +32,7 @@ pub(super) struct DrainArgs {
         long,
         alias = "timeout",
         value_name = "DURATION",
-        value_parser = duration::parse,
+        value_parser = weft_units::duration,
         default_value = "15m"
     )]
     pub(super) wait_timeout: Duration,
@@ -62,7 +61,7 @@ pub(crate) struct DrainNodesArgs {
         long = "wait-timeout",
         alias = "timeout",
         value_name = "DURATION",
-        value_parser = duration::parse,
+        value_parser = weft_units::duration,
         default_value = "15m"
     )]
     timeout: Duration,

@@ -4,7 +4,6 @@ use crate::each::each;
 use crate::fetch::Nodes;
 use crate::output::Format;
 use crate::render::node::QuorumRow;
-use crate::value::duration;
 use crate::{fetch, output};
 use anyhow::bail;
 use clap::Args;
@@ -32,7 +31,7 @@ pub(crate) struct RoleArgs {
     #[arg(short, long)]
     detach: bool,
     /// Maximum time to wait, e.g. 30s or 10m
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "1m")]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::duration, default_value = "1m")]
     wait_timeout: Duration,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]

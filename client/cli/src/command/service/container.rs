@@ -2,7 +2,7 @@
 
 use crate::command::service::list_changes::{Warnings, keep_order};
 use crate::value::label::Label;
-use crate::value::{amount, mount};
+use crate::value::mount;
 use anyhow::bail;
 use clap::{Args, ValueEnum};
 use std::net::IpAddr;
@@ -52,7 +52,7 @@ pub(super) struct ContainerFlags {
     #[arg(long, value_name = "N")]
     limit_pids: Option<u32>,
     /// Size of /dev/shm, e.g. 1G; 0: the default [default: 64M]
-    #[arg(long, value_name = "BYTES", value_parser = amount::bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
     shm_size: Option<u64>,
     /// Preference of the kernel to end the tasks when memory is short, from -1000 to 1000 (first)
     #[arg(long, value_name = "N", allow_hyphen_values = true)]

@@ -3,7 +3,7 @@
 use crate::command::service::container::ContainerFlags;
 use crate::command::service::health::HealthFlags;
 use crate::command::service::update_flags::{RollbackFlags, UpdateFlags};
-use crate::value::{amount, duration};
+use crate::value::amount;
 use anyhow::bail;
 use clap::{Args, ValueEnum};
 use weft_proto::convert::signal_name;
@@ -74,31 +74,31 @@ pub(super) struct ServiceFlags {
     #[arg(long, value_name = "CPUS", value_parser = amount::nano_cpus)]
     limit_cpu: Option<u64>,
     /// Limit memory, e.g. 64M; 0: unlimited [default: 0]
-    #[arg(long, value_name = "BYTES", value_parser = amount::bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
     limit_memory: Option<u64>,
     /// Reserve CPUs, e.g. 0.5; 0: none [default: 0]
     #[arg(long, value_name = "CPUS", value_parser = amount::nano_cpus)]
     reserve_cpu: Option<u64>,
     /// Reserve memory, e.g. 64M; 0: none [default: 0]
-    #[arg(long, value_name = "BYTES", value_parser = amount::bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
     reserve_memory: Option<u64>,
     /// Condition for restarting a task [default: any; for a job: on-failure]
     #[arg(long, value_enum, value_name = "CONDITION")]
     restart_condition: Option<RestartCondition>,
     /// Delay between restart attempts, e.g. 5s [default: 5s]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     restart_delay: Option<u64>,
     /// Maximum number of restarts within the restart window; 0: unlimited [default: 0]
     #[arg(long, value_name = "N")]
     restart_max_attempts: Option<u32>,
     /// Window used to evaluate the restart policy, e.g. 1m; 0: unlimited [default: 0]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     restart_window: Option<u64>,
     /// Signal to stop a task [default: SIGTERM, or the image's]
     #[arg(long, value_name = "SIGNAL", value_parser = signal)]
     stop_signal: Option<String>,
     /// Time to wait before force killing a task, e.g. 30s [default: 10s]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     stop_grace_period: Option<u64>,
     /// Endpoint mode [default: vip]
     #[arg(long, value_enum, value_name = "MODE")]

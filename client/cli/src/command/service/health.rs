@@ -1,6 +1,5 @@
 //! Health check options.
 
-use crate::value::duration;
 use anyhow::bail;
 use clap::Args;
 use weft_proto::spec::HealthCheck;
@@ -14,16 +13,16 @@ pub(super) struct HealthFlags {
     #[arg(long, value_name = "COMMAND")]
     health_cmd: Option<String>,
     /// Time between health checks, e.g. 10s [default: 30s]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     health_interval: Option<u64>,
     /// Maximum time to allow one check to run, e.g. 5s [default: 30s]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     health_timeout: Option<u64>,
     /// Consecutive failures needed to report a task as unhealthy [default: 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     health_retries: Option<u32>,
     /// Time for a task to initialize, during which failed checks do not count, e.g. 1m [default: 0]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     health_start_period: Option<u64>,
     /// Disable the health check, also that of the image
     #[arg(long, conflicts_with = "health_cmd")]

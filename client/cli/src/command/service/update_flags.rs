@@ -1,6 +1,5 @@
 //! Options for rolling updates and rollbacks.
 
-use crate::value::duration;
 use clap::{Args, ValueEnum};
 use weft_proto::spec::Ratio;
 use weft_proto::{defaults, wire};
@@ -50,13 +49,13 @@ pub(super) struct UpdateFlags {
     #[arg(long, value_name = "N")]
     update_parallelism: Option<u32>,
     /// Delay between updates of tasks, e.g. 10s [default: 0]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     update_delay: Option<u64>,
     /// Update order [default: stop-first]
     #[arg(long, value_enum, value_name = "ORDER")]
     update_order: Option<Order>,
     /// Time to monitor each updated task for failure, e.g. 5s [default: 5s]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     update_monitor: Option<u64>,
     /// Action on update failure [default: pause]
     #[arg(long, value_enum, value_name = "ACTION")]
@@ -73,13 +72,13 @@ pub(super) struct RollbackFlags {
     #[arg(long, value_name = "N")]
     rollback_parallelism: Option<u32>,
     /// Delay between rollbacks of tasks, e.g. 10s [default: 0]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     rollback_delay: Option<u64>,
     /// Rollback order [default: stop-first]
     #[arg(long, value_enum, value_name = "ORDER")]
     rollback_order: Option<Order>,
     /// Time to monitor each rolled back task for failure, e.g. 5s [default: 5s]
-    #[arg(long, value_name = "DURATION", value_parser = duration::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     rollback_monitor: Option<u64>,
     /// Action on rollback failure [default: pause]
     #[arg(long, value_enum, value_name = "ACTION")]
