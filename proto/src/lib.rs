@@ -10,7 +10,9 @@ pub mod backup;
 pub mod command;
 pub mod convert;
 pub mod defaults;
+pub mod error_chain;
 pub mod finding;
+mod hex;
 mod id;
 pub mod ipv6;
 pub mod key;
@@ -31,6 +33,7 @@ pub mod trace;
 pub mod wire;
 mod zeroized;
 
+pub use hex::Hex;
 pub use id::{
     ClusterId, CommandId, ID_LEN, JoinTokenId, NetworkId, NodeId, ParseIdError, SecretOrConfigId,
     ServiceId, TaskId, UserId, VolumeId,
