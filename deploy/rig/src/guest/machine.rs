@@ -125,14 +125,15 @@ impl Host {
 
     fn boot_config(&self, guest: &GuestConfig) -> BootConfig {
         let weft = self.weft_path();
-        let programs = [&weft, &guest.init].map(|program| program.parent());
+        // Tests run from the checkout, which may be in a temporary directory like the binaries.
+        let visible = [super::checkout(), weft.parent(), guest.init.parent()];
         BootConfig {
             name: self.name().to_owned(),
             addr: self.addr(),
             bits: self.bits(),
             run: self.run_dir(),
             state: self.state_dir(),
-            shown: programs.into_iter().flatten().map(Path::to_owned).collect(),
+            shown: visible.into_iter().flatten().map(Path::to_owned).collect(),
             hardware: vm_command::hardware(&guest.kernel),
         }
     }

@@ -101,6 +101,11 @@ impl GuestConfig {
     }
 }
 
+/// Root of the checkout that this crate was built from, if it is still there.
+fn checkout() -> Option<&'static Path> {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).filter(|root| root.is_dir())
+}
+
 /// Finds a kernel that one of the build scripts has created.
 fn cached(script: &str) -> Result<PathBuf, RigError> {
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");

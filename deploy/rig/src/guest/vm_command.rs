@@ -123,7 +123,8 @@ fn share(machine: &mut Command, tag: &str, dir: &Path, read_only: bool) {
     // Keeps inode numbers unique across several file systems.
     let files = format!(
         "local,id={tag},security_model=none,multidevs=remap,readonly={state},path={}",
-        dir.display()
+        // QEMU's escape for its separator.
+        dir.display().to_string().replace(',', ",,")
     );
     let device = format!("virtio-9p-pci,fsdev={tag},mount_tag={tag}");
     machine.args(["-fsdev", &files, "-device", &device]);
