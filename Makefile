@@ -69,11 +69,11 @@ console: ## test the console's page in Chromium
 	@deploy/install-deps.sh browser
 	$(CARGO) test --locked --profile ci -p weft-console -- --ignored
 
-verify: ## read-only checks: format, lints, house rules, licences
+verify: ## read-only checks: format, lints, architecture rules, licences
 	$(FMT) --check
 	@# Where the tests were built with lints, as in CI, only what is left is done.
 	$(if $(LINTED),,$(CARGO) clippy --workspace --all-targets --locked -- -D warnings)
-	$(if $(LINTED),,$(CARGO) test --locked -q --workspace --test house)
+	$(if $(LINTED),,$(CARGO) test --locked -q --workspace --test architecture)
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \
 		$(CARGO) deny --all-features check licenses bans sources; \
 	else echo "verify: cargo-deny is not installed, licences were not checked (cargo install --locked cargo-deny)"; fi

@@ -58,7 +58,7 @@ ring() {
 }
 
 # nextest calls a crate's own tests `crate::crate`, those of a test program `crate::program`.
-units='weft-[a-z]+::weft_[a-z]+\$|weft::|weft-(proto|pki|router)::|weft-tests::house|weft-bench::bin'
+units='weft-[a-z]+::weft_[a-z]+\$|weft::|weft-(proto|pki|router)::|weft-tests::architecture|weft-bench::bin'
 storage='weft-(raft|manager|history|sim)::'
 guests='weft-(rig::guest\$|tests::(services_in_guests\$|end_to_end\$(guests|systemd)::)|worker::dataplane\$guest|kernel::guests\$)'
 docker='weft-tests::services_in_docker'
@@ -71,7 +71,7 @@ events 'ok|failed' '' "$none" |
     sed 's/.*"name":"\([^"]*\)".*"exec_time":\([0-9]*\).*/\2 \1/' | sort -rn | head -10 |
     awk '{ printf "%6d s  %s\n", $1, $2 }'
 echo
-ring '1 units, properties, house rules' "$units" "$none"
+ring '1 units, properties, architecture' "$units" "$none"
 ring '2 storage, simulation' "$storage" "$units"
 ring '3 namespaces' 'weft' "$units|$storage|$docker|$podman|$guests|$chaos"
 ring '3 the same, in Docker containers' "$docker" "$none"

@@ -204,6 +204,5 @@ fn alert_rules_dashboard_and_manual_fit_the_metrics() -> anyhow::Result<()> {
         .filter(|name| !written.contains(*name) && !routed.contains(*name))
         .collect();
     ensure!(unknown.is_empty(), "no such metrics: {unknown:?}");
-    check_manual("docs/guides/monitoring.md", &written)?;
-    check_manual("docs/guides/http-routing.md", &routed)
+    check_manual("docs/reference/metrics.md", &written.union(&routed).cloned().collect())
 }

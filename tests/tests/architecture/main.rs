@@ -1,0 +1,14 @@
+//! Enforces the architecture rules of CONTRIBUTING.md: which crate and module may import which, and
+//! how files are named and sized. Each rule is a function from text to violations, and has a test
+//! that feeds it one.
+#![expect(clippy::unwrap_used, reason = "a test that cannot read the tree fails")]
+
+mod crates;
+mod cycles;
+mod files;
+mod imports;
+mod layers;
+mod links;
+mod manager_layers;
+mod tree;
+mod worker_layers;

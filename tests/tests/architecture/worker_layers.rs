@@ -1,0 +1,89 @@
+//! Which module of `worker` may import which. `network` stands for the modules of that directory
+//! that have no row of their own.
+
+use crate::layers::{ANY, Layer, layer};
+
+const NO_LINUX: &[&str] = &["weft_kernel", "rtnetlink", "nix"];
+const NO_CLUSTER: &[&str] = &["tonic", "weft_pki"];
+/// Knows neither the managers nor how tasks are run.
+const NO_CLUSTER_OR_RUNTIME: &[&str] = &["tonic", "weft_pki", "weft_runtime"];
+
+pub(crate) const WORKER: &[Layer] = &[
+    // Composition roots.
+    layer("run", ANY, &[]),
+    layer("node", ANY, &[]),
+    layer("bin", ANY, &[]),
+    layer("agent", &["desired", "observed", "db", "describe", "keys", "volumes"], NO_LINUX),
+    layer("describe", &[], NO_CLUSTER),
+    layer(
+        "reconciler",
+        &["desired", "observed", "network", "network::dataplane", "network::dns", "task"],
+        NO_CLUSTER,
+    ),
+    // One pass over everything that connects tasks. The ingress plugs itself in from below.
+    layer(
+        "network::dataplane",
+        &[
+            "desired",
+            "network",
+            "network::dns",
+            "network::encryption",
+            "network::peers",
+            "network::drift",
+        ],
+        NO_CLUSTER_OR_RUNTIME,
+    ),
+    layer("network::drift", &["network::rules"], NO_CLUSTER_OR_RUNTIME),
+    layer("network::peers", &["desired"], NO_CLUSTER_OR_RUNTIME),
+    // Its process runs among the supervisors of tasks, so it needs the runtime.
+    layer("network::encryption", &["desired", "keys", "network", "network::rules"], NO_CLUSTER),
+    layer(
+        "network::ingress",
+        &["desired", "network::dataplane", "network::rules", "network::diff"],
+        NO_CLUSTER_OR_RUNTIME,
+    ),
+    // The resolver of a task is part of its network namespace.
+    layer(
+        "network",
+        &["desired", "network::dns", "network::rules", "network::diff"],
+        NO_CLUSTER_OR_RUNTIME,
+    ),
+    layer("network::rules", &[], NO_CLUSTER_OR_RUNTIME),
+    layer("network::diff", &[], NO_LINUX),
+    layer("network::dns", &[], NO_CLUSTER_OR_RUNTIME),
+    layer("network::dns_standby", &["network", "network::dns"], NO_CLUSTER),
+    layer("task", &[], NO_CLUSTER),
+    layer("desired", &[], NO_LINUX),
+    layer("observed", &[], NO_LINUX),
+    layer("volumes", &["desired"], NO_CLUSTER),
+    layer("db", &["desired"], NO_LINUX),
+    layer("keys", &[], NO_LINUX),
+    // Inspects what the others have set up, for `weft explain`.
+    layer(
+        "trace",
+        &[
+            "agent",
+            "desired",
+            "keys",
+            "network",
+            "network::dns",
+            "network::encryption",
+            "network::ingress",
+        ],
+        NO_CLUSTER,
+    ),
+    layer("http_router", &["desired", "network", "network::peers"], NO_CLUSTER),
+    layer(
+        "metrics",
+        &[
+            "desired",
+            "network",
+            "network::encryption",
+            "network::ingress",
+            "network::peers",
+            "reconciler",
+        ],
+        NO_CLUSTER,
+    ),
+    layer("health", &["agent"], NO_LINUX),
+];
