@@ -1,5 +1,5 @@
-//! Programs that speak the released gRPC protocol are still understood: nothing of it is gone or has another
-//! number or type.
+//! Clients of a released gRPC protocol still work: nothing in it was removed, renumbered or given
+//! another type.
 
 use prost::Message;
 use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorSet};
@@ -7,17 +7,17 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// A line for each service, method, message, field and enum value.
-fn facts(set: &FileDescriptorSet) -> BTreeSet<String> {
-    let mut facts = BTreeSet::new();
+/// Returns one line for each service, method, message, field and enum value.
+fn definitions(set: &FileDescriptorSet) -> BTreeSet<String> {
+    let mut definitions = BTreeSet::new();
     for file in &set.file {
         let package = file.package();
         for service in &file.service {
             let name = format!("{package}.{}", service.name());
-            facts.insert(format!("service {name}"));
+            definitions.insert(format!("service {name}"));
             for method in &service.method {
                 let stream = |streams: bool| if streams { "stream " } else { "" };
-                facts.insert(format!(
+                definitions.insert(format!(
                     "rpc {name}/{}({}{}) returns ({}{})",
                     method.name(),
                     stream(method.client_streaming()),
@@ -28,22 +28,24 @@ fn facts(set: &FileDescriptorSet) -> BTreeSet<String> {
             }
         }
         for message in &file.message_type {
-            add_message(&mut facts, package, message);
+            add_message(&mut definitions, package, message);
         }
         for kind in &file.enum_type {
-            add_enum(&mut facts, package, kind);
+            add_enum(&mut definitions, package, kind);
         }
     }
-    facts
+    definitions
 }
 
-fn add_message(facts: &mut BTreeSet<String>, scope: &str, message: &DescriptorProto) {
+fn add_message(definitions: &mut BTreeSet<String>, scope: &str, message: &DescriptorProto) {
     let name = format!("{scope}.{}", message.name());
-    facts.insert(format!("message {name}"));
+    definitions.insert(format!("message {name}"));
     for field in &message.field {
-        let oneof = field.oneof_index.filter(|_| !field.proto3_optional());
-        let oneof = oneof.and_then(|at| message.oneof_decl.get(usize::try_from(at).ok()?));
-        facts.insert(format!(
+        let oneof = field
+            .oneof_index
+            .filter(|_| !field.proto3_optional())
+            .and_then(|index| message.oneof_decl.get(usize::try_from(index).ok()?));
+        definitions.insert(format!(
             "field {name}.{} = {} {:?} {:?} {} {}",
             field.name(),
             field.number(),
@@ -54,23 +56,23 @@ fn add_message(facts: &mut BTreeSet<String>, scope: &str, message: &DescriptorPr
         ));
     }
     for nested in &message.nested_type {
-        add_message(facts, &name, nested);
+        add_message(definitions, &name, nested);
     }
     for kind in &message.enum_type {
-        add_enum(facts, &name, kind);
+        add_enum(definitions, &name, kind);
     }
 }
 
-fn add_enum(facts: &mut BTreeSet<String>, scope: &str, kind: &EnumDescriptorProto) {
+fn add_enum(definitions: &mut BTreeSet<String>, scope: &str, kind: &EnumDescriptorProto) {
     let name = format!("{scope}.{}", kind.name());
     for value in &kind.value {
-        facts.insert(format!("enum {name}.{} = {}", value.name(), value.number()));
+        definitions.insert(format!("enum {name}.{} = {}", value.name(), value.number()));
     }
 }
 
 #[test]
-fn every_released_call_message_and_field_is_there_as_it_was() {
-    let today = facts(&FileDescriptorSet::decode(weft_proto::wire::DESCRIPTORS).unwrap());
+fn every_released_call_message_and_field_is_unchanged() {
+    let today = definitions(&FileDescriptorSet::decode(weft_proto::wire::DESCRIPTORS).unwrap());
     let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released");
     let mut seen = 0;
     for release in fs::read_dir(releases).unwrap() {
@@ -78,9 +80,9 @@ fn every_released_call_message_and_field_is_there_as_it_was() {
         let Ok(bytes) = fs::read(&file) else {
             continue;
         };
-        let released = facts(&FileDescriptorSet::decode(&*bytes).unwrap());
-        let gone: Vec<_> = released.difference(&today).cloned().collect();
-        assert!(gone.is_empty(), "{}:\n{}", file.display(), gone.join("\n"));
+        let released = definitions(&FileDescriptorSet::decode(&*bytes).unwrap());
+        let missing: Vec<_> = released.difference(&today).cloned().collect();
+        assert!(missing.is_empty(), "{}:\n{}", file.display(), missing.join("\n"));
         seen += released.len();
     }
     assert!(seen > 0, "no release is stored");
