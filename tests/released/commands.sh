@@ -1,5 +1,5 @@
-# What programs ask of a cluster, good and bad. Each line is one call; the next release records its answers.
-# They run on the manager of a restored cluster, in order, in an empty directory.
+# Valid and invalid commands. The next release records the exit code of each, and the keys and types of the
+# JSON that it prints. They run in order, on the manager of a restored cluster, after checks.sh.
 
 weft version --format json
 weft cluster info --format json
@@ -46,11 +46,77 @@ weft service logs api
 weft node ps n1 --format json
 weft explain api.1 api:8000 --format json
 weft explain n1:8100 --format json
+weft route create api --host api.example.com --path /v1 --port 8000
+weft route create api --name taken --host site.example.com --port 8000
+weft route create api --name odd --host odd.example.com --opt nothing=1
+weft route ls --format json
+weft route explain http://api.example.com/v1/users --format json
+weft route explain https://site.example.com/ --format json
+weft route explain http://nowhere.example.com/ --format json
+SHOP_TOKEN=1 weft route import "$RELEASE/compose.yaml"
+weft route rm api
+weft route rm api
+
+weft exec api -- true
+weft exec -e CODE=7 api -- sh -c 'exit $CODE'
+weft exec api -- nothing
+weft exec nothing -- true
+weft exec site -- sh -c 'exit 7'
+weft run --like api -- sh -c 'exit 7'
+weft run --like nothing -- true
+echo copied >sent && weft cp sent api.1:/tmp/file
+weft cp api.1:/tmp/file received && cmp sent received
+weft cp site.1:/www/index.html page
+weft cp api.1:/nothing .
+weft forward nothing 8000
+weft docker service ls -q
+
+weft service stop api
+weft service stop api
+weft service stop nothing
+weft service inspect api
+weft service start api
+weft service start nothing
+weft service restart --detach api
 weft service scale --detach api=2
 weft service update --detach --env-add A=2 api
 weft service rollback --detach api
 weft service rm --detach api
 weft service rm api
+
+weft service inspect site
+weft service ps site --format json
+weft service create --name bad --image 'Not An Image'
+weft service create --name bad --mount type=nothing,target=/data -- true
+
+weft volume create --label team=red scratch
+weft volume create 'not a name'
+weft volume ls --format json
+weft volume ls -q --filter dangling=true
+weft volume inspect scratch nfs uploads
+weft volume inspect nothing
+weft volume rm uploads
+weft volume rm scratch
+weft volume rm scratch
+
+echo secret | weft registry login registry.example:5000 --username ci --password-stdin
+weft registry login registry.example:5000 --username ci
+weft registry ls
+weft registry logout registry.example:5000
+weft registry logout registry.example:5000
+
+SHOP_TOKEN=1 weft stack config -c "$RELEASE/compose.yaml" --format json
+SHOP_TOKEN=1 weft stack config --check "$RELEASE/compose.yaml"
+SHOP_TOKEN=1 SHOP_GREETING=hi weft stack deploy -c "$RELEASE/compose.yaml" --dry-run shop
+echo 'services: {app: {image: "127.0.0.1:5000/team/site:1", deploy: {replicas: 0}}}' | weft stack deploy -c - blog
+echo 'services: {app: {nothing: 1}}' | weft stack deploy -c - blog
+weft stack deploy -c nothing.yaml blog
+weft stack ls --format json
+weft stack services shop --format json
+weft stack ps shop --format json
+weft stack ps nothing
+weft stack rm blog
+weft stack rm blog
 
 weft user create bob --role viewer --out bob.weft
 weft user ls --format json
@@ -58,7 +124,7 @@ weft user inspect bob
 weft context import bob.weft
 weft context ls --format json
 weft --context bob service ls --format json
-weft --context bob network create his
+weft --context bob network create denied
 weft --context nobody node ls
 weft user update bob --role operator
 weft user rm bob
@@ -72,6 +138,6 @@ weft cluster join-token rm nothing
 weft events --since $(cat since) --until $(cat until) --filter kind=network --filter kind=config --format json
 weft events --filter kind=nothing
 weft audit --format json --limit 5
-# It fails where the machine has a problem, and says the same.
+# It exits with 1 if the machine has a problem, and prints the same keys.
 weft doctor --format json || test $? = 1
 weft nothing

@@ -1,79 +1,128 @@
-//! Compatibility with released versions: the stored files of each release, and how today's answers are
-//! compared with those that the released program gave.
+//! Compatibility with released versions: the stored files of each release, and the comparison of
+//! today's responses with those of the released program.
 
+mod containers;
 mod objects;
 mod script;
 mod shape;
+mod shell;
 
+pub use containers::Containers;
 pub use objects::Objects;
-pub use script::{Script, Shell};
+pub use script::Script;
+pub use shell::Shell;
 
+use crate::CEILING;
 use anyhow::{Context, ensure};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{fmt, fs};
+use weft_rig::Host;
 
-/// The files of one release: `tests/released/v1`.
+/// Returns `tests/released`, which has a directory for each release and the inputs for the next one.
+pub fn releases_dir() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
+}
+
+/// The files of one release, such as `tests/released/v1`.
 #[derive(Clone, Debug)]
 pub struct Release(PathBuf);
 
 impl Release {
-    /// The files in this directory.
+    /// Returns the release in this directory.
     pub fn at(dir: &Path) -> Release {
         Release(dir.to_owned())
     }
 
-    /// All that are stored, oldest first.
+    /// Returns all stored releases, oldest first.
     ///
     /// # Errors
     /// There are none.
     pub fn all() -> anyhow::Result<Vec<Release>> {
-        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
-        let mut all = Vec::new();
+        let dir = releases_dir();
+        let mut paths = Vec::new();
         for entry in fs::read_dir(&dir)? {
             let path = entry?.path();
             if path.is_dir() {
-                all.push(path);
+                paths.push(path);
             }
         }
-        ensure!(!all.is_empty(), "no release in {}", dir.display());
-        all.sort();
-        Ok(all.into_iter().map(Release).collect())
+        ensure!(!paths.is_empty(), "no release in {}", dir.display());
+        // By length first, so that v10 follows v9.
+        paths.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
+        Ok(paths.into_iter().map(Release).collect())
     }
 
-    /// One of its files.
+    /// Returns the path of one of its files.
     pub fn file(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }
 
-    /// Stores a directory as an archive: git keeps neither modes nor empty directories.
-    ///
-    /// # Errors
-    /// As [`Release::unpack`].
-    pub fn pack(&self, name: &str, dir: &Path) -> anyhow::Result<()> {
-        tar("-czf", &self.file(name), dir)
+    /// Returns true if it has this file. Older releases have fewer files.
+    pub fn has(&self, name: &str) -> bool {
+        self.file(name).exists()
     }
 
-    /// Puts an archived directory back.
+    /// Reads one of its text files.
     ///
     /// # Errors
-    /// What `tar` said.
+    /// The file cannot be read.
+    pub fn read(&self, name: &str) -> anyhow::Result<String> {
+        let path = self.file(name);
+        fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
+    }
+
+    /// Stores a directory as an archive, because git keeps neither modes nor empty directories.
+    ///
+    /// # Errors
+    /// `tar` fails.
+    pub fn pack(&self, name: &str, dir: &Path) -> anyhow::Result<()> {
+        pack(&self.file(name), dir)
+    }
+
+    /// Extracts an archive into a directory.
+    ///
+    /// # Errors
+    /// `tar` fails.
     pub fn unpack(&self, name: &str, dir: &Path) -> anyhow::Result<()> {
         fs::create_dir_all(dir)?;
-        tar("-xpzf", &self.file(name), dir)
+        run(tar(dir).arg("-xpzf").arg(self.file(name)))
+    }
+
+    /// Starts the daemon of a new host, and restores the release's backup there.
+    ///
+    /// # Errors
+    /// The daemon does not start, or rejects the backup.
+    pub fn restore_backup(&self, host: &Host) -> anyhow::Result<()> {
+        host.start_daemon()?;
+        host.wait_ready(CEILING)?;
+        let backup = self.file("cluster.backup").display().to_string();
+        let addr = host.addr().to_string();
+        host.weft_ok(&["cluster", "restore", "--advertise-addr", &addr, &backup])?;
+        Ok(())
     }
 }
 
-/// The log's segments end in a megabyte of zeros, hence `--sparse`.
-fn tar(verb: &str, archive: &Path, dir: &Path) -> anyhow::Result<()> {
-    let mut tar = Command::new("tar");
-    tar.args(["--sparse", "--numeric-owner", "--directory"]);
-    tar.arg(dir).arg(verb).arg(archive);
-    if verb.contains('c') {
-        tar.arg(".");
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.display().fmt(f)
     }
-    let output = tar.output().context("start tar")?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{}: {said}", archive.display());
+}
+
+fn pack(archive: &Path, dir: &Path) -> anyhow::Result<()> {
+    run(tar(dir).arg("-czf").arg(archive).arg("."))
+}
+
+/// Segments of the Raft log end in a megabyte of zeros, hence `--sparse`.
+fn tar(dir: &Path) -> Command {
+    let mut tar = Command::new("tar");
+    tar.args(["--sparse", "--numeric-owner", "--directory"]).arg(dir);
+    tar
+}
+
+fn run(command: &mut Command) -> anyhow::Result<()> {
+    let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?}: {stderr}");
     Ok(())
 }

@@ -1,111 +1,94 @@
-//! Objects of a cluster, as the command line tells them, and whether they are all there again.
+//! The values of a cluster's objects, as the command line and Docker's Engine API report them.
 
+use crate::released::Shell;
 use anyhow::Context;
 use serde_json::{Map, Value};
 
-/// Questions, and the keys whose values change by themselves when a cluster lives on elsewhere.
-const QUESTIONS: [(&str, &[&str]); 10] = [
-    (
-        "cluster info --format json",
-        &[
-            "state",
-            "hostname",
-            "version",
-            "node_id",
-            "managers",
-            "leader_node_id",
-            "note",
-            "certificate_expires",
-            "revision",
-            "members",
-        ],
-    ),
-    ("cluster join-token worker -q", &[]),
-    ("cluster join-token ls --format json", &[]),
-    ("node inspect n3", &["meta", "description", "status", "certificate"]),
-    ("network inspect backend plain", &[]),
-    ("secret inspect password", &[]),
-    ("config inspect motd", &[]),
-    ("service inspect web done yearly", &["meta", "run", "next_run", "running", "completed"]),
-    // The job that ended, with its task.
-    ("service ps done --format json", &["node"]),
-    ("user inspect alice", &[]),
-];
-
-/// Answers by question.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Responses by query. A query is either the arguments of `weft`, or `GET` and a path of Docker's
+/// Engine API.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Objects(Map<String, Value>);
 
 impl Objects {
-    /// Asks for all of them.
+    /// Runs a query and stores its response, without the `volatile` keys at any depth.
     ///
     /// # Errors
-    /// One of the questions is refused.
-    pub fn ask(ask: impl Fn(&[&str]) -> anyhow::Result<String>) -> anyhow::Result<Objects> {
-        let answers = QUESTIONS.iter().map(|(question, changing)| {
-            let words: Vec<&str> = question.split(' ').collect();
-            let text = ask(&words)?;
-            let text = text.trim();
-            let mut answer = serde_json::from_str(text).unwrap_or_else(|_| Value::from(text));
-            drop_keys(&mut answer, changing);
-            Ok(((*question).to_owned(), answer))
-        });
-        Ok(Objects(answers.collect::<anyhow::Result<_>>()?))
+    /// The query fails.
+    pub fn record(
+        &mut self,
+        shell: &Shell<'_>,
+        query: &str,
+        volatile: &[&str],
+    ) -> anyhow::Result<()> {
+        let mut response = run_query(shell, query)?;
+        remove_keys(&mut response, volatile);
+        self.0.insert(query.to_owned(), response);
+        Ok(())
     }
 
-    /// Reads what [`Objects::to_text`] wrote.
+    /// Parses the output of [`Objects::to_text`].
     ///
     /// # Errors
-    /// The text is something else.
+    /// The text is not a JSON object.
     pub fn parse(text: &str) -> anyhow::Result<Objects> {
-        serde_json::from_str(text).map(Objects).context("no objects")
+        serde_json::from_str(text).map(Objects).context("cannot parse the stored objects")
     }
 
-    /// For a file.
+    /// Formats the responses as JSON.
     ///
     /// # Errors
-    /// None that is known.
+    /// Serialization fails.
     pub fn to_text(&self) -> anyhow::Result<String> {
         Ok(serde_json::to_string_pretty(&self.0)? + "\n")
     }
 
-    /// Where these differ from today's. What today's have beside them is no difference.
-    pub fn missing_in(&self, today: &Objects) -> Vec<String> {
-        let mut missing = Vec::new();
-        for (question, answer) in &self.0 {
-            let now = today.0.get(question).unwrap_or(&Value::Null);
-            compare(question, answer, now, &mut missing);
+    /// Repeats the stored queries and lists the values that differ. New keys are allowed.
+    ///
+    /// # Errors
+    /// A query fails.
+    pub fn differences(&self, shell: &Shell<'_>) -> anyhow::Result<Vec<String>> {
+        let mut differences = Vec::new();
+        for (query, stored) in &self.0 {
+            compare(query, stored, &run_query(shell, query)?, &mut differences);
         }
-        missing
+        Ok(differences)
     }
 }
 
-fn drop_keys(value: &mut Value, keys: &[&str]) {
+/// Returns the response as JSON, or as a string if it is plain text.
+fn run_query(shell: &Shell<'_>, query: &str) -> anyhow::Result<Value> {
+    let program = if query.starts_with("GET ") { "request" } else { "weft" };
+    let output = shell.run_ok(&format!("{program} {query}"))?;
+    let text = output.trim();
+    Ok(serde_json::from_str(text).unwrap_or_else(|_| Value::from(text)))
+}
+
+fn remove_keys(value: &mut Value, keys: &[&str]) {
     match value {
-        Value::Array(elements) => elements.iter_mut().for_each(|one| drop_keys(one, keys)),
+        Value::Array(elements) => elements.iter_mut().for_each(|child| remove_keys(child, keys)),
         Value::Object(fields) => {
             fields.retain(|key, _| !keys.contains(&key.as_str()));
-            fields.values_mut().for_each(|one| drop_keys(one, keys));
+            fields.values_mut().for_each(|child| remove_keys(child, keys));
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 
-fn compare(path: &str, then: &Value, now: &Value, missing: &mut Vec<String>) {
-    match (then, now) {
-        (Value::Object(then), Value::Object(now)) => {
-            for (key, then) in then {
-                let now = now.get(key).unwrap_or(&Value::Null);
-                compare(&format!("{path} .{key}"), then, now, missing);
+fn compare(path: &str, stored: &Value, today: &Value, differences: &mut Vec<String>) {
+    match (stored, today) {
+        (Value::Object(stored), Value::Object(today)) => {
+            for (key, stored) in stored {
+                let today = today.get(key).unwrap_or(&Value::Null);
+                compare(&format!("{path} .{key}"), stored, today, differences);
             }
         }
-        (Value::Array(then), Value::Array(now)) if then.len() == now.len() => {
-            for (at, (then, now)) in then.iter().zip(now).enumerate() {
-                compare(&format!("{path} [{at}]"), then, now, missing);
+        (Value::Array(stored), Value::Array(today)) if stored.len() == today.len() => {
+            for (index, (stored, today)) in stored.iter().zip(today).enumerate() {
+                compare(&format!("{path} [{index}]"), stored, today, differences);
             }
         }
-        (then, now) if then == now => {}
-        (then, now) => missing.push(format!("{path}: was {then}, is {now}")),
+        (stored, today) if stored == today => {}
+        (stored, today) => differences.push(format!("{path}: was {stored}, is {today}")),
     }
 }
 
@@ -114,25 +97,26 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn missing(then: Value, now: Value) -> usize {
-        let objects = |value| Objects(Map::from_iter([("service".to_owned(), value)]));
-        objects(then).missing_in(&objects(now)).len()
+    fn differences(stored: Value, today: Value) -> usize {
+        let mut differences = Vec::new();
+        compare("service", &stored, &today, &mut differences);
+        differences.len()
     }
 
     #[test]
-    fn an_object_is_there_with_every_value_it_had() {
+    fn an_object_must_keep_every_value_and_may_gain_new_keys() {
         let web = json!([{"name": "web", "ports": [80, 443]}]);
         let more = json!([{"name": "web", "ports": [80, 443], "new": true}]);
-        assert_eq!(missing(web.clone(), more), 0);
-        assert_eq!(missing(web.clone(), json!([{"name": "web", "ports": [80]}])), 1);
-        assert_eq!(missing(web.clone(), json!([{"name": "web"}])), 1);
-        assert_eq!(missing(web, json!([])), 1);
+        assert_eq!(differences(web.clone(), more), 0);
+        assert_eq!(differences(web.clone(), json!([{"name": "web", "ports": [80]}])), 1);
+        assert_eq!(differences(web.clone(), json!([{"name": "web"}])), 1);
+        assert_eq!(differences(web, json!([])), 1);
     }
 
     #[test]
-    fn what_changes_by_itself_is_left_out_at_every_depth() {
+    fn volatile_keys_are_removed_at_every_depth() {
         let mut value = json!([{"meta": 1, "name": "web", "spec": {"meta": 2, "labels": {}}}]);
-        drop_keys(&mut value, &["meta"]);
+        remove_keys(&mut value, &["meta"]);
         assert_eq!(value, json!([{"name": "web", "spec": {"labels": {}}}]));
     }
 }

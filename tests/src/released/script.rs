@@ -1,138 +1,119 @@
-//! Command lines as users' programs have them, with the exit code and the schema of each answer: what a
-//! golden file holds.
+//! Recorded command lines, each with its exit code, its HTTP status if it is a request, and the
+//! schema of its output.
 //!
 //! ```text
 //! $ weft node ls --format json
 //! exit 0
 //! .: array
 //! [].id: string
+//!
+//! $ request GET /v1.44/nodes/nobody
+//! exit 0
+//! status 404
+//! .: object
+//! .message: string
 //! ```
 
 use crate::released::shape::Shape;
+use crate::released::shell::{Outcome, Shell, command_lines};
 use anyhow::{Context, ensure};
-use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::{fmt, fs};
-use weft_rig::{Host, contract};
+use std::fmt;
 
-/// A directory on a host in which shell commands find `weft`.
-#[derive(Debug)]
-pub struct Shell<'a> {
-    host: &'a Host,
-    dir: PathBuf,
-}
-
-impl<'a> Shell<'a> {
-    /// Runs this program under the name `weft`, with contexts of its own.
-    ///
-    /// # Errors
-    /// The directory cannot be made.
-    pub fn new(host: &'a Host, weft: &Path) -> anyhow::Result<Shell<'a>> {
-        let dir = host.dir().join("shell");
-        fs::create_dir_all(dir.join("bin"))?;
-        symlink(weft, dir.join("bin/weft"))?;
-        Ok(Shell { host, dir })
-    }
-
-    /// Where commands begin.
-    pub fn dir(&self) -> &Path {
-        &self.dir
-    }
-
-    /// Exit code, and both outputs.
-    ///
-    /// # Errors
-    /// It cannot be started, does not end, or was killed.
-    pub fn run(&self, line: &str) -> anyhow::Result<(i32, String, String)> {
-        let bin = self.dir.join("bin");
-        let mut command = Command::new("sh");
-        command
-            .args(["-c", line])
-            .current_dir(&self.dir)
-            .env("PATH", format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", bin.display()))
-            .env("WEFT_CONFIG", self.dir.join("contexts"))
-            .env(contract::SOCKET_ENV, self.host.socket())
-            .env_remove("WEFT_CONTEXT");
-        let output = self.host.run(command)?;
-        let code = output.status.code().with_context(|| format!("killed: {line}"))?;
-        Ok((code, output.stdout, output.stderr))
-    }
-}
-
-/// One command line and its answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// One command line and its recorded result.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Call {
     line: String,
     exit: i32,
-    /// `None`: the answer is no JSON.
+    /// `None` if the line makes no request to the Engine API.
+    status: Option<u16>,
+    /// `None` if the output is not JSON.
     shape: Option<Shape>,
 }
 
-/// Calls in their order.
+impl Call {
+    /// Lists the incompatible differences between the recorded result and today's.
+    fn differences(&self, today: &Outcome) -> Vec<String> {
+        if today.exit != self.exit {
+            let stderr = today.stderr.trim();
+            return vec![format!("exit code {}, not {}: {stderr}", today.exit, self.exit)];
+        }
+        if today.status != self.status {
+            let body = today.stdout.trim();
+            return vec![format!("status {:?}, not {:?}: {body}", today.status, self.status)];
+        }
+        match (&self.shape, Shape::of(&today.stdout)) {
+            (None, _) => Vec::new(),
+            (Some(recorded), Some(shape)) => recorded.missing_in(&shape),
+            (Some(_), None) => vec![format!("not JSON: {:?}", today.stdout)],
+        }
+    }
+}
+
+/// Recorded calls, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script(Vec<Call>);
 
 impl Script {
-    /// Runs command lines, one per line of text; empty ones and comments are left out.
+    /// Runs the command lines of a text and records their results.
     ///
     /// # Errors
-    /// As [`Shell::run`].
-    pub fn record(shell: &Shell<'_>, lines: &str) -> anyhow::Result<Script> {
-        let lines = lines.lines().map(str::trim);
-        let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-        let calls = lines.map(|line| {
-            let (exit, stdout, stderr) = shell.run(line)?;
-            eprintln!("$ {line}\n{exit} {}", stderr.trim());
-            Ok(Call { line: line.to_owned(), exit, shape: Shape::of(&stdout) })
-        });
-        Ok(Script(calls.collect::<anyhow::Result<_>>()?))
+    /// A line cannot be started, times out or is killed.
+    pub fn record(shell: &Shell<'_>, text: &str) -> anyhow::Result<Script> {
+        let mut calls = Vec::new();
+        for line in command_lines(text) {
+            let outcome = shell.run(&line)?;
+            // Lets the user check that each line fails or succeeds for the intended reason.
+            eprintln!("$ {line}\n{} {}", outcome.exit, outcome.stderr.trim());
+            if let Some(status @ 400..) = outcome.status {
+                eprintln!("{status} {}", outcome.stdout.trim());
+            }
+            calls.push(Call {
+                line,
+                exit: outcome.exit,
+                status: outcome.status,
+                shape: Shape::of(&outcome.stdout),
+            });
+        }
+        Ok(Script(calls))
     }
 
-    /// Reads a golden file.
+    /// Parses a recording.
     ///
     /// # Errors
-    /// Names the line that cannot be understood.
+    /// A line is invalid, or there is no command line.
     pub fn parse(text: &str) -> anyhow::Result<Script> {
         let mut calls: Vec<Call> = Vec::new();
         for line in text.lines().filter(|line| !line.is_empty()) {
-            let bad = || format!("not understood: {line:?}");
+            let invalid = || format!("invalid line: {line:?}");
             if let Some(line) = line.strip_prefix("$ ") {
-                calls.push(Call { line: line.to_owned(), exit: 0, shape: None });
+                calls.push(Call { line: line.to_owned(), ..Call::default() });
                 continue;
             }
-            let call = calls.last_mut().with_context(bad)?;
+            let call = calls.last_mut().with_context(invalid)?;
             if let Some(code) = line.strip_prefix("exit ") {
-                call.exit = code.parse().with_context(bad)?;
+                call.exit = code.parse().with_context(invalid)?;
+            } else if let Some(code) = line.strip_prefix("status ") {
+                call.status = Some(code.parse().with_context(invalid)?);
             } else {
-                let shape = call.shape.get_or_insert_default();
-                shape.read(line).with_context(bad)?;
+                call.shape.get_or_insert_default().parse_line(line).with_context(invalid)?;
             }
         }
         ensure!(!calls.is_empty(), "no command line");
         Ok(Script(calls))
     }
 
-    /// Runs all of it again, and returns what programs that rely on the answers would stumble over.
+    /// Runs all calls again, and lists the changes that would break programs that rely on them.
     ///
     /// # Errors
-    /// As [`Shell::run`].
+    /// As [`Script::record`].
     pub fn replay(&self, shell: &Shell<'_>) -> anyhow::Result<Vec<String>> {
-        let mut broken = Vec::new();
+        let mut changes = Vec::new();
         for call in &self.0 {
-            let (exit, stdout, stderr) = shell.run(&call.line)?;
-            let mut wrong = Vec::new();
-            if exit != call.exit {
-                wrong.push(format!("exit code {exit}, not {}: {}", call.exit, stderr.trim()));
-            } else if let Some(released) = &call.shape {
-                match Shape::of(&stdout) {
-                    Some(today) => wrong.extend(released.missing_in(&today)),
-                    None => wrong.push(format!("no JSON: {stdout:?}")),
-                }
+            for difference in call.differences(&shell.run(&call.line)?) {
+                changes.push(format!("$ {}: {difference}", call.line));
             }
-            broken.extend(wrong.iter().map(|wrong| format!("$ {}: {wrong}", call.line)));
         }
-        Ok(broken)
+        Ok(changes)
     }
 }
 
@@ -140,6 +121,9 @@ impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for call in &self.0 {
             writeln!(f, "$ {}\nexit {}", call.line, call.exit)?;
+            if let Some(status) = call.status {
+                writeln!(f, "status {status}")?;
+            }
             for line in call.shape.iter().flat_map(Shape::lines) {
                 writeln!(f, "{line}")?;
             }
@@ -154,11 +138,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_golden_file_is_read_as_it_was_written() {
+    fn a_recording_is_parsed_as_it_was_written() {
         let text = "$ weft node ls --format json\nexit 0\n.: array\n[]: object\n[].id: string\n\n\
-                    $ weft nothing\nexit 2\n\n";
-        let script = Script::parse(text).expect("a script");
+                    $ weft nothing\nexit 2\n\n\
+                    $ request GET /nothing\nexit 0\nstatus 404\n.: object\n\n";
+        let script = Script::parse(text).expect("a valid script");
         assert_eq!(script.to_string(), text);
         assert!(Script::parse("exit 0").is_err() && Script::parse("").is_err());
+    }
+
+    #[test]
+    fn another_status_code_is_a_difference() {
+        let call = Call { status: Some(404), ..Call::default() };
+        let response = |status| Outcome {
+            exit: 0,
+            status: Some(status),
+            stdout: String::new(),
+            stderr: String::new(),
+        };
+        assert!(call.differences(&response(404)).is_empty());
+        assert_eq!(call.differences(&response(400)).len(), 1);
     }
 }

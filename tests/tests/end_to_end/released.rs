@@ -1,131 +1,168 @@
-//! What a released version left on disks, and what programs written for it rely on, goes on working.
+//! The files that a released version wrote, and the programs written for it, continue to work.
 
 use anyhow::{Context, ensure};
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 use weft_rig::{Host, Rig};
-use weft_tests::released::{Objects, Release, Script, Shell};
+use weft_tests::released::{Containers, Objects, Release, Script, Shell};
 use weft_tests::{CEILING, weft_binary};
 
-/// What the stored service reads from its secret.
+/// Content of the secret that the service `web` has in every release.
 const SECRET: &str = "released secret\n";
 
-/// Starts the daemon of `host` and waits until it answers.
+/// Files that are only checked if a release has them.
+const OPTIONAL_FILES: [&str; 5] =
+    ["checks.sh", "manager-checks.sh", "worker-checks.sh", "engine-api.txt", "registry.tar.gz"];
+
+/// Runs a test on a new rig for each release.
+fn for_each_release(
+    name: &str,
+    test: impl Fn(&Rig, &Release) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    for release in Release::all()? {
+        let rig = Rig::new(name, &weft_binary()?)?;
+        test(&rig, &release).with_context(|| release.to_string())?;
+        rig.down()?;
+    }
+    Ok(())
+}
+
+/// Starts the daemon of `host` and waits until it responds.
 fn start(host: &Host, options: &[&str]) -> anyhow::Result<()> {
     host.start_daemon_with(options)?;
     Ok(host.wait_ready(CEILING)?)
 }
 
-/// The tasks that a host has records of.
-fn tasks(host: &Host) -> BTreeSet<String> {
-    let tasks = fs::read_dir(host.state_dir().join("tasks"));
-    let names = tasks.into_iter().flatten().flatten();
-    names.map(|task| task.file_name().to_string_lossy().into_owned()).collect()
+/// Returns the IDs of the tasks in a host's state directory.
+fn task_ids(host: &Host) -> BTreeSet<String> {
+    fs::read_dir(host.state_dir().join("tasks"))
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|task| task.file_name().to_string_lossy().into_owned())
+        .collect()
 }
 
-/// What a program prints in the first task that begins and has an answer. Of `stored` tasks nothing runs: their
-/// processes ended long ago, and others may have their numbers.
-fn in_new_task(
+/// Returns the output of a command in the first new task in which it succeeds. The `stored` tasks
+/// are excluded: their processes ended long ago, and other processes may have their PIDs now.
+fn run_in_new_task(
     rig: &Rig,
     host: &Host,
     stored: &BTreeSet<String>,
-    words: &[&str],
+    args: &[&str],
 ) -> anyhow::Result<String> {
-    Ok(rig.wait_for(&format!("{words:?} in a task"), CEILING, || {
-        tasks(host).difference(stored).find_map(|task| {
-            let mut command = Command::new(words.first()?);
-            command.args(words.iter().skip(1));
+    Ok(rig.wait_for(&format!("{args:?} in a task"), CEILING, || {
+        task_ids(host).difference(stored).find_map(|task| {
+            let mut command = Command::new(args.first()?);
+            command.args(args.iter().skip(1));
             let output = host.run_in_task(task, command).ok()??;
             output.success().then_some(output.stdout)
         })
     })?)
 }
 
-/// Every stored object is known to this manager, and a task of the service reads its secret.
-fn finds_everything(
-    rig: &Rig,
-    release: &Release,
-    manager: &Host,
-    stored: &BTreeSet<String>,
-) -> anyhow::Result<()> {
-    let objects = Objects::parse(&fs::read_to_string(release.file("objects.json"))?)?;
-    let found = Objects::ask(|question| Ok(manager.weft_ok(question)?))?;
-    let missing = objects.missing_in(&found);
-    ensure!(missing.is_empty(), "not as it was:\n{}", missing.join("\n"));
-    let secret = in_new_task(rig, manager, stored, &["cat", "/run/secrets/password"])?;
+/// Checks that every stored object has the values that the released program reported.
+fn check_objects(shell: &Shell<'_>, release: &Release) -> anyhow::Result<()> {
+    let changes = Objects::parse(&release.read("objects.json")?)?.differences(shell)?;
+    ensure!(changes.is_empty(), "changed:\n{}", changes.join("\n"));
+    Ok(())
+}
+
+/// Checks that a new task of `web` can read its secret.
+fn check_secret(rig: &Rig, manager: &Host, stored: &BTreeSet<String>) -> anyhow::Result<()> {
+    let secret = run_in_new_task(rig, manager, stored, &["cat", "/run/secrets/password"])?;
     ensure!(secret == SECRET, "{secret:?}");
     Ok(())
 }
 
-#[test]
-fn a_released_backup_comes_back_and_programs_and_people_go_on_with_it() -> anyhow::Result<()> {
-    for release in Release::all()? {
-        let rig = Rig::new("backup", &weft_binary()?)?;
-        let (manager, client) = (rig.host("n1")?, rig.client()?);
-        start(&manager, &[])?;
-        let backup = release.file("cluster.backup");
-        let own = manager.addr().to_string();
-        let restore = ["cluster", "restore", "--advertise-addr", &own, text(&backup)?];
-        manager.weft_ok(&restore)?;
-        finds_everything(&rig, &release, &manager, &BTreeSet::new())?;
-
-        let alice = Shell::new(&client, &weft_binary()?)?;
-        fs::copy(release.file("alice.weft"), alice.dir().join("alice.weft"))?;
-        for line in [
-            "weft context import alice.weft",
-            "weft --context alice service inspect web",
-            "weft --context alice node update --label-add seen=alice n1",
-        ] {
-            let (exit, _, stderr) = alice.run(line)?;
-            ensure!(exit == 0, "{line}: {stderr}");
-        }
-
-        let answers = Script::parse(&fs::read_to_string(release.file("answers.txt"))?)?;
-        let broken = answers.replay(&Shell::new(&manager, &weft_binary()?)?)?;
-        ensure!(broken.is_empty(), "programs break:\n{}", broken.join("\n"));
-        rig.down()?;
-    }
+/// Checks that the recorded calls in a file still have compatible results.
+fn replay(shell: &Shell<'_>, release: &Release, name: &str) -> anyhow::Result<()> {
+    let changes = Script::parse(&release.read(name)?)?.replay(shell)?;
+    ensure!(changes.is_empty(), "{name}:\n{}", changes.join("\n"));
     Ok(())
 }
 
 #[test]
-fn a_released_manager_starts_at_another_address_and_goes_on_without_the_others()
--> anyhow::Result<()> {
-    for release in Release::all()? {
-        let rig = Rig::new("manager", &weft_binary()?)?;
+fn a_released_backup_is_restored_and_its_services_users_and_commands_work() -> anyhow::Result<()> {
+    for_each_release("backup", |rig, release| {
+        let manager = rig.host("n1")?;
+        let _containers = Containers::start_for(release, rig, &manager)?;
+        release.restore_backup(&manager)?;
+        let shell = Shell::new(&manager, &weft_binary()?, release)?;
+        check_objects(&shell, release)?;
+        check_secret(rig, &manager, &BTreeSet::new())?;
+        shell.run_checks("checks.sh")?;
+
+        let client = rig.client()?;
+        Shell::new(&client, &weft_binary()?, release)?.run_all(
+            r#"weft context import "$RELEASE/alice.weft"
+               weft --context alice service inspect web
+               weft --context alice node update --label-add seen=alice n1"#,
+        )?;
+
+        replay(&shell, release, "answers.txt")
+    })
+}
+
+#[test]
+fn the_engine_api_responds_with_the_released_status_codes_and_keys() -> anyhow::Result<()> {
+    for_each_release("engine-api", |rig, release| {
+        if release.has("engine-api.txt") {
+            let manager = rig.host("n1")?;
+            release.restore_backup(&manager)?;
+            let shell = Shell::new(&manager, &weft_binary()?, release)?;
+            replay(&shell, release, "engine-api.txt")?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_released_manager_starts_alone_at_another_address_and_keeps_its_data() -> anyhow::Result<()> {
+    for_each_release("manager", |rig, release| {
         rig.host("n1")?;
         let manager = rig.host("n2")?;
+        let containers = Containers::start_for(release, rig, &manager)?;
+        if let Some(containers) = &containers {
+            containers.restore_volumes(release)?;
+        }
         release.unpack("manager.tar.gz", &manager.state_dir())?;
-        let stored = tasks(&manager);
+        let stored = task_ids(&manager);
         start(&manager, &["--advertise-addr", &manager.addr().to_string()])?;
         manager.weft_ok(&["cluster", "init", "--force-new-cluster"])?;
-        finds_everything(&rig, &release, &manager, &stored)?;
-        rig.down()?;
-    }
-    Ok(())
+
+        let shell = Shell::new(&manager, &weft_binary()?, release)?;
+        check_objects(&shell, release)?;
+        check_secret(rig, &manager, &stored)?;
+        shell.run_checks("checks.sh")?;
+        shell.run_checks("manager-checks.sh")
+    })
 }
 
 #[test]
 fn a_released_worker_runs_its_tasks_without_a_manager() -> anyhow::Result<()> {
-    for release in Release::all()? {
-        let rig = Rig::new("worker", &weft_binary()?)?;
+    for_each_release("worker", |rig, release| {
         for name in ["n1", "n2"] {
             rig.host(name)?;
         }
         let worker = rig.host("n3")?;
         release.unpack("worker.tar.gz", &worker.state_dir())?;
-        let stored = tasks(&worker);
+        let stored = task_ids(&worker);
         start(&worker, &[])?;
-        let ask = ["curl", "-sS", "--fail", "http://127.0.0.1:8000/"];
-        let page = in_new_task(&rig, &worker, &stored, &ask)?;
+        let curl = ["curl", "-sS", "--fail", "http://127.0.0.1:8000/"];
+        let page = run_in_new_task(rig, &worker, &stored, &curl)?;
         ensure!(page.contains("task: cache.1"), "{page}");
-        rig.down()?;
-    }
-    Ok(())
+        Shell::new(&worker, &weft_binary()?, release)?.run_checks("worker-checks.sh")
+    })
 }
 
-fn text(path: &Path) -> anyhow::Result<&str> {
-    path.to_str().context("a path in words")
+/// Without this test, a lost or renamed file would silently turn its checks off.
+#[test]
+fn the_newest_release_has_every_optional_file() -> anyhow::Result<()> {
+    let newest = Release::all()?.pop().context("no release")?;
+    for name in OPTIONAL_FILES {
+        ensure!(newest.has(name), "{newest} has no {name}");
+    }
+    Ok(())
 }

@@ -1,0 +1,76 @@
+//! Builds the cluster of a release, and stores its backup, objects and state directories.
+
+use crate::certificates::AcmeServer;
+use crate::{certificates, queries, read_input};
+use std::fs;
+use std::net::UdpSocket;
+use std::path::Path;
+use weft_proto::time::{Clock, SystemClock};
+use weft_rig::Rig;
+use weft_tests::released::{Containers, Release, Shell};
+use weft_tests::{Cluster, Machines};
+
+/// Creates a task that `n3` knows but has not started, because it cannot create the task's network.
+/// A worker without a manager starts only such tasks. The task responds only if its volume still has
+/// the data from `setup.sh`.
+const WAITING_TASK: &str = "\
+    weft service create --detach --name cache --network plain --publish 8001:8000 \
+        --mount source=cached,target=/data --constraint node.labels.disk==ssd \
+        -- sh -c 'grep -x \"data of a worker\" /data/note && exec weft whoami'
+    eventually weft service ps cache --format json | grep -q '\"state\": \"preparing\"'";
+
+/// Runs two managers and two workers, creates the objects of `setup.sh`, and stores the result.
+pub(crate) fn store(release: &Release, weft: &Path) -> anyhow::Result<()> {
+    let rig = Rig::new("release", weft)?;
+    // Hosts get their addresses in the order of creation.
+    let manager = rig.host("n1")?;
+    rig.host("n2")?;
+    let worker = rig.host("n3")?;
+    // While the VXLAN port is taken, the worker cannot create unencrypted networks.
+    let vxlan_port = worker.netns().run(|| UdpSocket::bind("0.0.0.0:4789"))??;
+    let containers = Containers::start(&rig, &manager)?;
+    containers.store_image(release)?;
+    let cluster = Cluster::found(rig, &Machines::Namespaces, 2, 2, &[])?;
+    let root = certificates::rotate_to_known_root(&manager)?;
+    cluster.node("n4")?.kill_all()?;
+
+    let shell = Shell::new(&manager, weft, release)?;
+    let acme = AcmeServer::start(&cluster, &shell)?;
+    shell.run_all(&read_input("setup.sh")?)?;
+    drop(acme);
+    certificates::store_user(release, &shell.dir().join("alice.weft"), &root)?;
+    shell.run_ok(r#"weft cluster backup "$RELEASE/cluster.backup""#)?;
+    let objects = queries::record(&shell)?;
+    fs::write(release.file("objects.json"), objects.to_text()?)?;
+    containers.store_volumes(release)?;
+
+    shorten_node_certificates(&cluster)?;
+    shell.run_all(WAITING_TASK)?;
+    worker.stop_daemon()?;
+    worker.kill_all()?;
+    release.pack("worker.tar.gz", &worker.state_dir())?;
+    drop(vxlan_port);
+
+    manager.weft_ok(&["cluster", "update", "--cert-ttl", "24h"])?;
+    for host in &cluster.managers {
+        host.kill_all()?;
+    }
+    release.pack("manager.tar.gz", &manager.state_dir())?;
+    cluster.down()
+}
+
+/// Gives the nodes certificates that expire within seconds. Tests then find expired certificates
+/// from the first day on, and behave the same years later.
+fn shorten_node_certificates(cluster: &Cluster) -> anyhow::Result<()> {
+    cluster.founder().weft_ok(&["cluster", "update", "--cert-ttl", "20s", "--development"])?;
+    for host in cluster.nodes().filter(|host| host.name() != "n4") {
+        cluster.wait("a short-lived certificate", || {
+            let info = host.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
+            let expires =
+                chrono::DateTime::parse_from_rfc3339(info["certificate_expires"].as_str()?).ok()?;
+            let millis_left = expires.timestamp_millis() - SystemClock.timestamp().as_millis();
+            (millis_left < 60_000).then_some(())
+        })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! The queries whose responses a release stores in `objects.json`.
+
+use weft_tests::released::{Objects, Shell};
+
+/// Each query, with the keys whose values change when the cluster runs on another machine.
+const QUERIES: &[(&str, &[&str])] = &[
+    (
+        "cluster info --format json",
+        &[
+            "state",
+            "hostname",
+            "version",
+            "node_id",
+            "managers",
+            "leader_node_id",
+            "note",
+            "certificate_expires",
+            "certificate_expires_ms",
+            "certificate_expires_utc",
+            "revision",
+            "members",
+        ],
+    ),
+    ("cluster join-token worker -q", &[]),
+    ("cluster join-token ls --format json", &[]),
+    ("node inspect n3", &["meta", "description", "status", "certificate"]),
+    ("network inspect backend plain shop_inner", &[]),
+    ("secret inspect password site-tls shop_token", &[]),
+    ("config inspect motd shop_banner", &[]),
+    (
+        "service inspect web done yearly notes paused site shop_front shop_db",
+        &["meta", "run", "next_run", "next_run_utc", "running", "completed"],
+    ),
+    // The task of the job that has completed.
+    ("service ps done --format json", &["node"]),
+    ("user inspect alice", &[]),
+    ("volume inspect notes uploads shop_data nfs", &["meta", "nodes"]),
+    ("stack ls --format json", &["ready"]),
+    ("route ls --format json", &["ready", "status"]),
+    ("registry ls", &[]),
+    ("GET /v1.44/swarm", &["Version", "UpdatedAt"]),
+    ("GET /v1.44/nodes/n3", &["Version", "UpdatedAt", "Description", "Status"]),
+    ("GET /v1.44/networks/backend", &[]),
+    ("GET /v1.44/networks/shop_inner", &[]),
+    ("GET /v1.44/secrets/password", &[]),
+    ("GET /v1.44/configs/motd", &[]),
+    ("GET /v1.44/services/web", SERVICE_VOLATILE),
+    ("GET /v1.44/services/done", SERVICE_VOLATILE),
+    ("GET /v1.44/services/notes", SERVICE_VOLATILE),
+    ("GET /v1.44/services/paused", SERVICE_VOLATILE),
+    ("GET /v1.44/services/site", SERVICE_VOLATILE),
+    ("GET /v1.44/services/shop_front", SERVICE_VOLATILE),
+    ("GET /v1.44/services/shop_db", SERVICE_VOLATILE),
+];
+
+/// The Engine API hides a completed update while tasks are being replaced.
+const SERVICE_VOLATILE: &[&str] = &["Version", "UpdatedAt", "UpdateStatus"];
+
+/// Runs all queries.
+pub(crate) fn record(shell: &Shell<'_>) -> anyhow::Result<Objects> {
+    let mut objects = Objects::default();
+    for (query, volatile) in QUERIES {
+        objects.record(shell, query, volatile)?;
+    }
+    Ok(objects)
+}
