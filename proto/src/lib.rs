@@ -12,6 +12,8 @@ pub mod convert;
 pub mod defaults;
 pub mod error_chain;
 pub mod finding;
+#[cfg(any(test, feature = "test-util"))]
+pub mod fixture;
 mod hex;
 mod id;
 pub mod ipv6;
