@@ -132,8 +132,7 @@ fn networks_are_encrypted_unless_somebody_says_no_and_nothing_is_readable_betwee
             .as_array()
             .into_iter()
             .flatten()
-            .filter(|network| network["name"] == name)
-            .next()
+            .find(|network| network["name"] == name)
             .and_then(|network| network["encrypted"].as_bool())
     };
     assert_eq!((encrypted("safe"), encrypted("open")), (Some(true), Some(false)));

@@ -106,8 +106,7 @@ fn state(number: u32) -> TaskState {
     TASK_STATES
         .iter()
         .rev()
-        .filter(|state| state.number() <= number)
-        .next()
+        .find(|state| state.number() <= number)
         .copied()
         .unwrap_or(TaskState::New)
 }

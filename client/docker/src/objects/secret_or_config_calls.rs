@@ -108,11 +108,10 @@ async fn create(
             let id = fetch(&cluster, kind, &sent.name, None)
                 .await?
                 .into_iter()
-                .filter(|twin| {
+                .find(|twin| {
                     let spec = twin.spec.as_ref();
                     spec.is_some_and(|spec| twin::is_of_same_stack(&sent.labels, &spec.labels))
                 })
-                .next()
                 .ok_or(refused)?
                 .id;
             // Nothing changes where the data is the same.

@@ -23,7 +23,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
         }
         let report = Report::new(Dialect::RoutingMesh);
         let pairs = values::list(value)
-            .map(|pair| match pair.split_once('=') {
+            .filter_map(|pair| match pair.split_once('=') {
                 // The old short form says the port first: `80=http://app.example.com`.
                 Some((port, route)) if values::port(port).is_ok() => {
                     vec![("internal_port", port), ("external_route", route)]
@@ -31,7 +31,6 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
                 Some((key, value)) => vec![(key.trim(), value.trim())],
                 None => vec![(pair, "")],
             })
-            .flatten()
             .map(|(key, value)| (key, Label { name, value }));
         let keys = Keys::new(String::new(), pairs, KEYS, &report).within(name);
         let route = route(number, &keys, ports);

@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn turns_leave_out_who_cannot_be_used() {
-        let turns: Vec<_> = (0..6).map(|turn| in_turn(3, turn, |at| at != 1)).flatten().collect();
+        let turns: Vec<_> = (0..6).filter_map(|turn| in_turn(3, turn, |at| at != 1)).collect();
         assert_eq!(turns, [0, 2, 2, 0, 2, 2]);
         assert_eq!(in_turn(3, 5, |_| false), None);
     }
