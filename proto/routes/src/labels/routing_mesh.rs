@@ -23,7 +23,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
         }
         let report = Report::new(Dialect::RoutingMesh);
         let pairs = values::list(value)
-            .filter_map(|pair| match pair.split_once('=') {
+            .flat_map(|pair| match pair.split_once('=') {
                 // The old short form says the port first: `80=http://app.example.com`.
                 Some((port, route)) if values::port(port).is_ok() => {
                     vec![("internal_port", port), ("external_route", route)]
