@@ -1,6 +1,6 @@
 #!/bin/sh
-# Builds `weft` of another commit, once, and prints where it lies: build-commit.sh COMMIT. Called by
-# `make upgrade`. What it needs of the commit is a `Cargo.lock` and the program.
+# Builds `weft` of another commit, once, and prints its path: build-commit.sh COMMIT. Called by
+# `make upgrade`. The commit must have a `Cargo.lock`.
 set -eu
 
 cache=$(realpath -m "${CARGO_TARGET_DIR:-target}")/commits

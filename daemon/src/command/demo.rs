@@ -10,6 +10,13 @@ use weft_rig::demo;
 use weft_rig::demo::{DemoError, Progress};
 use weft_rig::layout::Layout;
 
+/// Tells users whether the demo's speed means anything: `make demo` trades it for a shorter build.
+const BUILD: &str = if cfg!(debug_assertions) {
+    "This is an unoptimized build: do not judge speed by it. `make package` builds the optimized one."
+} else {
+    "This is an optimized build."
+};
+
 /// Subcommands of `weft demo`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum DemoCommand {
@@ -47,8 +54,8 @@ pub(super) fn run(command: DemoCommand) -> anyhow::Result<ExitCode> {
     match command {
         DemoCommand::Up => {
             let weft = std::env::current_exe().context("cannot find the path of this program")?;
-            match demo::up(&layout, &weft, &mut tell) {
-                Ok(summary) => output::text(&summary.to_string())?,
+            match demo::up(&layout, &weft, &mut print_progress) {
+                Ok(summary) => output::text(&format!("{summary}\n\n{BUILD}"))?,
                 // Idempotent: the demo is running, as requested.
                 Err(DemoError::AlreadyUp) => {
                     output::text(&format!("{}\n", DemoError::AlreadyUp))?;
@@ -74,14 +81,14 @@ pub(super) fn run(command: DemoCommand) -> anyhow::Result<ExitCode> {
             output::text(&format!("The daemon of {name} is running."))?;
         }
         DemoCommand::Exec { target, command } => {
-            return Ok(code(demo::exec(&layout, &target, &command)?));
+            return Ok(exit_code(demo::exec(&layout, &target, &command)?));
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints one line per step to standard error: the summary is the answer.
-fn tell(progress: Progress) {
+/// Prints one line per step to standard error: standard output is for the summary.
+fn print_progress(progress: Progress) {
     let mut err = std::io::stderr().lock();
     // A closed standard error is no reason to stop half-way.
     let _ = match progress {
@@ -91,7 +98,7 @@ fn tell(progress: Progress) {
 }
 
 /// Exit code as a shell would report it.
-fn code(status: ExitStatus) -> ExitCode {
+fn exit_code(status: ExitStatus) -> ExitCode {
     let number = status.code().or(status.signal().map(|signal| 128 + signal));
     ExitCode::from(number.and_then(|n| u8::try_from(n).ok()).unwrap_or(1))
 }
