@@ -70,7 +70,7 @@ stacks: ## check which stack files can be deployed [STACKS=directory] [DEPLOY=1:
 ifdef DEPLOY
 	@deploy/install-deps.sh
 	$(BUILD_WEFT)
-	@$(RUN) -p weft-tests --example stacks -- $(or $(STACKS),client/stack/tests/files)
+	@$(RUN) --example stacks -- $(or $(STACKS),client/stack/tests/files)
 else
 	@[ -x $(WEFT) ] || $(BUILD_WEFT)
 	@$(WEFT) stack config --check $(or $(STACKS),client/stack/tests/files) || [ $$? = 1 ]
@@ -104,7 +104,7 @@ sim: ## simulate whole clusters in one process: SEEDS=200 [SEED=1] [SYNC=1000]
 
 chaos: ## soak with faults: [SEED=..] [KILLS=1000] [MINUTES=..] [MANAGERS=3] [FAULTS=kill,stop,cut]
 	$(BUILD_WEFT)
-	$(RUN) -p weft-chaos --example chaos -- $(if $(SEED),--seed $(SEED)) \
+	$(RUN) --example chaos -- $(if $(SEED),--seed $(SEED)) \
 		$(if $(KILLS),--kills $(KILLS)) $(if $(MINUTES),--minutes $(MINUTES)) \
 		$(if $(MANAGERS),--managers $(MANAGERS)) $(if $(FAULTS),--faults $(FAULTS))
 
@@ -114,7 +114,7 @@ failover: ## kill the leader [KILLS=100] times and time the next write
 
 calm: ## write for [MINUTES=10] on busy cores and count elections [TASKS=500: while that many tasks start and stop]
 	$(BUILD_WEFT)
-	$(RUN) -p weft-chaos --example chaos -- calm --minutes $(or $(MINUTES),10) \
+	$(RUN) --example chaos -- calm --minutes $(or $(MINUTES),10) \
 		$(if $(TASKS),--tasks $(TASKS))
 
 http-soak: ## send [REQUESTS=1000000] to HTTP routes, [RATE=1500] per second, while their services and nodes change
@@ -136,9 +136,9 @@ cycles: ## create and remove networks, services and tasks [CYCLES=200] times, an
 upgrade: ## upgrade a cluster under load, node by node, from the binary of FROM=COMMIT [ARGS=--workers-first]
 	$(BUILD_WEFT)
 	old=$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)") && \
-		$(RUN) -p weft-chaos --example chaos -- upgrade --from "$$old" $(ARGS)
+		$(RUN) --example chaos -- upgrade --from "$$old" $(ARGS)
 
 keys-soak: ## rotate keys every second for [MINUTES=10] while leaders die and nodes sleep [SEED=..]
 	$(BUILD_WEFT)
-	$(RUN) -p weft-chaos --example chaos -- keys --minutes $(or $(MINUTES),10) \
+	$(RUN) --example chaos -- keys --minutes $(or $(MINUTES),10) \
 		$(if $(SEED),--seed $(SEED))
