@@ -1,4 +1,5 @@
-//! Compiles every `proto/weft/v1/*.proto` without `protoc`, into one Rust module and one descriptor set.
+//! Compiles every `proto/weft/v1/*.proto` without `protoc`, into one Rust module and one descriptor
+//! set.
 
 use std::error::Error;
 use std::fs;
@@ -28,7 +29,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         // Log entries are shared between the log, its writer and every follower's stream.
         .bytes(".weft.v1.RaftEntry.command")
         .bytes(".weft.v1.RaftSnapshotPart.chunk")
-        // Passed on by managers as they come.
+        // Relayed by managers without copying.
         .bytes(".weft.v1.AccessFrame.data")
         .bytes(".weft.v1.AccessFrame.errors")
         // Secret data must not reach a log: `src/redacted.rs` implements `Debug` without it.
