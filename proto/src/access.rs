@@ -1,5 +1,5 @@
-//! Defines ways into running tasks: commands, connections to ports, and files; and the flow control of
-//! their streams.
+//! Defines access to running tasks (exec, port forwarding and file copies), and the flow control of
+//! its streams.
 
 use crate::wire;
 use crate::wire::access_frame::Kind;
@@ -8,35 +8,35 @@ use std::fmt;
 /// Maximum size of a chunk of data, in bytes.
 pub const CHUNK: usize = 32 << 10;
 
-/// Number of chunks that a side may send before it gets credit for more: 1 MiB in flight, which is
-/// 10 MB/s between continents. Each hop must be able to hold so much.
+/// Number of chunks that one side may send before it needs more credit: 1 MiB in flight, which
+/// gives 10 MB/s between continents. Every hop must be able to buffer this much.
 pub const WINDOW: u32 = 32;
 
 /// Capacity of a queue of frames: a window of chunks, and as many frames without data.
 pub const FRAMES: usize = 2 * WINDOW as usize;
 
-/// Credit is granted for so many chunks at once.
+/// Number of chunks for which credit is granted at a time.
 const GRANT: u32 = WINDOW / 4;
 
-/// What a person asks for in a running task.
+/// An operation that a user requests on a running task.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AccessOrder {
+pub enum AccessOperation {
     /// Run a command.
-    Exec(ExecOrder),
-    /// Permit connections to ports, for as long as the stream is open.
+    Exec(ExecSpec),
+    /// Allow connections to these ports for as long as the stream is open.
     Forward(Vec<u16>),
     /// Connect to a port.
     Connect {
         /// The port.
         port: u16,
-        /// Ticket of the permission.
+        /// The ticket returned by the `Forward` operation.
         ticket: String,
     },
     /// Read files, as a tar archive.
     ReadFiles {
         /// File or directory in the task.
         path: String,
-        /// Directory that the names in the archive begin with; empty: none.
+        /// Directory to prepend to the names in the archive; empty: none.
         prefix: String,
     },
     /// Write files from a tar archive.
@@ -45,29 +45,29 @@ pub enum AccessOrder {
         path: String,
         /// What the archive contains.
         source: CopySource,
-        /// Keep the owners that the archive names, instead of root.
+        /// Preserve the owners in the archive, instead of using root.
         owners: bool,
     },
 }
 
 /// A command to run in a task.
 #[derive(Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct ExecOrder {
+pub struct ExecSpec {
     /// Program and arguments.
     pub command: Vec<String>,
     /// Variables in addition to the task's own, as `NAME=VALUE`.
     pub environment: Vec<String>,
-    /// User, as `--user` of a service takes it; `None`: the task's.
+    /// User, in the format of a service's `--user`; `None`: the task's.
     pub user: Option<String>,
     /// Working directory; `None`: the task's.
     pub working_dir: Option<String>,
-    /// The command has standard input; otherwise that is empty.
+    /// Attach standard input; otherwise it is empty.
     pub input: bool,
-    /// The command has a terminal of this size.
+    /// Allocate a terminal of this size.
     pub terminal: Option<TerminalSize>,
 }
 
-impl ExecOrder {
+impl ExecSpec {
     /// Returns the names of the variables, without their values.
     pub fn variables(&self) -> impl Iterator<Item = &str> {
         self.environment
@@ -76,7 +76,7 @@ impl ExecOrder {
     }
 }
 
-impl fmt::Debug for ExecOrder {
+impl fmt::Debug for ExecSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Values may be passwords.
         let variables: Vec<_> = self.variables().collect();
@@ -100,23 +100,23 @@ pub struct TerminalSize {
     pub columns: u16,
 }
 
-/// What is copied: decides where it is placed.
+/// The source of a copy, which determines how the destination is resolved.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct CopySource {
     /// Kind.
     pub kind: SourceKind,
-    /// Last part of its path.
+    /// Last component of its path.
     pub name: String,
 }
 
-/// Kind of the copied thing.
+/// Kind of a copy's source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum SourceKind {
     /// A file, or a symbolic link.
     File,
     /// A directory.
     Directory,
-    /// The contents of a directory, without itself: `DIR/.`, or an archive.
+    /// The contents of a directory, without the directory itself: `DIR/.`, or an archive.
     Contents,
 }
 
@@ -147,33 +147,33 @@ impl SendCredit {
     }
 }
 
-/// Counts the chunks that were taken and not acknowledged yet.
+/// Counts the chunks that were consumed but not yet acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Taken(u32);
 
 impl Taken {
-    /// Records that a chunk was taken. Returns the credit to grant, if it is time for that.
+    /// Records that a chunk was consumed. Returns the credit to grant, if any is due.
     pub fn add(&mut self) -> Option<u32> {
         self.0 += 1;
         (self.0 >= GRANT).then(|| std::mem::take(&mut self.0))
     }
 }
 
-/// Checks that a side keeps to the window, for a manager that passes its frames on: whoever does not
-/// could fill the connections that others share.
+/// Enforces the window on a manager that relays frames. A sender that ignored it could fill
+/// connections that others share.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FlowMeter(SendCredit);
 
-/// A side sent more than it may.
+/// One side sent more than its credit allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("more data was sent than the window permits")]
 pub struct Overflow;
 
 impl FlowMeter {
-    /// Checks a frame that the side sends.
+    /// Checks a frame from this side.
     ///
     /// # Errors
-    /// It is a chunk that is too large, or not covered by credit.
+    /// The frame is a chunk that is too large, or not covered by credit.
     pub fn check(&mut self, frame: &wire::AccessFrame) -> Result<(), Overflow> {
         let Some(Kind::Data(chunk) | Kind::Errors(chunk)) = &frame.kind else {
             return Ok(());
@@ -219,7 +219,7 @@ mod tests {
                 waiting += 1;
             }
             assert!(waiting <= WINDOW);
-            // A reader that takes everything.
+            // A reader that consumes everything.
             while waiting > 0 {
                 waiting -= 1;
                 if let Some(granted) = taken.add() {
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_that_ignores_the_window_is_noticed() {
+    fn a_sender_that_ignores_the_window_is_detected() {
         let mut meter = FlowMeter::default();
         for _ in 0..WINDOW {
             meter.check(&chunk(1)).unwrap();
@@ -253,10 +253,8 @@ mod tests {
 
     #[test]
     fn values_of_variables_are_not_shown() {
-        let order = ExecOrder {
-            environment: vec!["PGPASSWORD=hunter2".to_owned()],
-            ..ExecOrder::default()
-        };
+        let order =
+            ExecSpec { environment: vec!["PGPASSWORD=hunter2".to_owned()], ..ExecSpec::default() };
         let shown = format!("{order:?}");
         assert!(shown.contains("PGPASSWORD") && !shown.contains("hunter2"), "{shown}");
     }

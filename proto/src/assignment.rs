@@ -131,7 +131,7 @@ pub struct EndpointRecord {
     pub service: ServiceId,
     /// Task name, as in `web.1`.
     pub name: String,
-    /// Host name, if it is another one.
+    /// Host name, if it differs from the task name.
     pub hostname: Option<String>,
     /// Task address on this network.
     pub addr: IpAddr,
@@ -152,7 +152,7 @@ pub struct ServiceRecord {
     pub service: ServiceId,
     /// Name.
     pub name: Name,
-    /// Further DNS names on this network.
+    /// Additional DNS names on this network.
     pub aliases: Vec<DnsName>,
     /// Virtual IP; `None`: DNS round robin.
     pub vip: Option<IpAddr>,
@@ -279,11 +279,11 @@ pub struct HttpRouterRecord {
     pub tls_port: u16,
     /// The service cluster whose routes it serves; `None`: routes without one.
     pub service_cluster: Option<String>,
-    /// Networks of proxies in front of it, whose word on the client's address counts.
+    /// Networks of upstream proxies that are trusted to report the client's address.
     pub trusted_proxies: Vec<IpNet>,
-    /// What it answers a certificate authority that asks for the proof of host names.
+    /// Responses to the CA's ACME challenges.
     pub challenges: Vec<AcmeChallenge>,
-    /// It writes a line about each request.
+    /// Whether it logs each request.
     pub access_log: bool,
 }
 
@@ -294,13 +294,13 @@ pub struct HttpServiceRecord {
     pub service: ServiceId,
     /// Service name.
     pub name: Name,
-    /// Its labels that describe routes, as they were written.
+    /// Its route labels, unparsed.
     pub labels: Labels,
-    /// Ports of its tasks that are published, for routes that name none.
+    /// Target ports of its published ports, the default for routes that specify none.
     pub ports: Vec<u16>,
     /// Tasks that get new requests.
     pub backends: Vec<HttpBackend>,
-    /// Secrets that the labels name.
+    /// Secrets that the labels refer to.
     pub secrets: Vec<HttpSecret>,
 }
 
@@ -318,7 +318,7 @@ pub struct HttpBackend {
 /// A secret that a route uses: a certificate, a private key, or users with their passwords.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpSecret {
-    /// Its name as the label says it.
+    /// Its name, as written in the label.
     pub name: String,
     /// Secret ID.
     pub id: SecretOrConfigId,

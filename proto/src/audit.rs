@@ -2,12 +2,12 @@
 
 use crate::time::Timestamp;
 
-/// Maximum length of each text of an [`Actor`], in bytes: enough for the longest identity and a
+/// Maximum length of each field of an [`Actor`], in bytes: enough for the longest identity, or a
 /// sentence.
 pub const ACTOR_TEXT: usize = 256;
 
-/// The caller that causes a change, and the RPC used. These texts are for display and search only;
-/// no authorization decision depends on them.
+/// The caller that causes a change, and the RPC used. These fields are for display and search only;
+/// authorization never depends on them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Actor {
     /// Identity: that of the client certificate, `local/uid/N` for callers of a node's socket, or

@@ -20,7 +20,7 @@ use prost::Message;
 const MAGIC: &[u8] = b"weftbak";
 const VERSION: u8 = b'1';
 
-/// Holds a backed-up state.
+/// A backup of the cluster's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
     /// Identifier of the cluster.
@@ -33,10 +33,10 @@ pub struct Backup {
     pub snapshot: StoreSnapshot,
 }
 
-/// Explains why a backup is not usable.
+/// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The file is something else.
+    /// The file is not a backup.
     #[error("not a backup of a cluster: unknown file format")]
     Foreign,
     /// The format version is not supported.
@@ -113,7 +113,7 @@ impl Backup {
         let (len, rest) = rest.split_first_chunk::<4>().ok_or_else(|| short(bytes, begin))?;
         let len = usize::try_from(u32::from_le_bytes(*len)).unwrap_or(usize::MAX);
         let head = rest.get(..len).ok_or_else(|| short(bytes, begin.saturating_add(len)))?;
-        // Only the checksum tells a corrupt header from a truncated file.
+        // Only the checksum distinguishes a corrupt header from a truncated file.
         let size = wire::BackupHead::decode(head).ok();
         let body = begin + len;
         let expected = size.as_ref().map(|head| {

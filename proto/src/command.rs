@@ -99,7 +99,7 @@ pub enum ConflictKind {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Conflict {
-    /// Reason, for programs.
+    /// Machine-readable reason.
     pub kind: ConflictKind,
     /// Explanation, for display.
     pub message: String,

@@ -28,10 +28,10 @@ pub const DOCKER_SOCKET_NAME: &str = "docker.sock";
 /// Automatic published ports, as in Swarm mode: above common services, below Linux's ephemeral
 /// range (32768), so that outgoing connections never hold one.
 pub const AUTO_PORTS: RangeInclusive<u16> = 30000..=32767;
-/// Number of ended tasks whose records are kept per slot.
+/// Number of terminated tasks whose records are kept per slot.
 pub const TASK_HISTORY: usize = 5;
-/// Delay between a task's end and its restart: long enough that a crash loop does not keep a node
-/// busy, short enough that nobody waits.
+/// Delay between a task's exit and its restart: long enough that a crash loop does not keep a node
+/// busy, short enough for a quick recovery.
 pub const RESTART_DELAY: Duration = Duration::from_secs(5);
 /// Grace period between a task's stop signal and SIGKILL; the same as Docker's.
 pub const STOP_GRACE: Duration = Duration::from_secs(10);
@@ -52,7 +52,7 @@ pub const CERTIFICATE_TTLS: RangeInclusive<Duration> =
 pub const CERTIFICATE_TTL_DEVELOPMENT: Duration = Duration::from_secs(2);
 /// Rotation interval of data-plane keys; the same as Swarm mode's.
 pub const KEY_ROTATION: Duration = Duration::from_secs(12 * 3600);
-/// New networks are encrypted between nodes: users should not have to know who owns the wire.
+/// New networks are encrypted between nodes: users should not have to trust the underlying network.
 pub const NETWORK_ENCRYPTED: bool = true;
 /// UDP port of WireGuard packets between nodes.
 pub const WIREGUARD_PORT: u16 = 51840;
@@ -63,7 +63,7 @@ pub const HTTPS_PORT: u16 = 443;
 
 /// Prefix length of a network's subnet: 254 addresses.
 pub const SUBNET_PREFIX: u8 = 24;
-/// Prefix length of a network's IPv6 subnet: what programs and people expect (RFC 7421).
+/// Prefix length of a network's IPv6 subnet: what software and users expect (RFC 7421).
 pub const SUBNET6_PREFIX: u8 = 64;
 
 /// Restart policy of services: always, as in Swarm mode.

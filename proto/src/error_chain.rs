@@ -12,8 +12,8 @@ pub fn error_chain(error: &dyn Error) -> String {
     with_sources(error.to_string(), error)
 }
 
-/// Appends the sources of `error` to `message`. Skips those that it already has: the errors of some
-/// libraries repeat their source.
+/// Appends the sources of `error` to `message`. Skips those that it already contains, because some
+/// libraries' errors repeat their source.
 pub fn with_sources(mut message: String, error: &dyn Error) -> String {
     for source in sources(error).map(ToString::to_string) {
         if !message.contains(&source) {

@@ -6,7 +6,7 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Grade {
-    /// No fault.
+    /// The check passed.
     Ok,
     /// Works now but may fail soon, or could not be checked.
     Warning,
@@ -27,18 +27,18 @@ impl std::fmt::Display for Grade {
 /// Result of one check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// Name of the check: one stable word, for programs.
+    /// Name of the check: a stable, machine-readable word.
     pub about: String,
     /// Severity.
     pub grade: Grade,
     /// Description of the result, one sentence.
     pub says: String,
-    /// Suggested remedy; empty if none is needed.
+    /// Suggested fix; empty if none is needed.
     pub remedy: String,
 }
 
 impl Finding {
-    /// No fault.
+    /// A passed check.
     pub fn ok(about: &str, says: impl Into<String>) -> Self {
         Self::new(about, Grade::Ok, says, "")
     }
@@ -48,7 +48,7 @@ impl Finding {
         Self::new(about, Grade::Warning, says, remedy)
     }
 
-    /// A fault.
+    /// A problem.
     pub fn problem(about: &str, says: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self::new(about, Grade::Problem, says, remedy)
     }
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_several_problems_the_first_one_is_what_is_broken() {
+    fn the_first_problem_is_the_root_cause() {
         let mut verdict = Findings(vec![
             Finding::ok("a", ""),
             Finding::warning("b", "", ""),

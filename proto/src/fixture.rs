@@ -64,7 +64,7 @@ pub fn secret(n: u8, versions: u64) -> SecretOrConfig {
     }
 }
 
-/// A version of it as a file at its default path.
+/// A reference to one version of it, mounted at the default path.
 pub fn file(secret_or_config: &SecretOrConfig, version: u64) -> FileRef {
     FileRef {
         kind: secret_or_config.kind,

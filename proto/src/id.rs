@@ -24,8 +24,8 @@ pub struct ParseIdError {
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct Id([u8; ID_LEN]);
 
-/// Same order as that of the texts. Lookups in the state's trees spend most of their time comparing
-/// identifiers: two integer comparisons are cheaper than a `memcmp` call.
+/// The same order as that of the strings. Lookups in the state's trees spend most of their time
+/// comparing identifiers, and two integer comparisons are cheaper than a `memcmp` call.
 impl Ord for Id {
     fn cmp(&self, other: &Self) -> Ordering {
         self.numbers().cmp(&other.numbers())
@@ -55,7 +55,7 @@ impl Id {
         Id(text)
     }
 
-    /// The first 16 bytes and the last 16, which between them hold every byte.
+    /// The first 16 bytes and the last 16, which together cover every byte.
     fn numbers(&self) -> (u128, u128) {
         let number =
             |bytes: Option<&[u8; 16]>| bytes.map_or(0, |bytes| u128::from_be_bytes(*bytes));
@@ -101,7 +101,7 @@ macro_rules! id_type {
             /// Largest identifier: upper bound of a range over all.
             pub const LAST: $name = $name(Id::LAST);
 
-            /// Makes an identifier out of 128 random bits, handed in by the caller.
+            /// Creates an identifier from 128 random bits, which the caller provides.
             pub fn from_entropy(bits: u128) -> Self {
                 $name(Id::from_entropy(bits))
             }
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn different_entropy_makes_different_identifiers() {
+    fn different_entropy_gives_different_identifiers() {
         assert_ne!(NodeId::from_entropy(u128::MAX), NodeId::from_entropy(u128::MAX - 1));
     }
 }

@@ -30,7 +30,7 @@ pub fn has_room(subnet: IpNet, subnet6: Ipv6Net) -> bool {
 pub fn unique_local(cluster: ClusterId) -> Ipv6Net {
     let text = cluster.as_str();
     let tail = text.get(text.len() - DIGITS..).unwrap_or_default();
-    // Identifiers are of digits and lower-case letters only.
+    // Identifiers consist of digits and lowercase letters only.
     let drawn = u64::from_str_radix(tail, 36).unwrap_or_default() & 0xff_ffff_ffff;
     let bits = 0xfd << 120 | u128::from(drawn) << 80;
     Ipv6Net::new_assert(Ipv6Addr::from(bits), 48)
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_has_the_same_place_in_both_subnets() {
+    fn an_address_has_the_same_host_part_in_both_subnets() {
         let of = |addr| derived("10.0.0.0/16", "fd00:1::/64", addr);
         assert_eq!(of("10.0.0.7").as_deref(), Some("fd00:1::7"));
         assert_eq!(of("10.0.1.7").as_deref(), Some("fd00:1::107"));
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_of_the_mesh_leads_back_to_that_of_the_pool() {
+    fn a_mesh_address_maps_back_to_the_pool_address() {
         let addr = Ipv4Addr::new(10, 255, 1, 10);
         assert_eq!(in_mesh(addr).to_string(), "fd78:4ae5:347b::aff:10a");
         assert_eq!(of_mesh(in_mesh(addr)), Some(addr));

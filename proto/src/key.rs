@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_key_is_shown_nowhere() {
+    fn a_secret_key_is_never_printed() {
         let key = SecretKey::new([0xab; KEY_LEN]);
         assert_eq!(format!("{key:?}"), "SecretKey(..)");
     }
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_public_key_is_refused() {
+    fn invalid_public_keys_are_rejected() {
         for bytes in [&[][..], &[1; 31], &[1; 33], &[0; 32]] {
             assert_eq!(TunnelKey::try_from(bytes), Err(TunnelKeyError));
         }

@@ -1,5 +1,5 @@
-//! Merges logs in the order of time. Agents do it for the logs of their tasks, and managers for those
-//! of their nodes.
+//! Merges logs by timestamp. Agents merge the logs of their tasks, and managers those of their
+//! nodes.
 
 use crate::wire::LogLine;
 use futures::stream::BoxStream;
@@ -10,34 +10,34 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// Merges logs that are each in the order of time. A line waits until the next line of every other
-/// log is known, but no longer than `patience`. After that nothing waits for the silent ones, until
-/// they say something: one that has nothing to say, or whose node hangs, holds up no other.
+/// Merges logs that are each sorted by time. A line is held back until the next line of every other
+/// log is known, but for at most `max_wait`. A log that missed this deadline is not waited for
+/// again until it produces a line, so an idle log or a hung node does not delay the others.
 pub fn in_order(
     logs: impl IntoIterator<Item = BoxStream<'static, LogLine>>,
-    patience: Duration,
+    max_wait: Duration,
 ) -> BoxStream<'static, LogLine> {
-    let logs = logs.into_iter().map(|lines| Log { lines, next: None, silent: false });
-    let merged = InOrder { logs: logs.collect(), patience, timer: None };
+    let logs = logs.into_iter().map(|lines| Log { lines, next: None, idle: false });
+    let merged = Merge { logs: logs.collect(), max_wait, timer: None };
     merged.boxed()
 }
 
-struct InOrder {
+struct Merge {
     logs: Vec<Log>,
-    patience: Duration,
+    max_wait: Duration,
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 struct Log {
     lines: BoxStream<'static, LogLine>,
-    /// Its next line, and since when it is known.
+    /// Its next line, and when that arrived.
     next: Option<(Instant, LogLine)>,
-    /// True if others have waited for it in vain since its last line.
-    silent: bool,
+    /// Whether a wait for this log has timed out since its last line.
+    idle: bool,
 }
 
 impl Log {
-    /// Reads its next line, if that is not known. Returns false at its end.
+    /// Polls for its next line, unless one is buffered. Returns false when the log has ended.
     fn read(&mut self, context: &mut Context<'_>) -> bool {
         if self.next.is_some() {
             return true;
@@ -45,7 +45,7 @@ impl Log {
         match self.lines.poll_next_unpin(context) {
             Poll::Ready(Some(line)) => {
                 self.next = Some((Instant::now(), line));
-                self.silent = false;
+                self.idle = false;
             }
             Poll::Ready(None) => return false,
             Poll::Pending => {}
@@ -54,11 +54,11 @@ impl Log {
     }
 }
 
-impl Stream for InOrder {
+impl Stream for Merge {
     type Item = LogLine;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<LogLine>> {
-        let Self { logs, patience, timer } = &mut *self;
+        let Self { logs, max_wait, timer } = &mut *self;
         logs.retain_mut(|log| log.read(context));
         if logs.is_empty() {
             return Poll::Ready(None);
@@ -72,15 +72,15 @@ impl Stream for InOrder {
         else {
             return Poll::Pending;
         };
-        let is_awaited = |log: &Log| log.next.is_none() && !log.silent;
+        let is_awaited = |log: &Log| log.next.is_none() && !log.idle;
         if logs.iter().any(is_awaited) {
-            let until = since + *patience;
+            let until = since + *max_wait;
             let timer = timer.get_or_insert_with(|| Box::pin(sleep_until(until)));
             timer.as_mut().reset(until);
             if timer.as_mut().poll(context).is_pending() {
                 return Poll::Pending;
             }
-            logs.iter_mut().filter(|log| is_awaited(log)).for_each(|log| log.silent = true);
+            logs.iter_mut().filter(|log| is_awaited(log)).for_each(|log| log.idle = true);
         }
         let line = logs.get_mut(first).and_then(|log| log.next.take());
         Poll::Ready(line.map(|(_, line)| line))
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn lines_come_in_the_order_of_time_whichever_log_they_are_in() {
+    async fn lines_are_sorted_by_time_across_logs() {
         let logs = [log(&[3, 4, 9]), log(&[]), log(&[1, 2, 2, 10]), log(&[5])];
         let merged = in_order(logs, Duration::from_secs(1));
         assert_eq!(times(merged).await, [1, 2, 2, 3, 4, 5, 9, 10]);
@@ -114,28 +114,28 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_silent_log_holds_up_the_others_for_a_moment_only() {
+    async fn an_idle_log_delays_the_others_only_briefly() {
         let (late, lines) = mpsc::unbounded();
         let mut merged = in_order([log(&[5, 6]), lines.boxed()], Duration::from_secs(1));
-        let begun = Instant::now();
+        let started = Instant::now();
         assert_eq!(merged.next().await.unwrap().at_ms, 5);
-        assert_eq!(begun.elapsed(), Duration::from_secs(1));
+        assert_eq!(started.elapsed(), Duration::from_secs(1));
         late.unbounded_send(line(1)).unwrap();
         drop(late);
         assert_eq!(times(merged).await, [1, 6]);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn others_wait_for_a_silent_log_once_and_not_for_each_line() {
+    async fn an_idle_log_is_awaited_once_and_not_for_each_line() {
         let (late, lines) = mpsc::unbounded();
         let many: Vec<i64> = (0..500).collect();
         let mut merged = in_order([log(&many), lines.boxed()], Duration::from_secs(1));
-        let begun = Instant::now();
+        let started = Instant::now();
         for at_ms in 0..400 {
             assert_eq!(merged.next().await.unwrap().at_ms, at_ms);
         }
-        assert_eq!(begun.elapsed(), Duration::from_secs(1));
-        // Once it speaks, it has its place again.
+        assert_eq!(started.elapsed(), Duration::from_secs(1));
+        // Once it produces lines, they are merged in order again.
         for at_ms in [450, 451] {
             late.unbounded_send(line(at_ms)).unwrap();
         }

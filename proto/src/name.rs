@@ -1,5 +1,5 @@
-//! Validates names of services and networks, their aliases and host names. All of them are found in
-//! DNS, which ignores case.
+//! Validates the names of services and networks, their aliases, and host names. All of them are
+//! resolved through DNS, which ignores case.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -10,8 +10,8 @@ use std::str::FromStr;
 const LABEL_MAX: usize = 63;
 const DNS_NAME_MAX: usize = 253;
 
-/// Declares a type that holds text in a checked form.
-macro_rules! checked_text {
+/// Declares a newtype for a validated string.
+macro_rules! validated_string {
     ($name:ident, $error:ident, $expected:literal, $fits:expr) => {
         #[doc = concat!("Error of parsing a [`", stringify!($name), "`].")]
         #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,9 +31,10 @@ macro_rules! checked_text {
             type Err = $error;
             fn from_str(text: &str) -> Result<Self, $error> {
                 let fits: fn(&str) -> bool = $fits;
-                match fits(text) {
-                    true => Ok($name(text.to_owned())),
-                    false => Err($error { text: text.chars().take(80).collect() }),
+                if fits(text) {
+                    Ok($name(text.to_owned()))
+                } else {
+                    Err($error { text: text.chars().take(80).collect() })
                 }
             }
         }
@@ -65,31 +66,31 @@ macro_rules! checked_text {
     };
 }
 
-/// A name of a service or network, as Swarm mode takes them: at most 63 letters, digits, `-` and
-/// `_`, beginning and ending with a letter or digit. Written as the user did, and unique without
-/// regard to case: see [`Name::folded`].
+/// A name of a service or network, by Swarm mode's rules: at most 63 letters, digits, `-` and `_`,
+/// starting and ending with a letter or digit. Case is preserved, but ignored for uniqueness: see
+/// [`Name::folded`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Name(String);
 
-checked_text!(
+validated_string!(
     Name,
     ParseNameError,
     "1 to 63 letters, digits, '-' and '_', beginning and ending with a letter or digit",
     |text| {
         let inner = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
-        text.len() <= LABEL_MAX && text.bytes().all(inner) && has_plain_edges(text)
+        text.len() <= LABEL_MAX && text.bytes().all(inner) && has_alphanumeric_ends(text)
     }
 );
 
 impl Name {
-    /// Returns the form that is unique: names that differ only in case are one in DNS.
+    /// Returns the case-folded form: names that differ only in case are the same in DNS.
     pub fn folded(&self) -> FoldedName {
         FoldedName(Name(self.0.to_ascii_lowercase()))
     }
 }
 
-/// A [`Name`] in lower case: the key by which objects are found and kept apart.
+/// A [`Name`] in lowercase: the key for lookups and uniqueness.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FoldedName(Name);
 
@@ -106,17 +107,17 @@ impl fmt::Display for FoldedName {
     }
 }
 
-/// A [`Name`] without `_` and capitals: of users.
+/// A [`Name`] without `_` and uppercase letters, as required of user names.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PlainName(String);
 
-checked_text!(
+validated_string!(
     PlainName,
     ParsePlainNameError,
     "1 to 63 lower-case letters, digits and '-', beginning and ending with a letter or digit",
     |text| {
         let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
-        text.len() <= LABEL_MAX && text.bytes().all(inner) && has_plain_edges(text)
+        text.len() <= LABEL_MAX && text.bytes().all(inner) && has_alphanumeric_ends(text)
     }
 );
 
@@ -126,23 +127,23 @@ impl From<PlainName> for Name {
     }
 }
 
-/// A name in DNS of one or more labels, such as `db` or `db.example.com`: an alias or a host name.
+/// A DNS name of one or more labels, such as `db` or `db.example.com`: an alias or a host name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct DnsName(String);
 
-checked_text!(
+validated_string!(
     DnsName,
     ParseDnsNameError,
-    "a name like db or db.example.com, its parts of 1 to 63 letters, digits, '-' and '_', not \
-     beginning or ending with '-'",
+    "a name like db or db.example.com, with parts of 1 to 63 letters, digits, '-' and '_' that do \
+     not start or end with '-'",
     |text| {
         let inner = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
         let label = |label: &str| {
             let edged = label.starts_with('-') || label.ends_with('-');
             (1..=LABEL_MAX).contains(&label.len()) && label.bytes().all(inner) && !edged
         };
-        // Nobody asks DNS for an address.
+        // Clients never resolve an IP address through DNS.
         text.len() <= DNS_NAME_MAX && text.split('.').all(label) && text.parse::<IpAddr>().is_err()
     }
 );
@@ -153,8 +154,8 @@ impl From<&Name> for DnsName {
     }
 }
 
-/// Checks that text begins and ends with a letter or digit.
-fn has_plain_edges(text: &str) -> bool {
+/// Checks that `text` starts and ends with a letter or digit.
+fn has_alphanumeric_ends(text: &str) -> bool {
     let edge = |b: Option<u8>| b.is_some_and(|b| b.is_ascii_alphanumeric());
     edge(text.bytes().next()) && edge(text.bytes().next_back())
 }
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_differ_in_case_are_one() {
+    fn names_that_differ_only_in_case_fold_to_the_same() {
         let name = |text: &str| text.parse::<Name>().unwrap();
         assert_eq!(name("Shop_DB").folded(), name("shop_db").folded());
         assert_eq!("SHOP_db".parse(), Ok(name("shop_db").folded()));

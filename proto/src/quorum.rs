@@ -1,13 +1,13 @@
-//! Counts the managers that a quorum needs, and how many more may fail.
+//! Computes the quorum, and how many more managers may fail.
 
 use crate::wire::ManagerMember;
 
 /// Counts the voting managers and the reachable ones among them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Margin {
-    /// Managers with a vote.
+    /// Number of voting managers.
     pub voters: usize,
-    /// Reachable ones among them.
+    /// Number of reachable voters.
     pub answering: usize,
 }
 

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_text_is_shown_nowhere_and_taken_over_without_a_copy() {
+    fn a_secret_text_is_never_printed_and_is_moved_without_a_copy() {
         let text = "hunter2".to_owned();
         let place = text.as_ptr();
         let secret = SecretText::from(text);

@@ -10,9 +10,9 @@ use std::fmt;
 #[serde(rename_all = "lowercase")]
 #[repr(u16)]
 pub enum TaskState {
-    /// Created by the orchestrator; waits for its addresses.
+    /// Created by the orchestrator; waiting for its addresses.
     New = 0,
-    /// Has addresses; waits for the scheduler.
+    /// Has addresses; waiting for the scheduler.
     Pending = 64,
     /// Scheduled to a node that has not acknowledged it yet.
     Assigned = 192,
@@ -28,11 +28,11 @@ pub enum TaskState {
     Complete = 576,
     /// Stopped on request of the cluster.
     Shutdown = 640,
-    /// Exited with another code, died by a signal, or could not be started.
+    /// Exited with a nonzero code, was killed by a signal, or could not be started.
     Failed = 704,
     /// Its node cannot run it.
     Rejected = 768,
-    /// Its node was restarted, or has been down for so long that the cluster gave the task up.
+    /// Its node was restarted, or has been down for so long that the cluster abandoned the task.
     Orphaned = 832,
 }
 
@@ -59,8 +59,8 @@ pub enum Owner {
     Allocator,
     /// Assigns a node.
     Scheduler,
-    /// The node's agent. For a task on a node that is gone, the orchestrator acts as its agent's
-    /// executor: it may only declare the task orphaned.
+    /// The node's agent. For a task on a node that is gone, the orchestrator acts on the agent's
+    /// behalf, and may only mark the task as orphaned.
     Agent,
 }
 
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn every_state_that_is_not_terminal_has_a_way_out_and_no_terminal_state_has_one() {
+    fn only_non_terminal_states_have_outgoing_transitions() {
         for state in TASK_STATES {
             let leaves = TRANSITIONS.iter().any(|&(from, _, _)| from == state);
             assert_eq!(leaves, !state.is_terminal(), "{state:?}");

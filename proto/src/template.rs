@@ -1,6 +1,6 @@
 //! Parses and expands templates with placeholders as in Swarm mode, like `{{.Node.Hostname}}`. Not
-//! Go's template language: only the placeholders of [`Field`] are accepted, and string constants for
-//! text with braces: `{{"{{"}}`. Everything else is rejected when the spec is written.
+//! Go's template language: only the placeholders of [`Field`] are accepted, and string constants
+//! for text with braces: `{{"{{"}}`. Everything else is rejected when the spec is written.
 
 use std::fmt;
 
@@ -35,13 +35,13 @@ pub enum Field {
     TaskSlot,
     /// `secret "TARGET"`: the data of the task's secret at this target.
     Secret(String),
-    /// `config "TARGET"`: the same of a config.
+    /// `config "TARGET"`: the data of the task's config at this target.
     Config(String),
     /// `env "NAME"`: a variable of the task's environment.
     Env(String),
 }
 
-/// Kind of text that a template is used in.
+/// Where a template is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TemplateContext {
     /// A service's spec, which every user may read: secrets are not available.
@@ -59,15 +59,15 @@ pub enum TemplateError {
     /// Unknown placeholder.
     #[error(
         "unknown placeholder {{{{{0}}}}}: expected .Service.ID, .Service.Name, index \
-         .Service.Labels \"KEY\", .Node.ID, .Node.Hostname, .Task.ID, .Task.Name or .Task.Slot, and \
-         in secrets and configs also secret \"TARGET\", config \"TARGET\" and env \"NAME\"; for \
-         {{{{ as text, write {{{{\"{{{{\"}}}}"
+         .Service.Labels \"KEY\", .Node.ID, .Node.Hostname, .Task.ID, .Task.Name or .Task.Slot, \
+         and in secrets and configs also secret \"TARGET\", config \"TARGET\" and env \"NAME\"; \
+         for {{{{ as text, write {{{{\"{{{{\"}}}}"
     )]
     Unknown(String),
     /// Placeholder that would copy secret data into a readable spec.
     #[error(
-        "the placeholder {{{{{0}}}}} is for secrets and configs only (--template): everybody who \
-         may look at the service would read it here"
+        "the placeholder {{{{{0}}}}} is for secrets and configs only (--template): here every \
+         user who can inspect the service could read it"
     )]
     Misplaced(String),
 }
@@ -76,7 +76,7 @@ impl Template {
     /// Parses a template.
     ///
     /// # Errors
-    /// A placeholder that is unclosed, unknown, or not available in this context.
+    /// A placeholder is unclosed, unknown, or not available in this context.
     pub fn parse(text: &str, context: TemplateContext) -> Result<Template, TemplateError> {
         let mut parts = Vec::new();
         let mut rest = text;
@@ -107,10 +107,10 @@ impl Template {
         })
     }
 
-    /// Expands the template: `value` gives the text for each placeholder.
+    /// Expands the template, calling `value` for each placeholder.
     ///
     /// # Errors
-    /// Those of `value`.
+    /// Any error from `value`.
     pub fn expand<E>(
         &self,
         mut value: impl FnMut(&Field) -> Result<Vec<u8>, E>,
@@ -126,7 +126,7 @@ impl Template {
     }
 }
 
-/// Splits at the `}}` that closes a placeholder; one between quotes does not.
+/// Splits at the `}}` that closes a placeholder, ignoring any inside quotes.
 fn split_end(text: &str) -> Option<(&str, &str)> {
     let mut quote = None;
     let mut escaped = false;
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_refused_by_name() {
+    fn unknown_placeholders_are_rejected_by_name() {
         for (text, part) in [
             ("{{.Node.Platform}}", "unknown placeholder {{.Node.Platform}}: expected"),
             ("{{}}", "unknown placeholder {{}}"),
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spec_that_everybody_reads_has_no_secrets() {
+    fn secrets_are_not_available_in_specs() {
         let error = shown("P={{secret \"pw\"}}", TemplateContext::Spec).unwrap_err();
         assert!(error.contains("{{secret \"pw\"}} is for secrets and configs only"), "{error}");
         assert_eq!(shown("{{.Task.ID}}", TemplateContext::Spec).as_deref(), Ok("<.Task.ID>"));

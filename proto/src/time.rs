@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since the Unix epoch, by the clock of whoever proposed the change. For display and
-/// delays; safety never depends on it, since clocks may be skewed.
+/// Milliseconds since the Unix epoch, by the clock of the node that proposed the change. For
+/// display and delays; safety never depends on it, since clocks may be skewed.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -35,7 +35,7 @@ impl Timestamp {
         Timestamp(self.0.saturating_sub(millis))
     }
 
-    /// Time elapsed since `earlier`; zero if that lies in the future.
+    /// Time elapsed since `earlier`; zero if that is in the future.
     pub fn since(self, earlier: Timestamp) -> Duration {
         Duration::from_millis(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))
     }
@@ -50,10 +50,10 @@ impl From<SystemTime> for Timestamp {
 
 /// Source of wall-clock time, which tests replace.
 pub trait Clock: Send + Sync + std::fmt::Debug {
-    /// The time now.
+    /// The current time.
     fn now(&self) -> SystemTime;
 
-    /// The time now, as the state holds it.
+    /// The current time as a [`Timestamp`].
     fn timestamp(&self) -> Timestamp {
         self.now().into()
     }

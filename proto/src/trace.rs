@@ -145,9 +145,9 @@ impl fmt::Display for PathElement {
 pub enum ProbeResult {
     /// The connection was established.
     Answers,
-    /// The host answered, but nothing listens on the port (connection refused).
+    /// The host responded, but nothing listens on the port (connection refused).
     Refuses,
-    /// No answer (timeout).
+    /// No response (timeout).
     Silent,
     /// The packet could not be sent (no route).
     Unsent,

@@ -39,7 +39,7 @@ impl fmt::Debug for wire::RootRotation {
     }
 }
 
-/// The derived one was disabled together with that of its message.
+/// Disabling the derived `Debug` of its message also disabled this one.
 impl fmt::Debug for wire::root_rotation::Stage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str_name())

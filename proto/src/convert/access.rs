@@ -1,6 +1,6 @@
-//! Converts what people ask for in running tasks.
+//! Converts and validates operations on running tasks: exec, port forwarding and file copies.
 
-use crate::access::{AccessOrder, CopySource, ExecOrder, SourceKind, TerminalSize};
+use crate::access::{AccessOperation, CopySource, ExecSpec, SourceKind, TerminalSize};
 use crate::convert::{ConvertError, field, try_from_wire};
 use crate::wire;
 use crate::wire::access_start::Kind;
@@ -13,12 +13,9 @@ const MAX_PATH_BYTES: usize = 4096;
 /// Maximum number of forwarded ports.
 const MAX_PORTS: usize = 128;
 
-/// Refuses what the kernel cannot take.
+/// Rejects strings that the kernel does not accept.
 fn text(field: &str, text: String) -> Result<String, ConvertError> {
-    match text.contains('\0') {
-        true => Err(ConvertError::at(field, "contains a NUL byte")),
-        false => Ok(text),
-    }
+    if text.contains('\0') { Err(ConvertError::at(field, "contains a NUL byte")) } else { Ok(text) }
 }
 
 fn path(field: &str, path: String) -> Result<String, ConvertError> {
@@ -35,10 +32,10 @@ fn size(wire: wire::TerminalSize) -> TerminalSize {
     TerminalSize { rows: dimension(wire.rows), columns: dimension(wire.columns) }
 }
 
-fn exec(wire: wire::ExecStart) -> Result<ExecOrder, ConvertError> {
+fn exec(wire: wire::ExecStart) -> Result<ExecSpec, ConvertError> {
     let all = wire.command.iter().chain(&wire.environment);
     if all.map(String::len).sum::<usize>() > MAX_COMMAND_BYTES {
-        let problem = "is larger than 1 MiB with its variables: send data by standard input";
+        let problem = "is larger than 1 MiB with its variables: send large data on standard input";
         return Err(ConvertError::at("command", problem));
     }
     if wire.command.first().is_none_or(String::is_empty) {
@@ -48,11 +45,9 @@ fn exec(wire: wire::ExecStart) -> Result<ExecOrder, ConvertError> {
         Some((name, _)) if !name.is_empty() => text("", one),
         Some(_) | None => Err(ConvertError::new("expected NAME=VALUE")),
     };
-    let given = |field, word: String| match word.is_empty() {
-        true => Ok(None),
-        false => text(field, word).map(Some),
-    };
-    Ok(ExecOrder {
+    let given =
+        |field, word: String| if word.is_empty() { Ok(None) } else { text(field, word).map(Some) };
+    Ok(ExecSpec {
         command: field::list("command", wire.command, |word| text("", word))?,
         environment: field::list("environment", wire.environment, variable)?,
         user: given("user", wire.user)?,
@@ -79,25 +74,25 @@ fn source(wire: wire::CopySource) -> Result<CopySource, ConvertError> {
     Ok(CopySource { kind, name })
 }
 
-fn order(wire: wire::AccessStart) -> Result<AccessOrder, ConvertError> {
+fn order(wire: wire::AccessStart) -> Result<AccessOperation, ConvertError> {
     Ok(match field::required("kind", wire.kind)? {
-        Kind::Exec(wire) => AccessOrder::Exec(exec(wire)?),
+        Kind::Exec(wire) => AccessOperation::Exec(exec(wire)?),
         Kind::Forward(wire) => {
             if wire.ports.is_empty() || wire.ports.len() > MAX_PORTS {
                 let problem = format!("expected 1 to {MAX_PORTS} ports");
                 return Err(ConvertError::at("ports", problem));
             }
             let port = |port| field::port("", port);
-            AccessOrder::Forward(field::list("ports", wire.ports, port)?)
+            AccessOperation::Forward(field::list("ports", wire.ports, port)?)
         }
         Kind::Connect(wire) => {
-            AccessOrder::Connect { port: field::port("port", wire.port)?, ticket: wire.ticket }
+            AccessOperation::Connect { port: field::port("port", wire.port)?, ticket: wire.ticket }
         }
-        Kind::ReadFiles(wire) => AccessOrder::ReadFiles {
+        Kind::ReadFiles(wire) => AccessOperation::ReadFiles {
             path: path("path", wire.path)?,
             prefix: path("prefix", wire.prefix)?,
         },
-        Kind::WriteFiles(wire) => AccessOrder::WriteFiles {
+        Kind::WriteFiles(wire) => AccessOperation::WriteFiles {
             path: path("path", wire.path)?,
             source: source(field::required("source", wire.source)?)
                 .map_err(|error| error.within("source"))?,
@@ -106,7 +101,7 @@ fn order(wire: wire::AccessStart) -> Result<AccessOrder, ConvertError> {
     })
 }
 
-try_from_wire!(AccessStart => AccessOrder, order, "access");
+try_from_wire!(AccessStart => AccessOperation, order, "access");
 try_from_wire!(CopySource => CopySource, source, "source");
 
 impl From<wire::TerminalSize> for TerminalSize {
@@ -132,10 +127,10 @@ impl From<&CopySource> for wire::CopySource {
     }
 }
 
-impl From<&AccessOrder> for Kind {
-    fn from(order: &AccessOrder) -> Self {
+impl From<&AccessOperation> for Kind {
+    fn from(order: &AccessOperation) -> Self {
         match order {
-            AccessOrder::Exec(exec) => Kind::Exec(wire::ExecStart {
+            AccessOperation::Exec(exec) => Kind::Exec(wire::ExecStart {
                 command: exec.command.clone(),
                 environment: exec.environment.clone(),
                 user: exec.user.clone().unwrap_or_default(),
@@ -143,16 +138,16 @@ impl From<&AccessOrder> for Kind {
                 input: exec.input,
                 terminal: exec.terminal.map(Into::into),
             }),
-            AccessOrder::Forward(ports) => Kind::Forward(wire::ForwardStart {
+            AccessOperation::Forward(ports) => Kind::Forward(wire::ForwardStart {
                 ports: ports.iter().copied().map(u32::from).collect(),
             }),
-            AccessOrder::Connect { port, ticket } => {
+            AccessOperation::Connect { port, ticket } => {
                 Kind::Connect(wire::ConnectStart { port: u32::from(*port), ticket: ticket.clone() })
             }
-            AccessOrder::ReadFiles { path, prefix } => {
+            AccessOperation::ReadFiles { path, prefix } => {
                 Kind::ReadFiles(wire::ReadFilesStart { path: path.clone(), prefix: prefix.clone() })
             }
-            AccessOrder::WriteFiles { path, source, owners } => {
+            AccessOperation::WriteFiles { path, source, owners } => {
                 Kind::WriteFiles(wire::WriteFilesStart {
                     path: path.clone(),
                     source: Some(source.into()),
@@ -167,20 +162,20 @@ impl From<&AccessOrder> for Kind {
 mod tests {
     use super::*;
 
-    fn sent(order: &AccessOrder) -> wire::AccessStart {
+    fn sent(order: &AccessOperation) -> wire::AccessStart {
         wire::AccessStart { target: "web".to_owned(), kind: Some(order.into()) }
     }
 
-    fn problem(order: &AccessOrder) -> String {
-        AccessOrder::try_from(sent(order)).unwrap_err().to_string()
+    fn problem(order: &AccessOperation) -> String {
+        AccessOperation::try_from(sent(order)).unwrap_err().to_string()
     }
 
     fn words(words: &[&str]) -> Vec<String> {
         words.iter().map(|&word| word.to_owned()).collect()
     }
 
-    fn write(kind: SourceKind, name: &str) -> AccessOrder {
-        AccessOrder::WriteFiles {
+    fn write(kind: SourceKind, name: &str) -> AccessOperation {
+        AccessOperation::WriteFiles {
             path: "/srv".to_owned(),
             source: CopySource { kind, name: name.to_owned() },
             owners: true,
@@ -188,8 +183,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_for_arrives_as_it_was_sent() {
-        let exec = ExecOrder {
+    fn operations_survive_a_round_trip() {
+        let exec = ExecSpec {
             command: words(&["pg_dump", "shop"]),
             environment: words(&["PGPASSWORD=a=b"]),
             user: Some("postgres".to_owned()),
@@ -198,25 +193,25 @@ mod tests {
             terminal: Some(TerminalSize { rows: 24, columns: 80 }),
         };
         let orders = [
-            AccessOrder::Exec(exec),
-            AccessOrder::Forward(vec![80, 443]),
-            AccessOrder::Connect { port: 80, ticket: "x".to_owned() },
-            AccessOrder::ReadFiles { path: "/etc".to_owned(), prefix: String::new() },
+            AccessOperation::Exec(exec),
+            AccessOperation::Forward(vec![80, 443]),
+            AccessOperation::Connect { port: 80, ticket: "x".to_owned() },
+            AccessOperation::ReadFiles { path: "/etc".to_owned(), prefix: String::new() },
             write(SourceKind::File, "a b"),
             write(SourceKind::Contents, ""),
         ];
         for order in orders {
-            assert_eq!(AccessOrder::try_from(sent(&order)), Ok(order));
+            assert_eq!(AccessOperation::try_from(sent(&order)), Ok(order));
         }
     }
 
     #[test]
-    fn what_cannot_be_done_is_refused_with_the_reason() {
+    fn invalid_operations_are_rejected_with_a_reason() {
         let exec = |command: &[&str], environment: &[&str]| {
-            AccessOrder::Exec(ExecOrder {
+            AccessOperation::Exec(ExecSpec {
                 command: words(command),
                 environment: words(environment),
-                ..ExecOrder::default()
+                ..ExecSpec::default()
             })
         };
         assert_eq!(problem(&exec(&[], &[])), "access.command: is empty");
@@ -226,11 +221,11 @@ mod tests {
         assert_eq!(nameless, "access.environment[0]: expected NAME=VALUE");
         let large = "x".repeat(MAX_COMMAND_BYTES);
         assert!(problem(&exec(&["a", &large], &[])).contains("standard input"));
-        assert!(problem(&AccessOrder::Forward(Vec::new())).contains("1 to 128 ports"));
-        assert!(problem(&AccessOrder::Forward(vec![0])).starts_with("access.ports[0]"));
+        assert!(problem(&AccessOperation::Forward(Vec::new())).contains("1 to 128 ports"));
+        assert!(problem(&AccessOperation::Forward(vec![0])).starts_with("access.ports[0]"));
         for name in ["..", "a/b", ""] {
-            let refused = problem(&write(SourceKind::Directory, name));
-            assert!(refused.starts_with("access.source.name"), "{refused}");
+            let result = problem(&write(SourceKind::Directory, name));
+            assert!(result.starts_with("access.source.name"), "{result}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Converts what the cluster keeps of the certificates that it orders by itself.
+//! Converts the stored state of ACME accounts and certificates.
 
 use crate::convert::{ConvertError, try_from_wire};
 use crate::object::{AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord};

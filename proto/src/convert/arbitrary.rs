@@ -318,10 +318,10 @@ pub(super) fn node() -> impl Strategy<Value = Node> {
     });
     let manager =
         (any::<u64>(), socket()).prop_map(|(raft_id, addr)| ManagerStatus { raft_id, addr });
-    let said = (node_spec(), description(), status, option::of(certificate()));
+    let reported = (node_spec(), description(), status, option::of(certificate()));
     let removals = btree_map(volume_id(), volume_name(), 0..3);
     let rest = (option::of(manager), option::of(tunnel_key()), removals);
-    (meta(), node_id(), said, number(), ip(), rest).prop_map(
+    (meta(), node_id(), reported, number(), ip(), rest).prop_map(
         |(meta, id, (spec, description, status, certificate), number, data_addr, rest)| Node {
             meta,
             id,
@@ -476,9 +476,8 @@ pub(super) fn acme_challenge() -> AcmeChallenge {
 
 fn acme_record() -> impl Strategy<Value = AcmeRecord> {
     let valid = option::of((at(), at()));
-    let certificate = (valid, any::<u32>(), at(), at(), text());
-    let certificate =
-        certificate.prop_map(|(valid, attempts, tried_at, retry_at, error)| AcmeCertificate {
+    let certificate = (valid, any::<u32>(), at(), at(), text()).prop_map(
+        |(valid, attempts, tried_at, retry_at, error)| AcmeCertificate {
             hosts: ["a.test".to_owned(), "b.test".to_owned()].into(),
             directory: "https://ca.example.com/dir".to_owned(),
             valid,
@@ -486,7 +485,8 @@ fn acme_record() -> impl Strategy<Value = AcmeRecord> {
             tried_at,
             retry_at,
             error,
-        });
+        },
+    );
     let account = text().prop_map(|directory| AcmeAccount {
         directory,
         email: "ops@example.com".to_owned(),

@@ -177,22 +177,19 @@ pub(super) fn result() -> impl Strategy<Value = CommandResult> {
 }
 
 pub(super) fn snapshot() -> impl Strategy<Value = StoreSnapshot> {
-    let applied = (command_id(), any::<i64>(), result());
-    let applied = applied.prop_map(|(id, at, result)| AppliedCommand {
-        id,
-        at: Timestamp::from_millis(at),
-        result,
-    });
+    let applied = (command_id(), any::<i64>(), result())
+        .prop_map(|(id, at, result)| AppliedCommand { id, at: Timestamp::from_millis(at), result });
     let recent = vec(applied, 0..4);
     let addresses = vec((network_id(), ip()), 0..3);
-    let removed = (node_id(), text(), 1..=u16::MAX, any::<i64>(), addresses);
-    let removed = removed.prop_map(|(id, hostname, number, at, addresses)| RemovedNode {
-        addresses,
-        id,
-        hostname,
-        number: number.try_into().unwrap(),
-        at: Timestamp::from_millis(at),
-    });
+    let removed = (node_id(), text(), 1..=u16::MAX, any::<i64>(), addresses).prop_map(
+        |(id, hostname, number, at, addresses)| RemovedNode {
+            addresses,
+            id,
+            hostname,
+            number: number.try_into().unwrap(),
+            at: Timestamp::from_millis(at),
+        },
+    );
     let all =
         (any::<u64>(), vec(object(), 0..4), recent, vec(removed, 0..4), vec(audit_record(), 0..4));
     all.prop_map(|(revision, objects, recent, removed, audit)| StoreSnapshot {

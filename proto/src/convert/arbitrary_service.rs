@@ -64,7 +64,7 @@ fn preference() -> impl Strategy<Value = SpreadPreference> {
         .prop_map(|key| SpreadPreference { key: key.to_owned() })
 }
 
-// Boxed, as the other large ones: a test has 2 MiB of stack.
+// Boxed like the other large strategies, because a test has only 2 MiB of stack.
 pub(super) fn task_spec() -> impl Strategy<Value = TaskSpec> {
     let grace = 0..=u64::try_from(MAX_STOP_GRACE.as_millis()).unwrap();
     let run = (
@@ -124,7 +124,7 @@ pub(super) fn task_spec() -> impl Strategy<Value = TaskSpec> {
         .boxed()
 }
 
-/// Runs `image`; what an image can say is left to it if `own` is 0.
+/// Runs `image`. If `own` is 0, settings that an image can provide are left unset.
 fn with_image(mut spec: TaskSpec, image: Image, own: u8) -> TaskSpec {
     spec.runtime = Runtime::Container;
     spec.image = Some(image);
@@ -286,9 +286,8 @@ pub(super) fn service() -> impl Strategy<Value = Service> {
         closed,
         scheduled: times.2,
     });
-    let routes = (1..u64::MAX, any::<bool>()).prop_map(|(revision, stored)| match stored {
-        true => RoutesChange::Stored(revision),
-        false => RoutesChange::Checked(revision),
+    let routes = (1..u64::MAX, any::<bool>()).prop_map(|(revision, stored)| {
+        if stored { RoutesChange::Stored(revision) } else { RoutesChange::Checked(revision) }
     });
     let history = (
         option::of(service_spec().prop_map(Box::new)),

@@ -1,4 +1,4 @@
-//! Converts audit records. They hold display texts only, so there is nothing to validate.
+//! Converts audit records. They hold only display strings, so there is nothing to validate.
 
 use crate::audit::{Actor, AuditRecord};
 use crate::time::Timestamp;

@@ -1,8 +1,8 @@
 //! Encodes several commands into one Raft log entry (batching).
 //!
-//! An entry is either one encoded command, or a marker followed by a batch. The marker begins with
-//! zero, which no protobuf message does, since there is no field of that number. So entries from
-//! releases without batches are still readable.
+//! An entry is either one encoded command, or a marker followed by a batch. The marker starts with
+//! a zero byte, which no protobuf message does, since 0 is not a valid field number. So entries
+//! from releases without batches remain readable.
 
 use crate::convert::ConvertError;
 use crate::convert::command::message;
@@ -31,7 +31,7 @@ pub fn decode_entry(entry: &[u8]) -> Result<(Vec<Vec<u8>>, bool), ConvertError> 
     match entry {
         [0, 1, batch @ ..] => Ok((message::<wire::CommandBatch>(batch)?.commands, true)),
         [0, layout, ..] => Err(ConvertError::new(format!(
-            "has layout {layout}, which is not known here: it was written by a newer version"
+            "has unknown layout {layout}: it was written by a newer version"
         ))),
         command => Ok((vec![command.to_vec()], false)),
     }
@@ -70,14 +70,14 @@ mod tests {
     }
 
     #[test]
-    fn one_command_is_an_entry_as_it_always_was() {
+    fn a_single_command_keeps_the_original_format() {
         assert_eq!(encode_entry(vec![command(1)]), command(1));
         let read = decode_entry(&command(1)).unwrap();
         assert_eq!(read, (vec![command(1)], false));
     }
 
     #[test]
-    fn several_come_back_in_order() {
+    fn a_batch_keeps_its_order() {
         let commands = vec![command(1), command(2), command(3)];
         let read = decode_entry(&encode_entry(commands.clone())).unwrap();
         assert_eq!(read, (commands, true));
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_of_a_newer_version_is_refused_by_number() {
+    fn a_newer_layout_is_rejected_with_its_number() {
         let error = decode_entry(&[0, 2, 1]).unwrap_err().to_string();
         assert!(error.contains("layout 2"), "{error}");
     }

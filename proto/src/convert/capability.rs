@@ -1,6 +1,6 @@
-//! Maps names of capabilities to their numbers.
+//! Maps capability names to their numbers.
 
-/// Capabilities of Linux, by number (linux/capability.h).
+/// Linux capabilities, by number (linux/capability.h).
 const CAPABILITIES: [&str; 41] = [
     "CAP_CHOWN",
     "CAP_DAC_OVERRIDE",

@@ -61,8 +61,8 @@ fn read_unlock_key(bytes: Vec<u8>) -> Result<Option<Zeroizing<[u8; 32]>>, Conver
     }
     let key = <[u8; 32]>::try_from(bytes.as_slice());
     key.map(|key| Some(Zeroizing::new(key))).map_err(|_| {
-        let said = format!("has {} bytes: an unlock key has 32", bytes.len());
-        ConvertError::at("unlock_key", said)
+        let problem = format!("has {} bytes: an unlock key has 32", bytes.len());
+        ConvertError::at("unlock_key", problem)
     })
 }
 
@@ -102,7 +102,7 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
     if wire.certificate_ttl_ms == 0 {
         return Err(ConvertError::at(
             "certificate_ttl_ms",
-            "is 0: a certificate must be valid for some time",
+            "is 0: expected a positive validity period",
         ));
     }
     Ok(ClusterSettings {
@@ -134,7 +134,8 @@ fn read_data_ports(wire: wire::DataPorts) -> Result<DataPorts, ConvertError> {
             port if AUTO_PORTS.contains(&port) => Err(ConvertError::at(
                 field,
                 format!(
-                    "{port} is among the ports that services are given, {} to {}: choose another one",
+                    "{port} is in the range of automatically published ports, {} to {}: choose \
+                     another one",
                     AUTO_PORTS.start(),
                     AUTO_PORTS.end()
                 ),
@@ -151,7 +152,8 @@ fn read_data_ports(wire: wire::DataPorts) -> Result<DataPorts, ConvertError> {
         return Err(ConvertError::at(
             "wireguard",
             format!(
-                "{}/udp is the port of VXLAN already: encrypted networks and others need one each",
+                "{}/udp is already the VXLAN port: encrypted and unencrypted networks need \
+                 different ports",
                 ports.vxlan
             ),
         ));

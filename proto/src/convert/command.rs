@@ -30,8 +30,8 @@ impl Command {
     }
 }
 
-/// Encodes changes so that they can be appended to an encoded command: a change that is proposed in
-/// several commands is encoded once.
+/// Encodes changes so that they can be appended to an encoded command. A change that is proposed in
+/// several commands is then encoded only once.
 pub fn encode_changes(changes: &[Change]) -> Vec<u8> {
     // Protobuf merges concatenated messages: lists are joined, absent fields change nothing.
     let changes = wire::Command {

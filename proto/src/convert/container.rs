@@ -1,4 +1,4 @@
-//! Converts and validates the options of isolation and environment.
+//! Converts and validates container options.
 
 use crate::convert::capability::capability_name;
 use crate::convert::field::shown;
@@ -8,7 +8,7 @@ use crate::spec::{ContainerOptions, Device, DnsOptions, ExtraHost, Labels, LogDr
 use crate::wire;
 use std::ops::RangeInclusive;
 
-/// Names of limits (getrlimit(2)), as Docker spells them.
+/// Names of resource limits (getrlimit(2)), as Docker spells them.
 const ULIMITS: [&str; 15] = [
     "core",
     "cpu",
@@ -31,7 +31,8 @@ const OOM_SCORES: RangeInclusive<i32> = -1000..=1000;
 /// Security options that Docker knows.
 const SECURITY_OPTS: [&str; 6] =
     ["apparmor", "label", "no-new-privileges", "seccomp", "systempaths", "writable-cgroups"];
-/// Kernel parameters of IPC and UTS namespaces; those of network namespaces all begin with `net.`.
+/// Kernel parameters of the IPC and UTS namespaces. Those of network namespaces all start with
+/// `net.`.
 const NAMESPACED_SYSCTLS: [&str; 9] = [
     "kernel.domainname",
     "kernel.msgmax",
@@ -142,7 +143,7 @@ pub(super) fn read(wire: wire::ContainerOptions) -> Result<ContainerOptions, Con
     })
 }
 
-/// Validates a text that ends up in a file of words: not empty, without white space.
+/// Validates a value for a whitespace-separated file: not empty, and without whitespace.
 fn word(what: &str, text: String) -> Result<String, ConvertError> {
     let ends = |c: char| c.is_whitespace() || c.is_control();
     if text.is_empty() || text.contains(ends) {
@@ -216,7 +217,8 @@ fn read_sysctls(wire: Vec<wire::Label>) -> Result<Labels, ConvertError> {
         Some(name) => Err(ConvertError::at(
             "sysctls",
             format!(
-                "{} belongs to the whole node: tasks have their own net.*, fs.mqueue.* and {}",
+                "{} is not namespaced and would affect the whole node: tasks can set net.*, \
+                 fs.mqueue.* and {}",
                 shown(name),
                 NAMESPACED_SYSCTLS.join(", ")
             ),
@@ -243,17 +245,17 @@ fn read_device(wire: wire::Device) -> Result<Device, ConvertError> {
     }
     without_nul("target", &target)?;
     if !target.is_empty() && !target.starts_with('/') {
-        let problem = format!("{} is relative: begin it with '/'", shown(&target));
+        let problem = format!("{} is relative: start it with '/'", shown(&target));
         return Err(ConvertError::at("target", problem));
     }
     if permissions.chars().any(|c| !"rwm".contains(c)) {
-        let problem = format!("invalid permissions {}: expected some of rwm", shown(&permissions));
+        let problem = format!(
+            "invalid permissions {}: expected a combination of r, w and m",
+            shown(&permissions)
+        );
         return Err(ConvertError::at("permissions", problem));
     }
-    let or = |text: String, default: &str| match text.is_empty() {
-        true => default.to_owned(),
-        false => text,
-    };
+    let or = |text: String, default: &str| if text.is_empty() { default.to_owned() } else { text };
     Ok(Device { target: or(target, &source), permissions: or(permissions, "rwm"), source })
 }
 

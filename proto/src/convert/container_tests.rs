@@ -1,5 +1,5 @@
-//! Tests the validation of images, mounts and container options, and that specs without them look
-//! as they did in the first release.
+//! Tests the validation of images, mounts and container options, and that specs without them are
+//! encoded as in the first release.
 
 use crate::convert::{capability_name, capability_number};
 use crate::spec::{HealthCheck, Image, MountSource, Runtime, TaskSpec};
@@ -14,7 +14,7 @@ fn image() -> wire::TaskSpec {
     }
 }
 
-fn refused(change: impl FnOnce(&mut wire::TaskSpec)) -> String {
+fn error_of(change: impl FnOnce(&mut wire::TaskSpec)) -> String {
     let mut spec = image();
     change(&mut spec);
     TaskSpec::try_from(spec).unwrap_err().to_string()
@@ -30,7 +30,7 @@ fn mount(kind: Kind, source: &str, target: &str) -> wire::Mount {
 }
 
 #[test]
-fn what_is_absent_is_left_to_the_image() {
+fn unset_fields_default_to_the_image() {
     let spec = TaskSpec::try_from(image()).unwrap();
     let expected = TaskSpec::of_image(Image::of("nginx:1.27".parse().unwrap()));
     assert_eq!(spec, expected);
@@ -39,7 +39,7 @@ fn what_is_absent_is_left_to_the_image() {
 }
 
 #[test]
-fn a_process_looks_as_in_the_first_release() {
+fn a_process_is_encoded_as_in_the_first_release() {
     let spec = TaskSpec::of(["true"]);
     let json = serde_json::to_value(&spec).unwrap();
     for key in ["image", "mounts", "options"] {
@@ -48,7 +48,7 @@ fn a_process_looks_as_in_the_first_release() {
     assert_eq!(json["stop_signal"], "SIGTERM");
     assert!(!spec.needs_task_options());
     let bytes = wire::TaskSpec::from(&spec).encode_to_vec();
-    // Tags of the fields 110 to 112, which are the first with two bytes that begin so.
+    // The two-byte tags of fields 110 to 112; no earlier field's tag starts with these bytes.
     let newer = [[0xf2, 0x06], [0xfa, 0x06], [0x82, 0x07]];
     assert!(!bytes.windows(2).any(|pair| newer.iter().any(|tag| pair == tag)));
 }
@@ -56,15 +56,15 @@ fn a_process_looks_as_in_the_first_release() {
 #[test]
 fn runtime_and_image_must_agree() {
     assert_eq!(
-        refused(|task| task.runtime = wire::Runtime::Process.into()),
-        "task.runtime: process has no image: leave the image out, or use container"
+        error_of(|task| task.runtime = wire::Runtime::Process.into()),
+        "task.runtime: process cannot have an image: omit the image, or use container"
     );
-    let error = refused(|task| {
+    let error = error_of(|task| {
         task.runtime = wire::Runtime::Container.into();
         task.image = None;
         task.command = vec!["true".into()];
     });
-    assert_eq!(error, "task.runtime: container needs an image: give one");
+    assert_eq!(error, "task.runtime: container requires an image: specify one");
 }
 
 #[test]
@@ -84,19 +84,19 @@ fn the_health_check_none_is_for_images_only() {
 }
 
 #[test]
-fn mounts_are_refused_in_words() {
-    let one = |mount: wire::Mount| refused(|task| task.mounts = vec![mount]);
+fn invalid_mounts_are_rejected() {
+    let one = |mount: wire::Mount| error_of(|task| task.mounts = vec![mount]);
     assert_eq!(
         one(mount(Kind::Unspecified, "", "/data")),
         "task.mounts[0].kind: is missing: expected bind, volume or tmpfs"
     );
     assert_eq!(
         one(mount(Kind::Bind, "data", "/data")),
-        "task.mounts[0].source: \"data\" is no absolute path on the node"
+        "task.mounts[0].source: \"data\" is not an absolute path on the node"
     );
     assert_eq!(
         one(mount(Kind::Volume, "/srv", "/data")),
-        "task.mounts[0].source: \"/srv\" is a path: use a bind, or the name of a volume"
+        "task.mounts[0].source: \"/srv\" is a path: use a bind mount, or the name of a volume"
     );
     assert_eq!(
         one(mount(Kind::Volume, "db", "/")),
@@ -104,13 +104,14 @@ fn mounts_are_refused_in_words() {
     );
     let driver = wire::Mount { driver: "nfs".into(), ..mount(Kind::Bind, "/srv", "/data") };
     assert_eq!(one(driver), "task.mounts[0].driver: is for volumes only");
-    let twice = refused(|task| {
+    let twice = error_of(|task| {
         task.mounts =
             vec![mount(Kind::Volume, "one", "/data"), mount(Kind::Volume, "two", "/data/")];
     });
     assert_eq!(
         twice,
-        "task.mounts[1].target: /data has a mount already: give one of them another target"
+        "task.mounts[1].target: /data is already a mount target: give one of the mounts another \
+         target"
     );
 }
 
@@ -130,8 +131,8 @@ fn a_volume_without_a_name_belongs_to_the_slot() {
 }
 
 #[test]
-fn options_are_refused_in_words() {
-    let options = |options: wire::ContainerOptions| refused(|task| task.options = Some(options));
+fn invalid_options_are_rejected() {
+    let options = |options: wire::ContainerOptions| error_of(|task| task.options = Some(options));
     let label = |key: &str| wire::Label { key: key.into(), value: "1".into() };
     let with = wire::ContainerOptions::default;
     assert_eq!(
@@ -140,7 +141,7 @@ fn options_are_refused_in_words() {
          CAP_NET_ADMIN, or ALL"
     );
     let error = options(wire::ContainerOptions { sysctls: vec![label("vm.swappiness")], ..with() });
-    assert!(error.starts_with("task.options.sysctls: \"vm.swappiness\" belongs to the whole node"));
+    assert!(error.starts_with("task.options.sysctls: \"vm.swappiness\" is not namespaced"));
     let error = options(wire::ContainerOptions {
         ulimits: vec![wire::Ulimit { name: "nofile".into(), soft: -1, hard: 1024 }],
         ..with()

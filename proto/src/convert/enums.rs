@@ -1,5 +1,5 @@
-//! Converts enums. The zero value on the wire means unspecified and is rejected here; specs replace
-//! it with their default before.
+//! Converts enums. The zero value on the wire means unspecified and is rejected here; specs
+//! substitute their default first.
 
 use crate::command::ConflictKind;
 use crate::convert::ConvertError;
@@ -74,7 +74,7 @@ same_variants!(
 same_variants!(
     wire::update_status::State,
     UpdateState { Updating, Paused, Completed, RollingBack, RollbackPaused, RollbackCompleted },
-    "expected a state of an update"
+    "expected an update state"
 );
 same_variants!(
     wire::UserRole,
@@ -117,7 +117,7 @@ same_variants!(
         MeshPort,
         Route
     },
-    "expected a piece of a way"
+    "expected an element of a network path"
 );
 same_variants!(
     wire::trace::Reached,

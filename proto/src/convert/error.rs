@@ -33,7 +33,7 @@ impl ConvertError {
         &self.path
     }
 
-    /// The problem, with a remedy if there is one.
+    /// The problem, with a suggested fix if there is one.
     pub fn problem(&self) -> &str {
         &self.problem
     }

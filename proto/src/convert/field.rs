@@ -14,7 +14,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Quotes and truncates a text for error messages, which keeps them bounded.
+/// Quotes and truncates a string, which keeps error messages bounded.
 pub(super) fn shown(text: &str) -> String {
     let mut short: String = text.chars().take(80).collect();
     if short.len() < text.len() {
@@ -23,7 +23,7 @@ pub(super) fn shown(text: &str) -> String {
     format!("{short:?}")
 }
 
-/// Parses a text; the error comes from the type's own parser.
+/// Parses a string; the error comes from the type's own parser.
 pub(super) fn parse<T>(field: &str, text: &str) -> Result<T, ConvertError>
 where
     T: FromStr,
@@ -37,7 +37,7 @@ pub(super) fn required<T>(field: &str, message: Option<T>) -> Result<T, ConvertE
     message.ok_or_else(|| ConvertError::at(field, "is missing"))
 }
 
-/// Reads a text that is absent if empty.
+/// Reads a string field in which empty means absent.
 pub(super) fn optional<T>(
     field: &str,
     text: &str,
@@ -161,7 +161,7 @@ pub(super) fn subnet(field: &str, text: &str) -> Result<IpNet, ConvertError> {
 pub(super) fn subnet6(field: &str, text: &str) -> Result<Ipv6Net, ConvertError> {
     match subnet(field, text)? {
         IpNet::V6(net) => Ok(net),
-        IpNet::V4(net) => Err(ConvertError::at(field, format!("{net} is not of IPv6"))),
+        IpNet::V4(net) => Err(ConvertError::at(field, format!("{net} is not an IPv6 subnet"))),
     }
 }
 
@@ -193,7 +193,7 @@ pub(super) fn addresses(
         if map.insert(network, addr).is_some() {
             return Err(ConvertError::at(
                 &item,
-                format!("network {network} has an address already"),
+                format!("network {network} already has an address"),
             ));
         }
     }

@@ -20,12 +20,12 @@ impl From<&HealthCheck> for wire::HealthCheck {
     }
 }
 
-/// Reads a health check; only with an image its command may be empty.
+/// Reads a health check. Its command may be empty only if there is an image.
 pub(super) fn read(wire: wire::HealthCheck, image: bool) -> Result<HealthCheck, ConvertError> {
     if !image && wire.command.first().is_none_or(String::is_empty) {
         return Err(ConvertError::at(
             "command",
-            "is empty: give the command that checks, or no health check at all",
+            "is empty: specify a command, or remove the health check",
         ));
     }
     let retries = NonZeroU32::new(wire.retries).or(NonZeroU32::new(defaults::HEALTH_RETRIES));
@@ -53,7 +53,11 @@ fn time(field: &str, ms: u64, default: Duration) -> Result<Duration, ConvertErro
         let (least, most) = (HEALTH_TIMES.start(), HEALTH_TIMES.end());
         return Err(ConvertError::at(
             field,
-            format!("is {ms} ms: use {} ms to {} ms, a day", least.as_millis(), most.as_millis()),
+            format!(
+                "is {ms} ms: use {} ms to {} ms (one day)",
+                least.as_millis(),
+                most.as_millis()
+            ),
         ));
     }
     Ok(time)

@@ -1,4 +1,4 @@
-//! Converts what HTTP routing consists of: the cluster's settings, a node's router, and services with
+//! Converts the records of HTTP routing: the cluster's settings, a node's router, and services with
 //! routes.
 
 use crate::assignment::{HttpBackend, HttpRouterRecord, HttpSecret, HttpServiceRecord};
@@ -126,8 +126,9 @@ fn read_settings(wire: wire::HttpSettings) -> Result<HttpSettings, ConvertError>
         access_log: !wire.no_access_log,
     };
     if settings.port == settings.tls_port {
-        let said = format!("is {}, which is the port of HTTP: expected another one", settings.port);
-        return Err(ConvertError::at("tls_port", said));
+        let problem =
+            format!("is {}, which is already the HTTP port: choose another one", settings.port);
+        return Err(ConvertError::at("tls_port", problem));
     }
     Ok(settings)
 }

@@ -26,7 +26,7 @@ pub(super) fn read(wire: wire::Image) -> Result<Image, ConvertError> {
     {
         return Err(ConvertError::at(
             "digest",
-            format!("{digest} is not the one in {reference}: leave it out"),
+            format!("{digest} differs from the digest in {reference}: omit it"),
         ));
     }
     let words = |entrypoint: wire::Words| {

@@ -57,7 +57,7 @@ impl From<&PendingNode> for wire::PendingNode {
             advertise_addr: advertise.unwrap_or_default(),
             asked_ms: node.asked.as_millis(),
             rejected: node.rejected,
-            // Absent where it is the default, as earlier releases write it.
+            // Omitted if it is the default, which is how earlier releases encode it.
             availability: if node.availability == Availability::Active {
                 wire::Availability::Unspecified.into()
             } else {
@@ -91,7 +91,7 @@ mod tests {
     use crate::id::JoinTokenId;
 
     #[test]
-    fn a_token_without_a_role_or_a_digest_is_refused_by_field() {
+    fn a_token_without_a_role_or_digest_is_rejected() {
         let token = |role: wire::NodeRole, bytes: usize| {
             IssuedToken::try_from(wire::JoinToken {
                 id: JoinTokenId::from_entropy(1).to_string(),
@@ -105,8 +105,8 @@ mod tests {
             (wire::NodeRole::Unspecified, 32, "join_token.role"),
             (wire::NodeRole::Worker, 31, "join_token.sha256"),
         ] {
-            let said = token(role, bytes).unwrap_err().to_string();
-            assert!(said.contains(field), "{said}");
+            let message = token(role, bytes).unwrap_err().to_string();
+            assert!(message.contains(field), "{message}");
         }
     }
 }

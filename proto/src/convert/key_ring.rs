@@ -30,8 +30,8 @@ pub(super) fn read(wire: wire::KeyRing) -> Result<KeyRing, ConvertError> {
     if !numbered || !in_order || ring.active().is_none() {
         return Err(ConvertError::at(
             "epochs",
-            "invalid key ring: it has retired ones, one that is active, and at most one that is \
-             distributed, by number",
+            "invalid key ring: expected retired epochs, one active epoch and at most one \
+             distributing epoch, in ascending order",
         ));
     }
     Ok(ring)

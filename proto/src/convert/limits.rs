@@ -6,14 +6,14 @@ use std::time::Duration;
 /// Maximum number of replicas of a service: more than fit into any sensible subnet, and few enough
 /// that a typo does not flood the log with tasks.
 pub const MAX_REPLICAS: u32 = 10_000;
-/// Maximum size of a service or node spec, in bytes. The old and new tasks of a slot change in one
-/// log entry and each contains the spec, so several must fit into an entry. Also the limit of Linux
+/// Maximum size of a service or node spec, in bytes. A slot's old and new tasks change in one log
+/// entry and each contains the spec, so several must fit into an entry. This is also Linux's limit
 /// for one program argument (`MAX_ARG_STRLEN`). Larger data belongs in a config.
 pub const MAX_SPEC_BYTES: usize = 128 << 10;
-/// Maximum grace period of a task: draining a node must end within a day.
+/// Maximum grace period of a task: draining a node must finish within a day.
 pub const MAX_STOP_GRACE: Duration = Duration::from_secs(24 * 3600);
-/// Range for the times of health checks: each check starts a process, so more than a few per second
-/// cost too much.
+/// Range of health check durations: each check starts a process, so more than a few per second cost
+/// too much.
 pub(super) const HEALTH_TIMES: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(24 * 3600);
 /// Maximum size of a secret or config, in bytes; the same as Swarm mode's. Each is sent in one
@@ -29,7 +29,7 @@ pub const KEY_ROTATIONS: RangeInclusive<Duration> =
 /// IP and five tasks; the largest private block is a /8 (RFC 1918).
 pub const SUBNET_PREFIXES_V4: RangeInclusive<u8> = 8..=29;
 /// Longest prefix of a network's allocation range: every /30 has at least two usable addresses,
-/// wherever it lies in the subnet.
+/// wherever it is in the subnet.
 pub(super) const MAX_RANGE_PREFIX: u8 = 30;
 /// Prefix lengths of an IPv6 subnet. A /120 holds as much as the default IPv4 subnet; the block of
 /// unique local addresses is a /7 (RFC 4193), of which a site has a part.

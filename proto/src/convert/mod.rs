@@ -1,7 +1,8 @@
 //! Converts between gRPC messages and domain types, and validates everything on the way in.
 //!
-//! Every domain type that travels has `From<&Domain> for wire::X` and `TryFrom<wire::X> for Domain`
-//! with [`ConvertError`]. Code behind this conversion can rely on valid values.
+//! Every domain type that is sent over the wire has `From<&Domain> for wire::X`, and
+//! `TryFrom<wire::X> for Domain` with [`ConvertError`]. Code past this conversion can rely on valid
+//! values.
 
 mod access;
 mod acme;
@@ -71,8 +72,8 @@ pub use service::resolve_networks;
 pub use signal::{signal_name, signal_number};
 pub use snapshot_stream::SnapshotError;
 
-/// Implements `TryFrom` by a reader whose errors are relative to the message, and prefixes their
-/// path with `$root`: `ports[0].published` becomes `service.ports[0].published`.
+/// Implements `TryFrom` with a reader whose error paths are relative to the message, and prefixes
+/// them with `$root`: `ports[0].published` becomes `service.ports[0].published`.
 macro_rules! try_from_wire {
     ($wire:ident => $domain:ty, $read:path, $root:literal) => {
         impl TryFrom<crate::wire::$wire> for $domain {

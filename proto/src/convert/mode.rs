@@ -21,7 +21,7 @@ pub(super) fn write(mode: Mode, spec: &mut wire::ServiceSpec) {
 
 /// Reads the mode; exactly one of the fields must be set.
 pub(super) fn read(spec: &wire::ServiceSpec) -> Result<Mode, ConvertError> {
-    let said = [
+    let modes = [
         spec.replicated.map(|mode| Mode::Replicated { replicas: mode.replicas }),
         spec.global.map(|_| Mode::Global),
         spec.replicated_job.map(|mode| Mode::ReplicatedJob {
@@ -30,15 +30,15 @@ pub(super) fn read(spec: &wire::ServiceSpec) -> Result<Mode, ConvertError> {
         }),
         spec.global_job.map(|_| Mode::GlobalJob),
     ];
-    let mut said = said.into_iter().flatten();
-    // No default: a mode of a newer version must not run as something else here.
-    let mode = said.next().ok_or_else(|| {
-        ConvertError::at("mode", "is missing: say replicated, global, replicated_job or global_job")
+    let mut modes = modes.into_iter().flatten();
+    // No default: a mode from a newer version must not run as a different one here.
+    let mode = modes.next().ok_or_else(|| {
+        ConvertError::at("mode", "is missing: set replicated, global, replicated_job or global_job")
     })?;
-    if let Some(other) = said.next() {
+    if let Some(other) = modes.next() {
         return Err(ConvertError::at(
             "mode",
-            format!("is said twice: {mode} and {other}; use one of them"),
+            format!("is set twice: {mode} and {other}; use one of them"),
         ));
     }
     let slots = mode.slots().unwrap_or_default();

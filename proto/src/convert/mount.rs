@@ -10,7 +10,7 @@ use crate::template::{Template, TemplateContext};
 use crate::wire;
 use crate::wire::mount::Kind;
 
-/// Permission bits of a directory: those of owner, group and others, and the three above them.
+/// Permission bits of a directory: owner, group and others, plus setuid, setgid and sticky.
 const MAX_DIR_MODE: u32 = 0o7777;
 
 impl From<&Mount> for wire::Mount {
@@ -24,9 +24,10 @@ impl From<&Mount> for wire::Mount {
             MountSource::Bind(bind) => wire::Mount {
                 kind: Kind::Bind.into(),
                 source: bind.path.clone(),
-                propagation: match bind.propagation == Propagation::default() {
-                    true => String::new(),
-                    false => bind.propagation.name().to_owned(),
+                propagation: if bind.propagation == Propagation::default() {
+                    String::new()
+                } else {
+                    bind.propagation.name().to_owned()
                 },
                 create_source: bind.create,
                 ..common
@@ -58,7 +59,10 @@ pub(super) fn read_all(wire: Vec<wire::Mount>) -> Result<Vec<Mount>, ConvertErro
         if before.into_iter().any(|other| other.target == mount.target) {
             return Err(ConvertError::at(
                 &format!("mounts[{index}].target"),
-                format!("{} has a mount already: give one of them another target", mount.target),
+                format!(
+                    "{} is already a mount target: give one of the mounts another target",
+                    mount.target
+                ),
             ));
         }
     }
@@ -72,7 +76,7 @@ fn read(wire: wire::Mount) -> Result<Mount, ConvertError> {
         Err(_) => Err(format!("unknown value {}: the sender may run a newer version", wire.kind)),
     };
     let kind = kind.map_err(|problem| ConvertError::at("kind", problem))?;
-    refuse_foreign(kind, &wire)?;
+    reject_foreign_fields(kind, &wire)?;
     Ok(Mount {
         target: read_mount_target(&wire.target)?,
         read_only: wire.read_only,
@@ -85,7 +89,7 @@ fn read(wire: wire::Mount) -> Result<Mount, ConvertError> {
 }
 
 /// Rejects fields that belong to another kind of mount: they would be ignored.
-fn refuse_foreign(kind: Kind, wire: &wire::Mount) -> Result<(), ConvertError> {
+fn reject_foreign_fields(kind: Kind, wire: &wire::Mount) -> Result<(), ConvertError> {
     let of_volume = [
         ("driver", !wire.driver.is_empty()),
         ("driver_options", !wire.driver_options.is_empty()),
@@ -108,7 +112,7 @@ fn refuse_foreign(kind: Kind, wire: &wire::Mount) -> Result<(), ConvertError> {
         }
     }
     if kind == Kind::Tmpfs && !wire.source.is_empty() {
-        return Err(ConvertError::at("source", "a tmpfs mount has none: leave it out"));
+        return Err(ConvertError::at("source", "a tmpfs mount has none: omit it"));
     }
     Ok(())
 }
@@ -116,7 +120,7 @@ fn refuse_foreign(kind: Kind, wire: &wire::Mount) -> Result<(), ConvertError> {
 fn read_mount_target(text: &str) -> Result<String, ConvertError> {
     match text.trim_end_matches('/') {
         "" if text.is_empty() => {
-            Err(ConvertError::at("target", "is missing: give a path in the task"))
+            Err(ConvertError::at("target", "is missing: specify a path in the task"))
         }
         "" => Err(ConvertError::at("target", "\"/\" is the task's root: use a directory below it")),
         path => read_target(path.to_owned()),
@@ -129,13 +133,13 @@ fn read_bind(wire: wire::Mount) -> Result<BindSource, ConvertError> {
     if !path.starts_with('/') {
         return Err(ConvertError::at(
             "source",
-            format!("{} is no absolute path on the node", field::shown(path)),
+            format!("{} is not an absolute path on the node", field::shown(path)),
         ));
     }
     if path.split('/').any(|part| part == "..") {
         return Err(ConvertError::at(
             "source",
-            format!("{} has \"..\": write the path without it", field::shown(path)),
+            format!("{} contains \"..\": write the path without it", field::shown(path)),
         ));
     }
     template("source", path)?;
@@ -187,15 +191,15 @@ pub(super) fn read_volume_name(field: &str, text: &str) -> Result<String, Conver
     }
     if text.contains('/') {
         let text = field::shown(text);
-        let problem = format!("{text} is a path: use a bind, or the name of a volume");
+        let problem = format!("{text} is a path: use a bind mount, or the name of a volume");
         return Err(ConvertError::at(field, problem));
     }
     if is_volume_name(text) {
         Ok(text.to_owned())
     } else {
         let problem = format!(
-            "invalid volume name {}: expected 2 to 255 letters, digits, '_', '.' and '-', beginning \
-             with a letter or digit",
+            "invalid volume name {}: expected 2 to 255 letters, digits, '_', '.' and '-', \
+             beginning with a letter or digit",
             field::shown(text)
         );
         Err(ConvertError::at(field, problem))

@@ -73,7 +73,7 @@ fn read_spec(wire: wire::NetworkSpec) -> Result<NetworkSpec, ConvertError> {
     if let (Some(subnet), true) = (subnet6, wire.ipv4_only) {
         return Err(ConvertError::at(
             "subnet6",
-            format!("is {subnet}, and the network is to have no IPv6: leave one of both out"),
+            format!("is {subnet}, but IPv6 is disabled for the network: omit one of the two"),
         ));
     }
     let subnet = field::optional("subnet", &wire.subnet, field::subnet)?;
@@ -100,7 +100,10 @@ fn read_range(field: &str, text: &str, subnet: Option<IpNet>) -> Result<Ipv4Net,
         IpNet::V6(range) => {
             return Err(ConvertError::at(
                 field,
-                format!("{range} is not of IPv4: IPv6 addresses follow those of IPv4"),
+                format!(
+                    "{range} is not an IPv4 range: IPv6 addresses are derived from the IPv4 \
+                     addresses"
+                ),
             ));
         }
     };
@@ -108,7 +111,8 @@ fn read_range(field: &str, text: &str, subnet: Option<IpNet>) -> Result<Ipv4Net,
         return Err(ConvertError::at(
             field,
             format!(
-                "{range} may hold no address for tasks: use a prefix length of {MAX_RANGE_PREFIX} at most"
+                "{range} may contain no address for tasks: use a prefix length of at most \
+                 {MAX_RANGE_PREFIX}"
             ),
         ));
     }
@@ -127,7 +131,7 @@ fn read_reserved(
     let mut reserved = BTreeMap::new();
     for (addr, name) in field::list("reserved", wire, read)? {
         if let Some(first) = reserved.insert(addr, name) {
-            let problem = format!("{addr} is reserved for {first} already");
+            let problem = format!("{addr} is already reserved for {first}");
             return Err(ConvertError::at("reserved", problem));
         }
     }
@@ -144,7 +148,7 @@ fn within(
     let problem = match subnet {
         Some(subnet) if subnet.contains(part) => return Ok(()),
         Some(subnet) => format!("{shown} is not in subnet {subnet}"),
-        None => format!("{shown} is in no subnet that was asked for: name the subnet as well"),
+        None => format!("{shown} is not in a specified subnet: specify the subnet as well"),
     };
     Err(ConvertError::at(field, problem))
 }

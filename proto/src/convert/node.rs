@@ -135,7 +135,8 @@ impl From<&NodeDescription> for wire::NodeDescription {
     }
 }
 
-/// Accepts every description. Unknown runtimes and features are dropped, since no task can require them.
+/// Accepts every description. Unknown runtimes and features are dropped, since no task can require
+/// them.
 impl From<wire::NodeDescription> for NodeDescription {
     fn from(wire: wire::NodeDescription) -> Self {
         NodeDescription {
@@ -155,7 +156,7 @@ impl From<wire::NodeDescription> for NodeDescription {
                 .map(|resource| (resource.name, resource.count))
                 .collect(),
             encrypts: wire.encrypts,
-            // Unknown ones count as not reported.
+            // An unknown value counts as not reported.
             vip_backend: VipBackend::from_name(&wire.vip_backend),
             wireguard: [WireguardKind::Kernel, WireguardKind::Userspace]
                 .into_iter()

@@ -78,9 +78,7 @@ fn inner<T>(field: &str, read: Result<T, ConvertError>) -> Result<T, ConvertErro
 
 /// Unwraps a `oneof`. An alternative of a newer version arrives as `None`.
 pub(super) fn kind<T>(kind: Option<T>) -> Result<T, ConvertError> {
-    kind.ok_or_else(|| {
-        ConvertError::new("holds nothing known here: the sender may be of a newer version")
-    })
+    kind.ok_or_else(|| ConvertError::new("has no known value: the sender may run a newer version"))
 }
 
 try_from_wire!(Object => Object, read, "object");

@@ -52,7 +52,7 @@ pub(super) fn read(wire: wire::Material) -> Result<SecretOrConfig, ConvertError>
     }
     let acme =
         wire.acme.map(acme::read_record).transpose().map_err(|error| error.within("acme"))?;
-    // A certificate is there before it was issued.
+    // An ACME certificate's secret exists before the certificate is issued.
     if versions.is_empty() && acme.is_none() {
         return Err(ConvertError::at("versions", "is empty"));
     }
@@ -139,13 +139,13 @@ pub(super) fn read_target(path: String) -> Result<String, ConvertError> {
         Err(ConvertError::at("target", problem))
     };
     let Some(rest) = path.strip_prefix('/') else {
-        return refuse("is relative: begin it with '/'");
+        return refuse("is relative: start it with '/'");
     };
     if path.contains('\0') {
-        return refuse("has a NUL character, which ends a text for the kernel");
+        return refuse("contains a NUL character, which the kernel does not accept");
     }
     if rest.split('/').any(|part| matches!(part, "" | "." | "..")) {
-        return refuse("is no path of a file: leave out \"//\", \".\" and \"..\"");
+        return refuse("is not a valid file path: remove \"//\", \".\" and \"..\"");
     }
     if rest.split('/').any(|part| part.len() > 255) || path.len() > 4000 {
         return refuse("is too long for a path");

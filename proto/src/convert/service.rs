@@ -212,8 +212,8 @@ fn read_host_port(wire: wire::Port) -> Result<HostPort, ConvertError> {
         published: port.published.ok_or_else(|| {
             ConvertError::at(
                 "published",
-                "is missing: a port of mode host is not chosen by the cluster, say which one the \
-                 node answers",
+                "is missing: the cluster does not choose ports in host mode, so specify the port \
+                 to publish",
             )
         })?,
         address: port.address,

@@ -1,6 +1,6 @@
-//! Maps names of signals to their numbers.
+//! Maps signal names to their numbers.
 
-/// Signals of Linux by number (signal(7); the same on x86-64, arm64 and riscv64).
+/// Linux signals, by number (signal(7); the same on x86-64, arm64 and riscv64).
 const SIGNALS: [(&str, u8); 31] = [
     ("SIGHUP", 1),
     ("SIGINT", 2),

@@ -1,9 +1,9 @@
 //! Decodes a snapshot as a stream, field by field, so that the encoding of a large state is never
 //! in memory as a whole.
 //!
-//! A protobuf message is the sequence of its fields, and repeated fields may come in several
-//! runs. So the encodings of parts of a snapshot, one after the other, are the encoding of the
-//! whole, and a reader may stop after each field.
+//! A protobuf message is a sequence of fields, and repeated fields may come in several runs. So the
+//! concatenated encodings of a snapshot's parts are a valid encoding of the whole, and a reader may
+//! stop after any field.
 
 use crate::command::StoreSnapshot;
 use crate::convert::ConvertError;
@@ -21,7 +21,7 @@ pub enum SnapshotError {
     #[error("failed to read the snapshot")]
     Read(#[source] io::Error),
     /// The bytes are corrupt, or a field is invalid.
-    #[error("the snapshot is refused")]
+    #[error("the snapshot is invalid")]
     Decode(#[source] ConvertError),
 }
 
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_written_one_after_the_other_decode_as_the_whole() {
+    fn concatenated_pieces_decode_as_the_whole() {
         let whole = snapshot();
         let revision = StoreSnapshot { revision: 300, ..StoreSnapshot::default() };
         let mut bytes = revision.encode();
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_cut_within_a_field_is_refused() {
+    fn a_snapshot_truncated_within_a_field_is_rejected() {
         let bytes = snapshot().encode();
         let whole = pieces(&bytes).unwrap().len();
         for len in 0..bytes.len() {

@@ -92,7 +92,7 @@ pub(super) fn read(wire: wire::TaskSpec) -> Result<TaskSpec, ConvertError> {
             .map(|check| health::read(check, with_image))
             .transpose()
             .map_err(|e| e.within("health"))?
-            // A process has none of its own.
+            // A process has no image whose health check could be disabled.
             .filter(|check| with_image || !check.is_off()),
         files: secret_or_config::read_files(wire.files)?,
         mounts: mount::read_all(wire.mounts)?,
@@ -105,40 +105,40 @@ pub(super) fn read(wire: wire::TaskSpec) -> Result<TaskSpec, ConvertError> {
 
 try_from_wire!(TaskSpec => TaskSpec, read, "task");
 
-/// Rejects NUL characters, which end a string for the kernel.
+/// Rejects NUL characters, which terminate a string for the kernel.
 pub(super) fn without_nul(field: &str, text: &str) -> Result<(), ConvertError> {
     if text.contains('\0') {
         Err(ConvertError::at(
             field,
-            format!("{} has a NUL character, which ends a text for the kernel", field::shown(text)),
+            format!(
+                "{} contains a NUL character, which the kernel does not accept",
+                field::shown(text)
+            ),
         ))
     } else {
         Ok(())
     }
 }
 
-/// Reads the runtime, which follows from the image. Senders say it nevertheless, so that managers
-/// that do not know images refuse the spec.
+/// Reads the runtime, which follows from the image. Senders set it anyway, so that managers without
+/// support for images reject the spec.
 fn read_runtime(wire: i32, with_image: bool) -> Result<Runtime, ConvertError> {
-    let runtime = match with_image {
-        true => Runtime::Container,
-        false => Runtime::Process,
-    };
+    let runtime = if with_image { Runtime::Container } else { Runtime::Process };
     if field::enumeration_or::<wire::Runtime, Runtime>("runtime", wire, runtime)? == runtime {
         return Ok(runtime);
     }
     Err(ConvertError::at(
         "runtime",
         match runtime {
-            Runtime::Process => "container needs an image: give one",
-            Runtime::Container => "process has no image: leave the image out, or use container",
+            Runtime::Process => "container requires an image: specify one",
+            Runtime::Container => "process cannot have an image: omit the image, or use container",
         },
     ))
 }
 
 fn read_command(wire: Vec<String>, with_image: bool) -> Result<Vec<String>, ConvertError> {
     if !with_image && wire.first().is_none_or(String::is_empty) {
-        return Err(ConvertError::at("command", "is empty: give the command to run"));
+        return Err(ConvertError::at("command", "is empty: specify the command to run"));
     }
     field::list("command", wire, |argument| {
         without_nul("", &argument)?;
@@ -167,7 +167,7 @@ fn read_dir(field: &str, text: &str) -> Result<String, ConvertError> {
     } else {
         Err(ConvertError::at(
             field,
-            format!("{} is relative: begin it with '/'", field::shown(text)),
+            format!("{} is relative: start it with '/'", field::shown(text)),
         ))
     }
 }
@@ -175,7 +175,7 @@ fn read_dir(field: &str, text: &str) -> Result<String, ConvertError> {
 fn read_user(field: &str, text: &str) -> Result<String, ConvertError> {
     without_nul(field, text)?;
     if text.trim().is_empty() {
-        Err(ConvertError::at(field, "is blank: give a user, or leave it out for root"))
+        Err(ConvertError::at(field, "is blank: specify a user, or omit it for root"))
     } else {
         Ok(text.to_owned())
     }
@@ -199,7 +199,7 @@ fn read_grace(millis: Option<u64>) -> Result<Duration, ConvertError> {
         return Err(ConvertError::at(
             "stop_grace_ms",
             format!(
-                "{} ms are too long: use at most {} ms, a day",
+                "{} ms is too long: use at most {} ms (one day)",
                 grace.as_millis(),
                 MAX_STOP_GRACE.as_millis()
             ),

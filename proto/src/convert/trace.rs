@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trace_and_its_order_survive_a_round_trip() {
+    fn a_trace_and_its_query_survive_a_round_trip() {
         let answers = [
             NameAnswer::Found(vec![ip(1)]),
             NameAnswer::NoAddress,
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_no_resolver_takes_is_refused() {
+    fn an_invalid_name_is_rejected() {
         let request = |name: String| wire::TraceRequest {
             task_id: TaskId::from_entropy(1).to_string(),
             name,

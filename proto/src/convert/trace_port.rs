@@ -74,7 +74,7 @@ mod tests {
     use crate::trace::{NetworkPath, PathElement, ProbeResult};
 
     #[test]
-    fn a_port_and_what_was_found_of_it_survive_a_round_trip() {
+    fn a_port_query_and_its_trace_survive_a_round_trip() {
         let order = PortQuery { protocol: Protocol::Udp, port: 53, called: true };
         let read = TraceQuery::try_from(order.with_id(3));
         assert_eq!(read, Ok(TraceQuery::Port(order)));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_of_a_connection_is_nothing_of_a_port() {
+    fn a_connection_trace_is_not_a_port_trace() {
         assert!(PortTrace::try_from(wire::Trace::default()).is_err());
     }
 }

@@ -27,7 +27,7 @@ pub(super) fn read(wire: wire::User) -> Result<User, ConvertError> {
     if wire.certificate_ttl_ms == 0 {
         return Err(ConvertError::at(
             "certificate_ttl_ms",
-            "is 0: a certificate must be valid for some time",
+            "is 0: expected a positive validity period",
         ));
     }
     let key: [u8; 32] = wire.key_sha256.try_into().map_err(|key: Vec<u8>| {

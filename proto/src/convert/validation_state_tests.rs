@@ -17,21 +17,21 @@ fn sample<T: std::fmt::Debug>(strategy: impl Strategy<Value = T>) -> T {
 }
 
 #[test]
-fn tasks_are_refused_in_words() {
-    let said = |change: fn(&mut wire::Task)| {
+fn invalid_tasks_are_rejected() {
+    let error_of = |change: fn(&mut wire::Task)| {
         let mut wire = wire::Task::from(&sample(task()));
         change(&mut wire);
         Task::try_from(wire).unwrap_err().to_string()
     };
-    assert_eq!(said(|t| t.status = None), "task.status: is missing");
-    assert_eq!(said(|t| t.slot = 0), "task.slot: is 0: slots are counted from 1");
-    assert_eq!(said(|t| t.desired_state = 3), "task.desired_state: invalid desired state 3");
+    assert_eq!(error_of(|t| t.status = None), "task.status: is missing");
+    assert_eq!(error_of(|t| t.slot = 0), "task.slot: is 0: slots are counted from 1");
+    assert_eq!(error_of(|t| t.desired_state = 3), "task.desired_state: invalid desired state 3");
     assert_eq!(
-        said(|t| t.ingress_addr = "fd00::1".into()),
+        error_of(|t| t.ingress_addr = "fd00::1".into()),
         "task.ingress_addr: invalid IPv4 address \"fd00::1\""
     );
     assert_eq!(
-        said(|t| t.id = "x".into()),
+        error_of(|t| t.id = "x".into()),
         "task.id: \"x\" is not an identifier: it must be 25 characters out of 0-9 and a-z"
     );
     let id = "0".repeat(25);
@@ -40,7 +40,7 @@ fn tasks_are_refused_in_words() {
     twice.addresses = vec![address("10.0.0.1"), address("10.0.0.2")];
     assert_eq!(
         Task::try_from(twice.clone()).unwrap_err().to_string(),
-        format!("task.addresses[1]: network {id} has an address already")
+        format!("task.addresses[1]: network {id} already has an address")
     );
     twice.addresses = vec![address("here")];
     assert_eq!(
@@ -50,7 +50,7 @@ fn tasks_are_refused_in_words() {
 }
 
 #[test]
-fn numbers_and_addresses_of_nodes_and_networks_are_refused_in_words() {
+fn invalid_numbers_and_addresses_of_nodes_and_networks_are_rejected() {
     let mut wire = wire::Network::from(&sample(network()));
     wire.vni = 0;
     assert_eq!(
@@ -72,7 +72,7 @@ fn numbers_and_addresses_of_nodes_and_networks_are_refused_in_words() {
 }
 
 #[test]
-fn changes_and_assignments_are_refused_in_words() {
+fn invalid_changes_and_assignments_are_rejected() {
     let guard = wire::Guard {
         key: Some(wire::ObjectKey { kind: Some(wire::object_key::Kind::Cluster(true)) }),
         expect: None,
@@ -94,7 +94,7 @@ fn changes_and_assignments_are_refused_in_words() {
 }
 
 #[test]
-fn rings_of_keys_that_cannot_be_are_refused_in_words() {
+fn invalid_key_rings_are_rejected() {
     use crate::wire::key_epoch::Phase;
     let ring = |phases: &[Phase]| wire::KeyRing {
         meta: None,

@@ -45,7 +45,7 @@ fn attachment(network: &str) -> wire::NetworkAttachment {
 }
 
 #[test]
-fn what_is_not_said_takes_the_defaults() {
+fn unset_fields_get_their_defaults() {
     let mut wire = minimal_spec();
     wire.ports = vec![port(0, 80, 0)];
     let spec = ServiceSpec::try_from(wire).unwrap();
@@ -67,7 +67,7 @@ fn what_is_not_said_takes_the_defaults() {
 }
 
 #[test]
-fn a_zero_that_is_said_is_kept() {
+fn an_explicit_zero_is_kept() {
     let mut wire = minimal_spec();
     wire.update = Some(wire::UpdateConfig::default());
     let task = wire.task.as_mut().unwrap();
@@ -82,15 +82,15 @@ fn a_zero_that_is_said_is_kept() {
 }
 
 #[test]
-fn service_specs_are_refused_in_words() {
+fn invalid_service_specs_are_rejected() {
     assert_eq!(service(|s| s.task = None), "service.task: is missing");
     assert_eq!(
         service(|s| s.replicated = None),
-        "service.mode: is missing: say replicated, global, replicated_job or global_job"
+        "service.mode: is missing: set replicated, global, replicated_job or global_job"
     );
     assert_eq!(
         service(|s| s.global = Some(wire::GlobalMode {})),
-        "service.mode: is said twice: replicated and global; use one of them"
+        "service.mode: is set twice: replicated and global; use one of them"
     );
     assert_eq!(
         service(|s| {
@@ -122,8 +122,8 @@ fn service_specs_are_refused_in_words() {
                 ..wire::UpdateConfig::default()
             });
         }),
-        "service.update.max_failure_thousandths: invalid ratio 1001 thousandths: expected a number from 0 \
-         to 1 with at most three decimals, like 0.25"
+        "service.update.max_failure_thousandths: invalid ratio 1001 thousandths: expected a \
+         number from 0 to 1 with at most three decimals, like 0.25"
     );
     assert_eq!(
         service(|s| s.replicated = Some(wire::ReplicatedMode { replicas: 10_001 })),
@@ -143,7 +143,7 @@ fn service_specs_are_refused_in_words() {
 }
 
 #[test]
-fn ports_are_refused_in_words() {
+fn invalid_ports_are_rejected() {
     assert_eq!(
         service(|s| s.ports = vec![port(0, 80, 70_000)]),
         "service.ports[0].published: invalid port 70000: expected 1 to 65535"
@@ -159,13 +159,14 @@ fn ports_are_refused_in_words() {
 }
 
 #[test]
-fn commands_environments_and_users_are_refused_in_words() {
-    let empty = "service.task.command: is empty: give the command to run";
+fn invalid_commands_environments_and_users_are_rejected() {
+    let empty = "service.task.command: is empty: specify the command to run";
     assert_eq!(task(|t| t.command.clear()), empty);
     assert_eq!(task(|t| t.command = vec![String::new()]), empty);
     assert_eq!(
         task(|t| t.command.push("a\0".into())),
-        "service.task.command[1]: \"a\\0\" has a NUL character, which ends a text for the kernel"
+        "service.task.command[1]: \"a\\0\" contains a NUL character, which the kernel does not \
+         accept"
     );
     assert_eq!(
         task(|t| t.env = vec!["A=1".into(), "B".into()]),
@@ -177,28 +178,28 @@ fn commands_environments_and_users_are_refused_in_words() {
     );
     assert_eq!(
         task(|t| t.env = vec!["A=\0".into()]),
-        "service.task.env[0]: \"A=\\0\" has a NUL character, which ends a text for the kernel"
+        "service.task.env[0]: \"A=\\0\" contains a NUL character, which the kernel does not accept"
     );
     assert_eq!(
         task(|t| t.working_dir = "srv".into()),
-        "service.task.working_dir: \"srv\" is relative: begin it with '/'"
+        "service.task.working_dir: \"srv\" is relative: start it with '/'"
     );
     assert_eq!(
         task(|t| t.user = " ".into()),
-        "service.task.user: is blank: give a user, or leave it out for root"
+        "service.task.user: is blank: specify a user, or omit it for root"
     );
 }
 
 #[test]
-fn ends_of_tasks_are_refused_in_words() {
+fn invalid_stop_settings_and_constraints_are_rejected() {
     assert_eq!(
         task(|t| t.stop_signal = "SIGNOTHING".into()),
-        "service.task.stop_signal: invalid signal \"SIGNOTHING\": expected a name like SIGTERM or a \
-         number from 1 to 31"
+        "service.task.stop_signal: invalid signal \"SIGNOTHING\": expected a name like SIGTERM or \
+         a number from 1 to 31"
     );
     assert_eq!(
         task(|t| t.stop_grace_ms = Some(86_400_001)),
-        "service.task.stop_grace_ms: 86400001 ms are too long: use at most 86400000 ms, a day"
+        "service.task.stop_grace_ms: 86400001 ms is too long: use at most 86400000 ms (one day)"
     );
     assert!(
         task(|t| t.constraints = vec!["node.role".into()])
@@ -218,7 +219,7 @@ fn signals_are_known_by_name_short_name_and_number() {
 }
 
 #[test]
-fn networks_of_a_task_may_be_names_and_are_refused_in_words() {
+fn networks_of_a_task_may_be_names_and_are_validated() {
     let id = NetworkId::from_entropy(7);
     let find = |text: &str| match text {
         "front" | "alias" => Ok(id),
@@ -242,8 +243,8 @@ fn networks_of_a_task_may_be_names_and_are_refused_in_words() {
 }
 
 #[test]
-fn what_is_set_aside_lies_in_the_subnet() {
-    let said = |subnet: &str, ip_range: &str, reserved: &[&str]| {
+fn ranges_and_reservations_must_be_in_the_subnet() {
+    let error_of = |subnet: &str, ip_range: &str, reserved: &[&str]| {
         let reserved = reserved
             .iter()
             .map(|addr| wire::ReservedAddress { name: "printer".into(), addr: (*addr).into() });
@@ -258,27 +259,35 @@ fn what_is_set_aside_lies_in_the_subnet() {
     };
     let subnet = "10.1.2.0/24";
     for (error, problem) in [
-        (said(subnet, "10.1.3.0/25", &[]), "ip_range: 10.1.3.0/25 is not in subnet 10.1.2.0/24"),
-        (said(subnet, "10.1.0.0/16", &[]), "ip_range: 10.1.0.0/16 is not in subnet 10.1.2.0/24"),
         (
-            said("", "10.1.2.0/25", &[]),
-            "ip_range: 10.1.2.0/25 is in no subnet that was asked for: name the subnet as well",
+            error_of(subnet, "10.1.3.0/25", &[]),
+            "ip_range: 10.1.3.0/25 is not in subnet 10.1.2.0/24",
         ),
         (
-            said(subnet, "10.1.2.0/31", &[]),
-            "ip_range: 10.1.2.0/31 may hold no address for tasks: use a prefix length of 30 at most",
+            error_of(subnet, "10.1.0.0/16", &[]),
+            "ip_range: 10.1.0.0/16 is not in subnet 10.1.2.0/24",
         ),
         (
-            said(subnet, "fd00::/64", &[]),
-            "ip_range: fd00::/64 is not of IPv4: IPv6 addresses follow those of IPv4",
+            error_of("", "10.1.2.0/25", &[]),
+            "ip_range: 10.1.2.0/25 is not in a specified subnet: specify the subnet as well",
         ),
         (
-            said(subnet, "", &["10.1.2.9", "10.1.3.9"]),
+            error_of(subnet, "10.1.2.0/31", &[]),
+            "ip_range: 10.1.2.0/31 may contain no address for tasks: use a prefix length of at \
+             most 30",
+        ),
+        (
+            error_of(subnet, "fd00::/64", &[]),
+            "ip_range: fd00::/64 is not an IPv4 range: IPv6 addresses are derived from the IPv4 \
+             addresses",
+        ),
+        (
+            error_of(subnet, "", &["10.1.2.9", "10.1.3.9"]),
             "reserved[1].addr: 10.1.3.9 is not in subnet 10.1.2.0/24",
         ),
         (
-            said(subnet, "", &["10.1.2.9", "10.1.2.9"]),
-            "reserved: 10.1.2.9 is reserved for printer already",
+            error_of(subnet, "", &["10.1.2.9", "10.1.2.9"]),
+            "reserved: 10.1.2.9 is already reserved for printer",
         ),
     ] {
         assert_eq!(error, format!("network.{problem}"));
@@ -286,8 +295,8 @@ fn what_is_set_aside_lies_in_the_subnet() {
 }
 
 #[test]
-fn subnets_are_refused_in_words() {
-    let said = |subnet: &str| {
+fn invalid_subnets_are_rejected() {
+    let error_of = |subnet: &str| {
         let spec =
             wire::NetworkSpec { name: "front".into(), subnet: subnet.into(), ..Default::default() };
         NetworkSpec::try_from(spec).unwrap_err().to_string()
@@ -299,12 +308,12 @@ fn subnets_are_refused_in_words() {
         ("fd00::/121", "fd00::/121 cannot be a subnet: use an IPv6 prefix length of 8 to 120"),
         ("127.0.0.0/8", "127.0.0.0/8 cannot be a subnet: its addresses are reserved"),
     ] {
-        assert_eq!(said(subnet), format!("network.subnet: {problem}"));
+        assert_eq!(error_of(subnet), format!("network.subnet: {problem}"));
     }
 }
 
 #[test]
-fn nodes_and_settings_are_refused_in_words() {
+fn invalid_nodes_and_settings_are_rejected() {
     assert_eq!(
         NodeSpec::try_from(wire::NodeSpec::default()).unwrap_err().to_string(),
         "node.role: is missing: expected worker or manager"
@@ -313,49 +322,49 @@ fn nodes_and_settings_are_refused_in_words() {
         Node::try_from(wire::Node::default()).unwrap_err().to_string(),
         "node.spec: is missing"
     );
-    let said = |change: fn(&mut wire::ClusterSettings)| {
+    let error_of = |change: fn(&mut wire::ClusterSettings)| {
         let mut settings = wire::ClusterSettings::from(&defaults::settings());
         change(&mut settings);
         ClusterSettings::try_from(settings).unwrap_err().to_string()
     };
     assert_eq!(
-        said(|s| s.address_pools = vec!["10.0.0.1/9".into()]),
+        error_of(|s| s.address_pools = vec!["10.0.0.1/9".into()]),
         "settings.address_pools[0]: 10.0.0.1/9 has host bits set: did you mean 10.0.0.0/9?"
     );
     assert_eq!(
-        said(|s| s.ingress_pool = "10.255.0.0/25".into()),
+        error_of(|s| s.ingress_pool = "10.255.0.0/25".into()),
         "settings.ingress_pool: 10.255.0.0/25 cannot be the ingress pool: use an IPv4 prefix \
          length of 8 to 24"
     );
     assert_eq!(
-        said(|s| s.subnet_prefix = 300),
+        error_of(|s| s.subnet_prefix = 300),
         "settings.subnet_prefix: invalid subnet prefix length 300: expected 8 to 120"
     );
     assert_eq!(
-        said(|s| s.certificate_ttl_ms = 0),
-        "settings.certificate_ttl_ms: is 0: a certificate must be valid for some time"
+        error_of(|s| s.certificate_ttl_ms = 0),
+        "settings.certificate_ttl_ms: is 0: expected a positive validity period"
     );
     fn ports(vxlan: u32, wireguard: u32) -> Option<wire::DataPorts> {
         Some(wire::DataPorts { vxlan, wireguard })
     }
     assert_eq!(
-        said(|s| s.data_ports = ports(70_000, 0)),
+        error_of(|s| s.data_ports = ports(70_000, 0)),
         "settings.data_ports.vxlan: invalid port 70000: expected 1 to 65535"
     );
     assert_eq!(
-        said(|s| s.data_ports = ports(0, 4789)),
-        "settings.data_ports.wireguard: 4789/udp is the port of VXLAN already: encrypted networks and \
-         others need one each"
+        error_of(|s| s.data_ports = ports(0, 4789)),
+        "settings.data_ports.wireguard: 4789/udp is already the VXLAN port: encrypted and \
+         unencrypted networks need different ports"
     );
     assert_eq!(
-        said(|s| s.data_ports = ports(0, 30_000)),
-        "settings.data_ports.wireguard: 30000 is among the ports that services are given, 30000 to 32767: \
-         choose another one"
+        error_of(|s| s.data_ports = ports(0, 30_000)),
+        "settings.data_ports.wireguard: 30000 is in the range of automatically published ports, \
+         30000 to 32767: choose another one"
     );
 }
 
 #[test]
-fn states_objects_commands_and_labels_are_refused_in_words() {
+fn invalid_states_objects_commands_and_labels_are_rejected() {
     let status = wire::TaskStatus { state: 1, ..Default::default() };
     assert_eq!(
         TaskStatus::try_from(status).unwrap_err().to_string(),
@@ -363,7 +372,7 @@ fn states_objects_commands_and_labels_are_refused_in_words() {
     );
     assert_eq!(
         Object::try_from(wire::Object { kind: None }).unwrap_err().to_string(),
-        "object: holds nothing known here: the sender may be of a newer version"
+        "object: has no known value: the sender may run a newer version"
     );
     let damaged = Command::decode(&[0xff]).unwrap_err();
     assert_eq!(damaged.path(), "command");
@@ -376,11 +385,11 @@ fn states_objects_commands_and_labels_are_refused_in_words() {
 }
 
 #[test]
-fn ports_of_mode_host_say_what_the_node_answers_and_health_checks_what_they_run() {
+fn host_ports_require_a_published_port_and_health_checks_a_command() {
     assert_eq!(
         task(|t| t.host_ports = vec![port(0, 80, 0)]),
-        "service.task.host_ports[0].published: is missing: a port of mode host is not chosen by \
-         the cluster, say which one the node answers"
+        "service.task.host_ports[0].published: is missing: the cluster does not choose ports in \
+         host mode, so specify the port to publish"
     );
     assert_eq!(
         task(|t| t.host_ports = vec![port(0, 80, 8080), port(0, 81, 8080)]),
@@ -396,12 +405,11 @@ fn ports_of_mode_host_say_what_the_node_answers_and_health_checks_what_they_run(
     };
     assert_eq!(
         health(|check| check.command.clear()),
-        "service.task.health.command: is empty: give the command that checks, or no health check \
-         at all"
+        "service.task.health.command: is empty: specify a command, or remove the health check"
     );
     assert_eq!(
         health(|check| check.interval_ms = 1),
-        "service.task.health.interval_ms: is 1 ms: use 100 ms to 86400000 ms, a day"
+        "service.task.health.interval_ms: is 1 ms: use 100 ms to 86400000 ms (one day)"
     );
     let mut spec = minimal_spec();
     spec.task.as_mut().unwrap().health =

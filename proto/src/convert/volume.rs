@@ -78,7 +78,7 @@ fn read_spec(wire: wire::VolumeSpec) -> Result<VolumeSpec, ConvertError> {
     if wire.name.contains("{{") {
         return Err(ConvertError::at(
             "name",
-            "has a placeholder, which only mounts of services can have",
+            "has a placeholder, which is allowed only in the mounts of services",
         ));
     }
     Ok(VolumeSpec {

@@ -1,4 +1,4 @@
-//! Counts events, and what is open at the moment.
+//! Counters of events, and of currently open resources.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +20,7 @@ impl Counter {
     }
 }
 
-/// Counts how many are open, and how many there have been. Clones share the counts.
+/// Counts resources that are open now, and all that were ever opened. Clones share the counts.
 #[derive(Clone, Debug, Default)]
 pub struct OpenCount {
     now: Arc<AtomicU64>,
@@ -28,7 +28,7 @@ pub struct OpenCount {
 }
 
 impl OpenCount {
-    /// Counts one more, until the result is dropped.
+    /// Counts one more open resource, until the returned guard is dropped.
     #[must_use]
     pub fn open(&self) -> Open {
         self.ever.increment();
@@ -47,7 +47,7 @@ impl OpenCount {
     }
 }
 
-/// One that is open.
+/// A guard that counts one resource as open.
 #[derive(Debug)]
 pub struct Open(Arc<AtomicU64>);
 
@@ -79,7 +79,7 @@ impl<K: Ord + Clone> Counts<K> {
         *self.lock().entry(kind).or_default() += 1;
     }
 
-    /// Forgets kinds of which nothing more is to be told.
+    /// Removes the kinds that should no longer be reported.
     pub fn retain(&self, keep: impl Fn(&K) -> bool) {
         self.lock().retain(|kind, _| keep(kind));
     }
@@ -90,7 +90,7 @@ impl<K: Ord + Clone> Counts<K> {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<K, u64>> {
-        // A count is whole at any moment.
+        // A panic cannot leave the counts inconsistent.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_closed_was_open_once() {
+    fn a_closed_resource_stays_in_the_total() {
         let sessions = OpenCount::default();
         let (one, two) = (sessions.open(), sessions.clone().open());
         assert_eq!((sessions.now(), sessions.ever()), (2, 2));
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn events_are_counted_by_kind_until_a_kind_is_forgotten() {
+    fn events_are_counted_by_kind_until_the_kind_is_removed() {
         let ends = Counts::default();
         for kind in ["failed", "complete", "failed"] {
             ends.clone().increment(kind);

@@ -1,29 +1,29 @@
-//! Counts durations by length.
+//! Histograms of durations.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Counts durations by length, in buckets with fixed bounds. Clones share the counts.
+/// A histogram of durations with fixed buckets. Clones share the counts.
 #[derive(Clone, Debug)]
 pub struct Histogram(Arc<Buckets>);
 
 #[derive(Debug)]
 struct Buckets {
     bounds: &'static [Duration],
-    /// One per bound, and one for what is longer.
+    /// One per bound, plus an overflow bucket.
     counts: Vec<AtomicU64>,
     nanos: AtomicU64,
 }
 
 impl Histogram {
-    /// Counts from zero. `bounds` are the longest durations of the buckets, in ascending order.
+    /// Creates an empty histogram. `bounds` are the buckets' upper bounds, in ascending order.
     pub fn new(bounds: &'static [Duration]) -> Self {
         let counts = (0..=bounds.len()).map(|_| AtomicU64::new(0)).collect();
         Self(Arc::new(Buckets { bounds, counts, nanos: AtomicU64::new(0) }))
     }
 
-    /// Counts a duration.
+    /// Records a duration.
     pub fn observe(&self, took: Duration) {
         let bucket = self.0.bounds.partition_point(|bound| *bound < took);
         if let Some(count) = self.0.counts.get(bucket) {
@@ -33,8 +33,8 @@ impl Histogram {
         self.0.nanos.fetch_add(nanos, Ordering::Relaxed);
     }
 
-    /// Returns how many durations of each bound or shorter there were; the last is the count of all,
-    /// without a bound.
+    /// Returns the cumulative count for each upper bound. The last entry has no bound and counts
+    /// everything.
     pub(super) fn cumulative(&self) -> Vec<(Option<Duration>, u64)> {
         let bounds = self.0.bounds.iter().copied().map(Some).chain([None]);
         let mut sum = 0;
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_counts_in_each_bucket_that_is_long_enough() {
+    fn buckets_are_cumulative() {
         const BOUNDS: &[Duration] = &[Duration::from_millis(1), Duration::from_millis(10)];
         let ms = Duration::from_millis;
         let histogram = Histogram::new(BOUNDS);

@@ -1,7 +1,7 @@
-//! Counts what happens, and writes it in Prometheus' text format.
+//! Collects metrics, and writes them in Prometheus' text format.
 //!
-//! Counts are plain atomics beside what they count. Each part of the program that has some is a
-//! [`Source`]; whoever starts the part hands it a [`Registry`], from which the page is made.
+//! Counters are plain atomics stored next to what they count. Each component with metrics is a
+//! [`Source`], and is added to a [`Registry`] when it starts. The registry renders the page.
 
 mod count;
 mod histogram;

@@ -1,20 +1,21 @@
 //! Writes metrics in Prometheus' text format, version 0.0.4.
 //!
-//! The format is a few lines per metric, so this is shorter than what a crate for it asks its users
-//! to write.
+//! The format has only a few lines per metric, so this takes less code than using a client library
+//! would.
 
 use crate::metrics::Histogram;
 use std::fmt;
 use std::fmt::Write;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Names and values of labels. Those with an empty value are left out, which means the same.
+/// Label names and values. Labels with an empty value are omitted, which Prometheus treats the
+/// same.
 pub type Labels<'a> = &'a [(&'a str, &'a str)];
 
 /// Type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Only grows, until the program starts anew. Its name ends with `_total`.
+    /// Only increases, until the process restarts. Its name ends with `_total`.
     Counter,
     /// Goes up and down.
     Gauge,
@@ -23,9 +24,9 @@ pub enum Kind {
 /// Value of a metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value {
-    /// A number of things.
+    /// An integer.
     Whole(u64),
-    /// A measure.
+    /// A floating-point number.
     Real(f64),
 }
 
@@ -76,12 +77,12 @@ impl fmt::Display for Value {
     }
 }
 
-/// Metrics of one part of the program, as text.
+/// The metrics of one component, in text format.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page(String);
 
 impl Page {
-    /// Returns a page that was written elsewhere, such as by another process.
+    /// Wraps a page that was rendered elsewhere, such as in another process.
     pub fn written(mut text: String) -> Self {
         if !text.is_empty() && !text.ends_with('\n') {
             text.push('\n');
@@ -89,7 +90,8 @@ impl Page {
         Self(text)
     }
 
-    /// Begins a metric. Each name may begin once on a page; without a sample, nothing is written.
+    /// Starts a metric family. Each name may be used once per page. Nothing is written without a
+    /// sample.
     pub fn family(&mut self, kind: Kind, name: &'static str, help: &'static str) -> Family<'_> {
         let kind = match kind {
             Kind::Counter => "counter",
@@ -98,7 +100,7 @@ impl Page {
         self.begin(kind, name, help)
     }
 
-    /// Begins a metric of durations. Its name ends with `_seconds`.
+    /// Starts a family of duration histograms. Its name ends with `_seconds`.
     pub fn histograms(&mut self, name: &'static str, help: &'static str) -> Family<'_> {
         self.begin("histogram", name, help)
     }
@@ -129,7 +131,7 @@ impl Page {
     }
 }
 
-/// A metric that is being written.
+/// A metric family that is being written.
 #[derive(Debug)]
 pub struct Family<'p> {
     page: &'p mut Page,
@@ -237,7 +239,7 @@ weft_call_seconds_count{rpc=\"A/B\"} 2
     }
 
     #[test]
-    fn a_page_from_elsewhere_ends_its_last_line() {
+    fn an_external_page_gets_a_final_newline() {
         let mut page = Page::default();
         page.append(&Page::written("a 1".to_owned()));
         page.append(&Page::written(String::new()));

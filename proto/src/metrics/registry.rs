@@ -1,4 +1,4 @@
-//! Registers the parts of the program that have metrics, and makes one page of them.
+//! Registers the components that have metrics, and renders them as one page.
 
 use crate::metrics::{Kind, Page};
 use futures::future::{BoxFuture, join_all};
@@ -8,15 +8,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// A part of the program that has metrics.
+/// A component that has metrics.
 pub trait Source: Send + Sync + 'static {
-    /// Writes its metrics as they are now.
+    /// Renders its current metrics.
     fn page(&self) -> BoxFuture<'_, Page>;
 }
 
 type Sources = BTreeMap<&'static str, Arc<dyn Source>>;
 
-/// The parts that have metrics, by name. Clones share them.
+/// The metric sources, by name. Clones share them.
 #[derive(Clone, Default)]
 pub struct Registry(Arc<Mutex<Sources>>);
 
@@ -27,21 +27,21 @@ impl fmt::Debug for Registry {
 }
 
 impl Registry {
-    /// Adds a part until the result is dropped. It takes the place of one with the same name.
+    /// Registers a source until the result is dropped, replacing any with the same name.
     #[must_use]
     pub fn add(&self, name: &'static str, source: Arc<dyn Source>) -> Registration {
         self.lock().insert(name, Arc::clone(&source));
         Registration { registry: self.clone(), name, source }
     }
 
-    /// Makes a page of all parts. One that takes longer than `limit` is missing on it, and the page
-    /// says so.
+    /// Renders all sources. One that takes longer than `limit` is omitted, and the page reports
+    /// that.
     pub async fn page(&self, limit: Duration) -> Page {
         let sources = self.lock().clone();
         let written = join_all(sources.into_iter().map(async |(name, source)| {
-            let begun = Instant::now();
+            let started = Instant::now();
             let page = timeout(limit, source.page()).await;
-            (name, page.ok(), begun.elapsed())
+            (name, page.ok(), started.elapsed())
         }));
         let (mut page, written) = (Page::default(), written.await);
         for (_, part, _) in &written {
@@ -50,7 +50,7 @@ impl Registry {
         let mut complete = page.family(
             Kind::Gauge,
             "weft_scrape_success",
-            "Whether this part of the page is there: one that takes too long is left out.",
+            "Whether this source's metrics are included. A source that times out is omitted.",
         );
         for (name, part, _) in &written {
             complete.sample(&[("part", name)], part.is_some());
@@ -58,7 +58,7 @@ impl Registry {
         let mut took = page.family(
             Kind::Gauge,
             "weft_scrape_duration_seconds",
-            "Time that this part of the page took.",
+            "Time taken to collect this source's metrics.",
         );
         for (name, _, duration) in &written {
             took.sample(&[("part", name)], *duration);
@@ -67,12 +67,12 @@ impl Registry {
     }
 
     fn lock(&self) -> MutexGuard<'_, Sources> {
-        // The map is whole at any moment.
+        // A panic cannot leave the map inconsistent.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// A part's place in the registry, which it leaves when this is dropped.
+/// A guard that unregisters its source when dropped.
 pub struct Registration {
     registry: Registry,
     name: &'static str,
@@ -88,7 +88,7 @@ impl fmt::Debug for Registration {
 impl Drop for Registration {
     fn drop(&mut self) {
         let mut sources = self.registry.lock();
-        // Another one may have taken its place.
+        // Another source may have replaced it.
         if sources.get(self.name).is_some_and(|source| Arc::ptr_eq(source, &self.source)) {
             sources.remove(self.name);
         }
@@ -99,7 +99,7 @@ impl Drop for Registration {
 mod tests {
     use super::*;
 
-    /// Has one metric, or never answers.
+    /// Has one metric, or never responds.
     struct Part(Option<&'static str>);
 
     impl Source for Part {
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_part_is_on_the_page_while_it_is_registered_and_one_that_hangs_is_left_out() {
+    async fn a_source_is_included_while_registered_and_omitted_if_it_hangs() {
         let registry = Registry::default();
         let text = async || registry.page(Duration::from_millis(20)).await.into_text();
         let one = registry.add("one", Arc::new(Part(Some("weft_a"))));
@@ -124,7 +124,7 @@ mod tests {
         assert!(page.contains("weft_scrape_success{part=\"one\"} 1\n"));
         assert!(page.contains("weft_scrape_success{part=\"two\"} 0\n"));
 
-        // A new manager begins before the old one's end is noticed.
+        // A new manager starts before the old one is unregistered.
         let next = registry.add("one", Arc::new(Part(Some("weft_b"))));
         drop(one);
         let page = text().await;

@@ -1,55 +1,55 @@
-//! Defines what the cluster keeps of the certificates that it orders by itself (ACME, RFC 8555).
+//! Defines the stored state of the certificates that the cluster obtains through ACME (RFC 8555).
 
 use crate::time::Timestamp;
 use std::collections::BTreeSet;
 
-/// What a secret of the cluster's own is for. People neither see such a secret nor use it.
+/// The purpose of an internal secret. Users can neither see nor use such secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AcmeRecord {
-    /// The account at the certificate authority. The data are its credentials.
+    /// The account with the CA. The secret's data holds its credentials.
     Account(AcmeAccount),
-    /// A certificate. The data are its chain and its private key, PEM; there is no version before the
-    /// first was issued.
+    /// A certificate. The secret's data holds its chain and private key in PEM; it has no version
+    /// until the first certificate is issued.
     Certificate(AcmeCertificate),
 }
 
-/// An account at a certificate authority.
+/// An account with an ACME CA.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AcmeAccount {
-    /// Directory of the authority; empty: it does not know the account any more.
+    /// The CA's directory URL; empty: the CA no longer knows the account.
     pub directory: String,
-    /// E-mail address that the authority knows.
+    /// Email address registered with the CA.
     pub email: String,
-    /// What routers answer the authority while an order is under way.
+    /// Challenges that routers respond to while an order is in progress.
     pub challenges: Vec<AcmeChallenge>,
 }
 
-/// The proof that a host name leads to the cluster.
+/// An HTTP-01 challenge, which proves that a host name points to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcmeChallenge {
     /// Host name.
     pub host: String,
-    /// Last part of the path that the authority asks for (HTTP-01).
+    /// Last segment of the path that the CA requests.
     pub token: String,
-    /// The answer (key authorization).
+    /// The response (key authorization).
     pub answer: String,
 }
 
-/// A certificate that the cluster orders, and how that goes.
+/// A certificate that the cluster manages, and the status of its issuance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AcmeCertificate {
     /// Its host names.
     pub hosts: BTreeSet<String>,
-    /// Directory of the authority that was asked last; empty: none was.
+    /// Directory URL of the CA that was last used; empty: none yet.
     pub directory: String,
-    /// Begin and end of its validity; `None`: it was not issued yet.
+    /// Start and end of its validity; `None`: not issued yet.
     pub valid: Option<(Timestamp, Timestamp)>,
-    /// Attempts since it was issued last. Each counts from its begin.
+    /// Attempts since it was last issued, including one in progress.
     pub attempts: u32,
-    /// When the last attempt began.
+    /// When the last attempt started.
     pub tried_at: Timestamp,
-    /// When the next one may begin.
+    /// Earliest time of the next attempt.
     pub retry_at: Timestamp,
-    /// Why the last one failed; empty: it did not.
+    /// Why the last attempt failed; empty if it did not.
     pub error: String,
 }

@@ -1,5 +1,6 @@
-//! Defines what the state knows of node certificates and of a rotation of the root CA.
+//! Defines the stored state of node certificates and of a root CA rotation.
 
+use crate::hex::Hex;
 use crate::secret_text::SecretText;
 use crate::time::Timestamp;
 use serde::de::Error;
@@ -16,7 +17,7 @@ pub struct Fingerprint([u8; 32]);
 #[error("invalid SHA-256 fingerprint: expected 64 hexadecimal digits")]
 pub struct ParseFingerprintError;
 
-/// A node's certificate, as its agent reported it last.
+/// A node's certificate, as last reported by its agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeCertificate {
     /// Root CA that issued it.
@@ -55,12 +56,12 @@ pub struct RootRotation {
     pub started: Timestamp,
 }
 
-/// The root CA before the last rotation, for users who have a certificate of it.
+/// The root CA before the last rotation, kept for users whose certificates it issued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PreviousRoot {
     /// Its certificate, DER.
     pub certificate: Vec<u8>,
-    /// The present root cross-signed by it, DER.
+    /// The current root, cross-signed by it, DER.
     pub cross: Vec<u8>,
 }
 
@@ -78,8 +79,7 @@ impl Fingerprint {
 
 impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text: String = self.0.iter().map(|byte| format!("{byte:02x}")).collect();
-        f.pad(&text)
+        f.pad(&Hex(&self.0).to_string())
     }
 }
 
@@ -93,11 +93,11 @@ impl FromStr for Fingerprint {
     type Err = ParseFingerprintError;
 
     fn from_str(text: &str) -> Result<Self, ParseFingerprintError> {
-        let digits: Option<Vec<u8>> = text
+        let digits = text
             .chars()
             .map(|c| c.to_digit(16).and_then(|digit| u8::try_from(digit).ok()))
-            .collect();
-        let digits = digits.ok_or(ParseFingerprintError)?;
+            .collect::<Option<Vec<u8>>>()
+            .ok_or(ParseFingerprintError)?;
         let (pairs, rest) = digits.as_chunks::<2>();
         let bytes: Vec<u8> = pairs.iter().map(|[high, low]| high << 4 | low).collect();
         match (<[u8; 32]>::try_from(bytes), rest) {

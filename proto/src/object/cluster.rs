@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 /// `Serialize`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Cluster {
-    /// Kept by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
     /// Cluster ID.
     pub id: ClusterId,
@@ -37,7 +37,7 @@ pub struct Cluster {
     pub rotation: Option<RootRotation>,
     /// Root CA before the last rotation.
     pub previous_root: Option<PreviousRoot>,
-    /// Smallest epoch number that a manual rotation of the data-plane keys asked for; 0: none.
+    /// Minimum epoch requested by a manual rotation of the data-plane keys; 0: none.
     pub keys_wanted: u64,
 }
 
@@ -71,8 +71,8 @@ pub struct ClusterSettings {
     /// setting existed.
     #[serde(default)]
     pub ingress_encrypted: bool,
-    /// UDP ports of the data plane. Fixed for the cluster's life: while nodes changed one by one,
-    /// they could not reach each other.
+    /// UDP ports of the data plane. They cannot be changed: nodes that switched one by one could
+    /// not reach each other.
     #[serde(default)]
     pub data_ports: DataPorts,
     /// HTTP routing.
@@ -88,17 +88,17 @@ pub struct HttpSettings {
     pub port: u16,
     /// Port of HTTPS.
     pub tls_port: u16,
-    /// The nodes that route requests; none: all nodes.
+    /// Constraints that select the nodes that route requests; empty: all nodes.
     pub nodes: Vec<Constraint>,
-    /// Networks of proxies in front of the cluster, whose word on the client's address counts.
+    /// Networks of upstream proxies that are trusted to report the client's address.
     pub trusted_proxies: Vec<IpNet>,
-    /// Address of the account at the certificate authority; `None`: no certificates by ACME.
+    /// Email address of the ACME account; `None`: ACME is disabled.
     pub acme_email: Option<String>,
-    /// ACME directory; `None`: that of Let's Encrypt.
+    /// ACME directory URL; `None`: Let's Encrypt.
     pub acme_directory: Option<String>,
-    /// Root certificate that the directory's own one is checked with, PEM; `None`: public roots.
+    /// Root certificate for verifying the ACME server, PEM; `None`: public roots.
     pub acme_root: Option<String>,
-    /// Routers write a line about each request.
+    /// Whether routers log each request.
     pub access_log: bool,
 }
 

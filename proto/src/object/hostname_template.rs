@@ -1,4 +1,5 @@
-//! Fills in the templates of a task. Its node sets its host name, and the other tasks on its networks look that up.
+//! Expands a task's templates. Its node sets its host name, and other tasks on its networks resolve
+//! that name.
 
 use crate::id::NodeId;
 use crate::object::Task;
@@ -8,21 +9,18 @@ use crate::template::{Field, Template, TemplateContext};
 pub const HOSTNAME_MAX: usize = 64;
 
 impl Task {
-    /// Returns the host name that the task has on this node: the one of its spec with placeholders
-    /// filled in, or else its name. A name too long for Linux is replaced by the short identifier.
+    /// Returns the task's host name on this node: the spec's with placeholders expanded, or else
+    /// the task's name. A name that is too long for Linux is replaced by the short ID.
     pub fn hostname(&self, node: NodeId, node_hostname: &str) -> String {
         if let Some(hostname) = &self.spec.hostname {
             return self.expand(hostname.as_str(), node, node_hostname);
         }
         let name = self.name();
-        match name.len() <= HOSTNAME_MAX {
-            true => name,
-            false => self.id.short().to_owned(),
-        }
+        if name.len() <= HOSTNAME_MAX { name } else { self.id.short().to_owned() }
     }
 
-    /// Expands a template of the task's spec. A text that is no valid template stays as it is:
-    /// older releases accepted any text.
+    /// Expands a template of the task's spec. An invalid template is returned unchanged, because
+    /// older releases accepted any string.
     pub fn expand(&self, text: &str, node: NodeId, node_hostname: &str) -> String {
         if !text.contains("{{") {
             return text.to_owned();

@@ -13,7 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 /// secret, but not to join. Has no `Serialize`, so that the digest is not shown by accident.
 #[derive(Clone, PartialEq, Eq)]
 pub struct IssuedToken {
-    /// Kept by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
     /// Token ID, derived from its secret.
     pub id: JoinTokenId,
@@ -50,7 +50,7 @@ pub struct PendingNode {
     pub advertise_addr: Option<SocketAddr>,
     /// Time of its first request.
     pub asked: Timestamp,
-    /// Rejected. The record is kept so that the machine gets a clear answer.
+    /// Rejected. The record is kept so that the machine gets a clear error.
     pub rejected: bool,
     /// Availability that it will have.
     pub availability: Availability,

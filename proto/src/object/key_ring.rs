@@ -10,7 +10,7 @@ use std::fmt;
 /// derived. It holds secrets, so it never leaves the managers and has no `Serialize`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyRing {
-    /// Kept by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
     /// Epochs, oldest first: retired ones, the active one, and at most one that is being
     /// distributed.
@@ -28,14 +28,14 @@ pub struct KeyEpoch {
     pub born: Timestamp,
     /// Phase.
     pub phase: KeyPhase,
-    /// Time at which this phase began.
+    /// Time at which this phase started.
     pub since: Timestamp,
 }
 
 /// Phase of a key in a rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyPhase {
-    /// Being distributed: nodes accept it from peers, but do not use it first.
+    /// Being distributed: nodes accept it from peers, but do not initiate handshakes with it.
     Distributing,
     /// Used for all new handshakes.
     Active,

@@ -12,7 +12,7 @@ use std::net::{IpAddr, Ipv6Addr};
 /// An overlay network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Network {
-    /// Kept by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
     /// Network ID.
     pub id: NetworkId,
@@ -28,8 +28,9 @@ pub struct Network {
 }
 
 impl Network {
-    /// The network after a user removed it while tasks on nodes that are down may still use it: its
-    /// name is free, and its subnets and VNI are given to no other one until those tasks have ended.
+    /// Returns the network's tombstone, for when a user removes it while tasks on unreachable nodes
+    /// may still use it. Its name is released, but its subnets and VNI stay reserved until those
+    /// tasks have stopped.
     #[must_use]
     pub fn removed(&self) -> Network {
         let mut network = self.clone();
@@ -62,7 +63,7 @@ impl Network {
     }
 }
 
-/// Contains the network's own identifier, which nobody knows when a network gets its name.
+/// Contains the network's random ID, so it cannot collide with a name that a user chose.
 fn removed_name(id: NetworkId) -> String {
     format!("removed-{id}")
 }

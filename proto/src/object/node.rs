@@ -16,7 +16,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Kept by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
     /// Node ID.
     pub id: NodeId,
@@ -49,7 +49,7 @@ pub struct NodeDescription {
     pub hostname: String,
     /// Operating system, as in `linux`.
     pub os: String,
-    /// Processor, as in `x86_64`.
+    /// CPU architecture, as in `x86_64`.
     pub arch: String,
     /// Version of `weft`.
     pub version: String,
@@ -76,7 +76,7 @@ pub struct NodeDescription {
     /// Supports IPv6 for tasks: in its kernel and in its agent.
     #[serde(default)]
     pub ipv6: bool,
-    /// The node's own IPv6 addresses that others can reach, where it answers published ports.
+    /// The node's own reachable IPv6 addresses, on which it serves published ports.
     #[serde(default)]
     pub ipv6_addrs: Vec<Ipv6Addr>,
     /// The node's own IPv4 addresses with their prefixes, without loopback.
@@ -88,7 +88,7 @@ pub struct NodeDescription {
     /// Names of the volumes on the node: those of Weft and of its container engine.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub volumes: BTreeSet<String>,
-    /// What runs container images on the node, or what is missing for them, for people.
+    /// Human-readable description of the node's container engine, or of why there is none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub container_engine: String,
 }
@@ -97,26 +97,26 @@ pub struct NodeDescription {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Feature {
-    /// Images, mounts and container options of tasks.
+    /// Images, mounts and container options.
     TaskOptions,
-    /// Names with `_` and capitals, aliases and host names with dots.
+    /// Names with `_` and uppercase letters; aliases and host names with dots.
     Names,
     /// Placement constraints on the addresses of nodes.
     AddressConstraints,
     /// Volumes as objects of the cluster.
     Volumes,
-    /// Commands, connections and files in running tasks.
+    /// Exec, port forwarding and file copies in running tasks.
     Access,
     /// HTTP routing.
     HttpRouting,
-    /// Services that are stopped.
+    /// Stopped services.
     StoppedServices,
     /// Fractions and more units in the sizes and durations of route labels.
     LabelUnits,
 }
 
 impl Feature {
-    /// All of them, which is what this release has.
+    /// All features, which this release supports.
     pub const ALL: [Self; 8] = [
         Self::TaskOptions,
         Self::Names,
@@ -142,14 +142,14 @@ impl Feature {
         }
     }
 
-    /// Says what it is, as in "it does not know ...".
-    pub fn plain_words(self) -> &'static str {
+    /// Returns a description for error messages.
+    pub fn description(self) -> &'static str {
         match self {
             Self::TaskOptions => "images, mounts and container options",
-            Self::Names => "names with capitals, '_' or '.'",
+            Self::Names => "names with uppercase letters, '_' or '.'",
             Self::AddressConstraints => "constraints on node.ip",
             Self::Volumes => "volumes",
-            Self::Access => "commands, connections and files in running tasks",
+            Self::Access => "exec, port forwarding and file copies in running tasks",
             Self::HttpRouting => "HTTP routing",
             Self::StoppedServices => "stopped services",
             Self::LabelUnits => "fractions and the units ns, us, d, w and T in route labels",
@@ -244,8 +244,9 @@ pub struct NodeStatus {
     pub since: Timestamp,
 }
 
-/// Message of a node that is ready while its daemon does not answer, although its machine does: its
-/// tasks run on, and it gets no new ones until the daemon is back.
+/// Status message of a ready node whose daemon is unresponsive while its machine is reachable. Its
+/// tasks keep running, and it gets no new ones until the daemon is back. Stored in the state and
+/// compared by [`Node::is_away`], so it must not change.
 pub const AGENT_AWAY: &str = "its daemon does not answer, but its machine does: its tasks stay";
 
 /// Raft membership of a manager.
@@ -263,8 +264,8 @@ impl Node {
         self.status.state == NodeState::Ready && self.status.message == AGENT_AWAY
     }
 
-    /// Returns true if the node reports its addresses, and its data path address is none of them:
-    /// then other nodes do not reach its tasks.
+    /// Returns true if the node reports its addresses and its data path address is not among them.
+    /// Other nodes then cannot reach its tasks.
     pub fn lacks_data_addr(&self) -> bool {
         let description = &self.description;
         let (v4, v6) = (&description.ipv4_nets, &description.ipv6_addrs);
@@ -272,7 +273,7 @@ impl Node {
             IpAddr::V4(addr) => v4.iter().any(|net| net.addr() == addr),
             IpAddr::V6(addr) => v6.contains(&addr),
         };
-        // Loopback addresses, of several nodes on one machine, are not reported.
+        // Loopback addresses, used by several nodes on one machine, are not reported.
         let reported = !self.data_addr.is_loopback();
         let reports = !v4.is_empty() || !v6.is_empty();
         reported && reports && !found
@@ -282,7 +283,7 @@ impl Node {
     /// since users write both `SSD` and `ssd`.
     pub fn meets(&self, constraint: &Constraint) -> bool {
         if constraint.key == NODE_IP {
-            // Managers may have one address for control and another one for tasks.
+            // A manager may use different addresses for control and for task traffic.
             let control = self.manager.as_ref().map(|manager| manager.addr.ip());
             let addrs = [self.data_addr, control.unwrap_or(self.data_addr)];
             return constraint.has_address(&addrs) == constraint.equal;

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 /// A secret or a config.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct SecretOrConfig {
-    /// Kept by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
     /// ID.
     pub id: SecretOrConfigId,
@@ -24,7 +24,7 @@ pub struct SecretOrConfig {
     /// Versions of the data by number, from 1. The last one is current; older ones are kept while
     /// tasks use them or a rollback may return to them.
     pub versions: BTreeMap<u64, SecretOrConfigVersion>,
-    /// What it is for, if the cluster made it for itself. `None`: it belongs to people.
+    /// Its purpose, if the cluster created it for internal use; `None`: a user created it.
     #[serde(skip)]
     pub acme: Option<AcmeRecord>,
 }

@@ -13,7 +13,7 @@ use std::net::IpAddr;
 /// A service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
-    /// Kept by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
     /// Service ID.
     pub id: ServiceId,
@@ -29,22 +29,23 @@ pub struct Service {
     pub update: Option<UpdateStatus>,
     /// Current run; jobs only.
     pub run: Option<JobRun>,
-    /// Its tasks do not run until it is started again. No part of the spec, so that no update changes it.
+    /// Its tasks do not run until it is started again. Not part of the spec, so that updates do not
+    /// change it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
-    /// Last change of its HTTP routes; `None`: not since managers keep it.
+    /// Last change of its HTTP routes; `None`: none since managers started to track this.
     #[serde(skip)]
     pub routes: Option<RoutesChange>,
 }
 
-/// A change of the HTTP routes of a service. Routes are labels and may not take those of others, so
-/// changes of two services at the same moment must not both succeed.
+/// A change of a service's HTTP routes. Routes are labels and must not conflict with other
+/// services', so concurrent changes of two services must not both succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RoutesChange {
-    /// They were compared with the routes of all other services at this revision. The store refuses them
-    /// if another service has changed its own since.
+    /// The routes were checked against all other services' at this revision. The store rejects them
+    /// if another service's routes have changed since.
     Checked(u64),
-    /// They were stored at this revision.
+    /// The routes were stored at this revision.
     Stored(u64),
 }
 
@@ -55,7 +56,8 @@ pub struct UpdateStatus {
     pub state: UpdateState,
     /// Start time. Zero until the leader has processed the change.
     pub started: Timestamp,
-    /// Time at which it completed or paused; `None` also once the service was scaled while it is paused.
+    /// Time at which it completed or paused; `None` also once the service was scaled while it is
+    /// paused.
     pub ended: Option<Timestamp>,
     /// Reason for waiting or pausing.
     pub message: String,
@@ -118,19 +120,19 @@ impl fmt::Display for UpdateState {
 /// The current run of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobRun {
-    /// Number of the run, from 1. Each time of the cron schedule starts a new one; without a
-    /// schedule, each change of what its tasks run.
+    /// Number of the run, from 1. Each scheduled time starts a new run; without a schedule, each
+    /// change of the task spec does.
     pub iteration: u64,
     /// Start time; nodes that joined later take no part. Zero until the leader has processed it.
     pub started: Timestamp,
-    /// Last scheduled time that was skipped because this run had not ended.
+    /// Last scheduled time that was skipped because this run had not finished.
     #[serde(default)]
     pub skipped: Option<Timestamp>,
-    /// No further task starts in this run: the job was changed after its end, and the change waits
-    /// for the next time of its schedule.
+    /// No more tasks start in this run: the job was updated after the run finished, and the update
+    /// takes effect at the next scheduled time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub closed: bool,
-    /// When the job got its schedule: earlier times do not count. Zero until the leader has
+    /// When the job's schedule was set; earlier times are ignored. Zero until the leader has
     /// processed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled: Option<Timestamp>,

@@ -14,7 +14,7 @@ use std::net::{IpAddr, Ipv4Addr};
 /// One run of one replica of a service. A restart is a new task in the same slot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
-    /// Kept by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
     /// Task ID.
     pub id: TaskId,
@@ -40,7 +40,7 @@ pub struct Task {
     pub addresses: BTreeMap<NetworkId, IpAddr>,
     /// Address in the ingress pool, assigned together with the node.
     pub ingress_addr: Option<Ipv4Addr>,
-    /// Drained: no node sends new connections to it any more, so its node may stop it.
+    /// Drained: no node sends it new connections any more, so its node may stop it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub released: bool,
     /// Being moved by a rebalance: it keeps serving until its replacement runs on a better node.

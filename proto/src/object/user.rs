@@ -1,5 +1,6 @@
 //! Defines remote users of the cluster, their roles (RBAC) and their certificates' keys.
 
+use crate::hex::Hex;
 use crate::id::UserId;
 use crate::name::Name;
 use crate::object::{Fingerprint, Meta};
@@ -69,7 +70,7 @@ impl KeyDigest {
 
 impl fmt::Display for KeyDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "{}", Hex(&self.0))
     }
 }
 
@@ -86,10 +87,10 @@ impl From<KeyDigest> for String {
 }
 
 /// A remote user of the cluster. The client certificate only proves the identity; role and stack
-/// are looked up here at every call, so that changes apply at once.
+/// are looked up here for every call, so that changes apply immediately.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct User {
-    /// Kept by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
     /// User ID.
     pub id: UserId,

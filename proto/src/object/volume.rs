@@ -10,13 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
-    /// Kept by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
     /// Volume ID.
     pub id: VolumeId,
     /// Name, driver and labels.
     pub spec: VolumeSpec,
-    /// Slot whose own volume it is, as in `db.1`; `None`: a user named it.
+    /// The slot that owns this anonymous volume, as in `db.1`; `None`: a named volume.
     #[serde(default)]
     pub slot: Option<String>,
     /// The nodes that have it. As in Docker, tasks on different nodes have different data under one
@@ -27,17 +27,17 @@ pub struct Volume {
 /// The data of a volume on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeCopy {
-    /// Slots of services that keep their data here, whether or not they have a task now.
+    /// Service slots that store their data here, whether or not they currently have a task.
     pub slots: BTreeSet<(ServiceId, u32)>,
 }
 
 impl Volume {
-    /// Checks whether its data is on the disks of single nodes.
+    /// Checks whether its data is node-local.
     pub fn is_kept_by_node(&self) -> bool {
         is_kept_by_node(self.spec.driver.as_deref(), &self.spec.options)
     }
 
-    /// Returns the node on which a slot keeps its data.
+    /// Returns the node on which a slot stores its data.
     pub fn home(&self, service: ServiceId, slot: u32) -> Option<NodeId> {
         self.copies
             .iter()
@@ -47,8 +47,8 @@ impl Volume {
 }
 
 impl Task {
-    /// Returns the volumes that the spec mounts, with their names. `node`: the task's node and its host
-    /// name; without it, volumes are left out whose names depend on the node.
+    /// Returns the volumes that the spec mounts, with their names. `node` is the task's node and
+    /// its host name; without it, volumes whose names depend on the node are omitted.
     pub fn volumes(&self, node: Option<(NodeId, &str)>) -> Vec<(String, &VolumeSource)> {
         self.spec
             .mounts
@@ -79,8 +79,8 @@ impl Task {
         }
     }
 
-    /// Returns the beginning of the names of its slot's own volumes. It has the service's ID, because
-    /// another service may get the name of one that was removed, but not its data.
+    /// Returns the name prefix of its slot's anonymous volumes. It contains the service's ID,
+    /// because a new service may reuse the name of a removed one, but must not get its data.
     pub fn volume_prefix(&self) -> String {
         match self.spec.image {
             Some(_) => format!("{}.{}", self.name(), self.service.short()),
@@ -88,8 +88,8 @@ impl Task {
         }
     }
 
-    /// Checks whether the task uses a volume on its node, which is given with its host name: the spec mounts
-    /// it, or the image may have declared it.
+    /// Checks whether the task uses a volume on its node (given as ID and host name): the spec
+    /// mounts it, or the image may have declared it.
     pub fn uses_volume(&self, name: &str, node: (NodeId, &str)) -> bool {
         let own = || format!("{}-", self.volume_prefix());
         let declared = self.spec.image.is_some() && name.starts_with(&own());
@@ -97,14 +97,14 @@ impl Task {
         declared || mounted.any(|(other, _)| other == name)
     }
 
-    /// Returns a volume that a node still has to delete, and that the task would find there. The node would
-    /// delete it later, with what the task has written.
+    /// Returns a volume that the task would use but that the node has yet to delete. The deletion
+    /// would destroy what the task had written.
     pub fn doomed_volume<'a>(&self, node: &'a Node) -> Option<&'a str> {
         let place = (node.id, node.description.hostname.as_str());
         node.volume_removals.values().find(|name| self.uses_volume(name, place)).map(String::as_str)
     }
 
-    /// Names a volume of its slot by its path in the task.
+    /// Returns the name of the slot's anonymous volume at this path in the task.
     pub fn slot_volume(&self, target: &str) -> String {
         let path = match self.spec.image {
             Some(_) => target.replace(|c: char| !c.is_ascii_alphanumeric(), "-"),
@@ -114,7 +114,7 @@ impl Task {
     }
 }
 
-/// Checks whether a template gives another name on each node, or to each task.
+/// Checks whether a template expands differently per node or per task.
 fn names_node(text: &str) -> bool {
     let template = Template::parse(text, TemplateContext::Spec);
     template.is_ok_and(|template| {
@@ -133,9 +133,10 @@ mod tests {
     use crate::time::Timestamp;
 
     fn mounted(sources: &[Option<&str>], image: bool) -> Task {
-        let mut spec = match image {
-            true => TaskSpec::of_image(Image::of("postgres:17".parse().unwrap())),
-            false => TaskSpec::of(["true"]),
+        let mut spec = if image {
+            TaskSpec::of_image(Image::of("postgres:17".parse().unwrap()))
+        } else {
+            TaskSpec::of(["true"])
         };
         let mount = |(at, name): (usize, &Option<&str>)| Mount {
             target: format!("/data/{at}"),
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_known_before_the_node_unless_they_name_it() {
+    fn names_are_known_before_scheduling_unless_they_depend_on_the_node() {
         let named = [Some("db-{{.Task.Slot}}"), Some("on-{{.Node.Hostname}}")];
         let task = mounted(&named, true);
         let names = |node| task.volumes(node).into_iter().map(|(name, _)| name).collect::<Vec<_>>();

@@ -1,11 +1,11 @@
-//! Defines the options of isolation and environment that tasks share with Docker's containers.
+//! Defines the container options of a task, which match Docker's.
 
 use crate::spec::Labels;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
-/// Label of what runs once for a person, on the service and on its container. What the image declares as
-/// volumes goes with the container.
+/// Label of one-off runs, set on the service and on its container. Volumes that the image declares
+/// are removed with the container.
 pub const RUN_LABEL: &str = "weft.run";
 
 /// Name of the network that a task shares with its node, as in Docker.
@@ -18,7 +18,7 @@ pub struct ContainerOptions {
     /// Runs an init process that reaps zombies and forwards signals; `None`: the runtime's default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub init: Option<bool>,
-    /// Gives it a terminal.
+    /// Allocates a terminal.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tty: bool,
     /// Keeps its standard input open, for shells.
@@ -33,13 +33,13 @@ pub struct ContainerOptions {
     /// Capabilities beyond the default ones: `CAP_NET_ADMIN`, or `ALL`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cap_add: Vec<String>,
-    /// Default capabilities that it does not get.
+    /// Default capabilities to drop.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cap_drop: Vec<String>,
     /// Security options, as Docker spells them: `no-new-privileges`, `seccomp=unconfined`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub security_opt: Vec<String>,
-    /// All capabilities and devices, and no other protection of the node.
+    /// Grants all capabilities and devices, and disables the node's other protections.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub privileged: bool,
     /// Resource limits of its processes; each name occurs once.
@@ -57,10 +57,10 @@ pub struct ContainerOptions {
     /// Devices of the node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub devices: Vec<Device>,
-    /// How early the kernel ends it when memory is short, from -1000 to 1000 (the first).
+    /// OOM killer adjustment, from -1000 to 1000 (killed first).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oom_score_adj: Option<i32>,
-    /// Further entries of `/etc/hosts`.
+    /// Additional entries of `/etc/hosts`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub extra_hosts: Vec<ExtraHost>,
     /// Name resolution.
@@ -75,13 +75,13 @@ pub struct ContainerOptions {
     /// Maximum size of its writes outside of mounts, in bytes; zero: the runtime's default.
     #[serde(skip_serializing_if = "is_zero")]
     pub disk_bytes: u64,
-    /// Has the network of its node instead of its own.
+    /// Uses the node's network namespace instead of its own.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub host_network: bool,
 }
 
 impl ContainerOptions {
-    /// Whether it asks for nothing.
+    /// Whether every option has its default value.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
@@ -138,7 +138,7 @@ pub struct DnsOptions {
 }
 
 impl DnsOptions {
-    /// Whether it asks for nothing.
+    /// Whether every option has its default value.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }

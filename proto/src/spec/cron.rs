@@ -22,8 +22,8 @@ pub struct Schedule {
 pub enum ParseScheduleError {
     /// Invalid syntax.
     #[error(
-        "schedule {text:?} is not understood ({why}): write minute, hour, day of month, month and \
-         day of week, like \"30 4 * * *\" for 04:30 UTC every day, or @hourly, @daily, @weekly, \
+        "invalid schedule {text:?} ({why}): write minute, hour, day of month, month and day of \
+         week, like \"30 4 * * *\" for 04:30 UTC every day, or @hourly, @daily, @weekly, \
          @monthly, @yearly"
     )]
     Syntax {
@@ -33,7 +33,7 @@ pub enum ParseScheduleError {
         why: String,
     },
     /// A date that does not exist.
-    #[error("schedule {0:?} names a time that never comes")]
+    #[error("schedule {0:?} never matches: no such date exists")]
     Never(String),
 }
 
@@ -41,8 +41,8 @@ pub enum ParseScheduleError {
 const MAX_TEXT: usize = 256;
 
 impl Schedule {
-    /// Checks that it has the usual five fields, or a name like `@daily`. Earlier releases also took
-    /// seconds in front and a year behind.
+    /// Checks that it has the usual five fields, or a name like `@daily`. Earlier releases also
+    /// accepted leading seconds and a trailing year.
     pub fn has_five_fields(&self) -> bool {
         self.text.starts_with('@') || self.text.split_whitespace().count() == 5
     }
@@ -66,7 +66,7 @@ impl FromStr for Schedule {
         if text.len() > MAX_TEXT {
             return Err(wrong(format!("it is longer than {MAX_TEXT} bytes")));
         }
-        // The parser would speak of seven fields, which it knows too.
+        // The parser's own error would mention seven fields, which it also accepts.
         let cron: Cron = as_cron(text).parse().map_err(|err| {
             wrong(match text.split_whitespace().count() {
                 1 if text.starts_with('@') => "there is no such name".to_owned(),
@@ -82,8 +82,8 @@ impl FromStr for Schedule {
     }
 }
 
-/// Marks a schedule whose day of month and day of week must both fit. As in cron, that is so if one of
-/// them begins with a star, as in `*/2`; otherwise either is enough.
+/// Marks a schedule whose day of month and day of week must both match. As in cron, that is the
+/// case if one of them starts with `*`, as in `*/2`; otherwise either is enough.
 fn as_cron(text: &str) -> Cow<'_, str> {
     let fields: Vec<&str> = text.split_whitespace().collect();
     match fields.as_slice() {
@@ -150,14 +150,14 @@ mod tests {
     }
 
     #[test]
-    fn a_field_too_many_is_told_from_the_usual_five() {
+    fn extra_fields_are_detected() {
         let five = |text: &str| text.parse::<Schedule>().unwrap().has_five_fields();
         assert!(five("30 4 * * *") && five(" 30  4 * * MON ") && five("@daily"));
         assert!(!five("30 4 * * * *") && !five("0 30 4 * * * 2030"));
     }
 
     #[test]
-    fn what_cannot_be_a_schedule_is_refused_with_an_example() {
+    fn an_invalid_schedule_is_rejected_with_an_example() {
         for text in ["", "daily", "61 * * * *", "* * * *", "* * * * * * * *"] {
             let error = text.parse::<Schedule>().unwrap_err();
             assert!(error.to_string().contains("30 4 * * *"), "{text}: {error}");

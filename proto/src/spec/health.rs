@@ -1,19 +1,19 @@
-//! Defines health checks, which decide on a task's readiness and liveness.
+//! Defines health checks, which determine a task's readiness and liveness.
 
 use crate::defaults;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// Command of a health check that switches off the image's own, as in Docker's API.
+/// The command that disables the image's health check, as in Docker's API.
 const OFF: &str = "NONE";
 
 /// A command that runs periodically in the task; exit code 0 means healthy. A task gets traffic
 /// once it is healthy (readiness), and fails when it becomes unhealthy (liveness).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthCheck {
-    /// Program and arguments. Runs in the same environment as the task's command. Empty only with an
-    /// image: its own.
+    /// Program and arguments, run in the same environment as the task's command. May be empty only
+    /// with an image, whose check is then used.
     pub command: Vec<String>,
     /// Interval between two checks.
     pub interval: Duration,
@@ -26,7 +26,7 @@ pub struct HealthCheck {
 }
 
 impl HealthCheck {
-    /// Switches off the health check of an image.
+    /// Disables the image's health check.
     pub fn off() -> Self {
         Self {
             command: vec![OFF.to_owned()],
@@ -37,7 +37,7 @@ impl HealthCheck {
         }
     }
 
-    /// Whether it switches off the health check of an image.
+    /// Whether it disables the image's health check.
     pub fn is_off(&self) -> bool {
         self.command == [OFF]
     }

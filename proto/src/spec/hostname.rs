@@ -29,15 +29,15 @@ impl FromStr for Hostname {
     type Err = ParseHostnameError;
 
     fn from_str(text: &str) -> Result<Self, ParseHostnameError> {
-        let problem = match text.contains("{{") {
-            true => {
-                Template::parse(text, TemplateContext::Spec).err().map(|error| error.to_string())
-            }
-            false if text.len() > HOSTNAME_MAX => Some(format!(
+        let problem = if text.contains("{{") {
+            Template::parse(text, TemplateContext::Spec).err().map(|error| error.to_string())
+        } else if text.len() > HOSTNAME_MAX {
+            Some(format!(
                 "invalid host name: expected at most {HOSTNAME_MAX} characters, found {}",
                 text.len()
-            )),
-            false => text.parse::<DnsName>().err().map(|error| error.to_string()),
+            ))
+        } else {
+            text.parse::<DnsName>().err().map(|error| error.to_string())
         };
         match problem {
             None => Ok(Hostname(text.to_owned())),

@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// Registry of references without one.
+/// The default registry.
 const DOCKER_HUB: &str = "docker.io";
-/// Tag of references without tag and digest.
+/// The default tag, for references without tag and digest.
 const DEFAULT_TAG: &str = "latest";
 /// Maximum length of a repository with its registry (distribution's `NameTotalLengthMax`).
 const NAME_MAX: usize = 255;
@@ -19,18 +19,18 @@ const TAG_MAX: usize = 128;
 pub struct Image {
     /// Reference, as written.
     pub reference: ImageRef,
-    /// Digest that the reference had when the spec was written, so that all nodes run the same
-    /// image; `None`: whatever a node has under that name.
+    /// Digest that the reference resolved to when the spec was written, so that all nodes run the
+    /// same image; `None`: whatever a node has under that name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<Digest>,
-    /// Program and first arguments; `None`: the image's own; no words: only the command.
+    /// Entrypoint; `None`: the image's; empty: none, only the command runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entrypoint: Option<Vec<String>>,
     /// When nodes pull it.
     #[serde(default)]
     pub pull: PullPolicy,
-    /// Processors that it is made for, such as `amd64`, found together with the digest; none: not
-    /// known.
+    /// Architectures that it supports, such as `amd64`, resolved together with the digest; empty:
+    /// unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub processors: Vec<String>,
 }
@@ -47,8 +47,8 @@ impl Image {
         }
     }
 
-    /// Name for a container engine: with its digest, if that is known, or else with a tag. A name without
-    /// either would pull all tags.
+    /// Name for a container engine: with its digest, if that is known, or else with a tag. A name
+    /// without either would pull all tags.
     pub fn pinned_name(&self) -> String {
         let reference = &self.reference;
         match (&self.digest, reference.digest(), reference.tag()) {
@@ -58,10 +58,10 @@ impl Image {
         }
     }
 
-    /// Whether it runs on a node with this processor, as far as is known.
+    /// Whether it runs on a node with this architecture, as far as is known.
     pub fn runs_on(&self, arch: &str) -> bool {
         let mut processors = self.processors.iter();
-        self.processors.is_empty() || processors.any(|made_for| runs_images_for(arch, made_for))
+        self.processors.is_empty() || processors.any(|built_for| runs_images_for(arch, built_for))
     }
 }
 
@@ -103,7 +103,7 @@ impl<'a> Parts<'a> {
             Some(colon) => (&name[..last + colon], Some(&name[last + colon + 1..])),
             None => (name, None),
         };
-        // As in Docker: the first part is a registry if it can be no name on Docker Hub.
+        // As in Docker, the first component is a registry if it cannot be a name on Docker Hub.
         let registry = name.split_once('/').filter(|(first, _)| {
             first.contains(['.', ':', '['])
                 || *first == "localhost"
@@ -142,7 +142,7 @@ impl ImageRef {
         parts.tag.or(default)
     }
 
-    /// Name of the secret with the cluster's login at its registry.
+    /// Name of the secret with the cluster's credentials for its registry.
     pub fn login_secret(&self) -> Option<SecretOrConfigName> {
         login_secret(self.registry()).ok()
     }
@@ -160,7 +160,7 @@ impl FromStr for ImageRef {
         let refuse = |problem| Err(ParseImageError::new(text, problem));
         let parts = Parts::of(text);
         if parts.path.contains(char::is_uppercase) {
-            return refuse("a repository has lowercase letters only");
+            return refuse("a repository name must be lowercase");
         }
         if !parts.registry.is_none_or(is_registry) {
             return refuse("expected a registry like registry.example:5000 before the first '/'");
@@ -183,16 +183,16 @@ impl FromStr for ImageRef {
     }
 }
 
-/// Beginning of the names of secrets that are logins at registries.
+/// Name prefix of the secrets that hold registry credentials.
 pub const LOGIN_PREFIX: &str = "registry.";
-/// Label of such a secret with the name of its registry as people write it.
+/// Label of such a secret, with the registry's name as users write it.
 pub const LOGIN_LABEL: &str = "weft.registry";
 
-/// Name of the secret with the cluster's login at a registry: `registry.example_5000` for
+/// Name of the secret with the cluster's credentials for a registry: `registry.example_5000` for
 /// `example:5000`. It holds a JSON object with `username` and `password`.
 ///
 /// # Errors
-/// The registry has no such name.
+/// The registry's name does not yield a valid secret name.
 pub fn login_secret(registry: &str) -> Result<SecretOrConfigName, ParseSecretOrConfigNameError> {
     let host = registry.replace([':', '[', ']'], "_");
     format!("{LOGIN_PREFIX}{host}").parse()
@@ -340,14 +340,14 @@ mod tests {
     }
 
     #[test]
-    fn a_login_is_found_by_the_registry_of_an_image() {
+    fn credentials_are_found_by_the_registry_of_an_image() {
         let secret = |text: &str| text.parse::<ImageRef>().unwrap().login_secret().unwrap();
         assert_eq!(secret("r.example:5000/a").as_str(), "registry.r.example_5000");
         assert_eq!(secret("nginx").as_str(), "registry.docker.io");
     }
 
     #[test]
-    fn a_pinned_image_is_asked_for_by_its_digest_and_others_by_a_tag() {
+    fn a_pinned_image_is_pulled_by_digest_and_others_by_tag() {
         let name = |text: &str, digest: bool| {
             let mut image = Image::of(text.parse().unwrap());
             image.digest = digest.then(|| DIGEST.parse().unwrap());
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn what_docker_refuses_is_refused() {
+    fn references_that_docker_rejects_are_rejected() {
         for text in [
             "",
             " ",
@@ -386,6 +386,6 @@ mod tests {
             assert!(text.parse::<ImageRef>().is_err(), "{text:?}");
         }
         let error = "Nginx".parse::<ImageRef>().unwrap_err().to_string();
-        assert_eq!(error, "invalid image \"Nginx\": a repository has lowercase letters only");
+        assert_eq!(error, "invalid image \"Nginx\": a repository name must be lowercase");
     }
 }

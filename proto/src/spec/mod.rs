@@ -1,18 +1,18 @@
 //! Defines the specs that users write: the desired state of services, networks, nodes, secrets and
 //! configs. Values of these types are already validated.
 
+mod architecture;
 mod container;
 mod cron;
+mod equivalence;
 mod health;
 mod hostname;
 mod image;
-mod meaning;
 mod mode;
 mod mount;
 mod network;
 mod node;
 mod placement;
-mod processor;
 mod secret_or_config;
 mod service;
 mod stack;
@@ -20,6 +20,7 @@ mod task;
 mod update;
 mod volume;
 
+pub use architecture::{WRONG_ARCHITECTURE, image_architecture, runs_images_for};
 pub use container::{
     ContainerOptions, Device, DnsOptions, ExtraHost, HOST_NETWORK, LogDriver, RUN_LABEL, Ulimit,
 };
@@ -36,7 +37,6 @@ pub use node::{Availability, NodeSpec};
 pub use placement::{
     Constraint, NODE_IP, ParseConstraintError, ParsePreferenceError, SpreadPreference,
 };
-pub use processor::{WRONG_PROCESSOR, image_processor, runs_images_for};
 pub use secret_or_config::{
     FileRef, ParseSecretOrConfigNameError, SecretOrConfigKind, SecretOrConfigName,
     SecretOrConfigSpec,

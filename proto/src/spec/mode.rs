@@ -1,4 +1,4 @@
-//! Mode of a service, as in Swarm mode.
+//! Defines the modes of a service, which match Swarm mode's.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -21,7 +21,7 @@ pub enum Mode {
         /// Maximum number of tasks that run at the same time; 0: no limit.
         max_concurrent: u32,
     },
-    /// A job with one task on every node that was eligible when the run began.
+    /// A job with one task on every node that was eligible when the run started.
     GlobalJob,
 }
 
@@ -35,7 +35,7 @@ impl Mode {
         }
     }
 
-    /// Checks whether it is a job, whose tasks are meant to end.
+    /// Checks whether it is a job, whose tasks run to completion.
     pub fn is_job(self) -> bool {
         match self {
             Mode::ReplicatedJob { .. } | Mode::GlobalJob => true,

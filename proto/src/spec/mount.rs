@@ -1,4 +1,4 @@
-//! Defines what is mounted into tasks: volumes, directories of the node, file systems in memory.
+//! Defines the mounts of a task: volumes, bind mounts and tmpfs.
 
 use crate::spec::Labels;
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ pub struct Mount {
     pub source: MountSource,
 }
 
-/// What a mount shows.
+/// The source of a mount.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "lowercase")]
 pub enum MountSource {
@@ -24,7 +24,7 @@ pub enum MountSource {
     Bind(BindSource),
     /// A volume, which outlives the task.
     Volume(VolumeSource),
-    /// A file system in memory, which ends with the task.
+    /// An in-memory file system, which is discarded with the task.
     Tmpfs(TmpfsSource),
 }
 
@@ -34,7 +34,7 @@ pub struct BindSource {
     /// Absolute path on the node; placeholders are expanded for each task.
     #[serde(rename = "source")]
     pub path: String,
-    /// Whether mounts below it appear on the other side.
+    /// Whether mounts below it propagate to the other side.
     #[serde(default, skip_serializing_if = "Propagation::is_default")]
     pub propagation: Propagation,
     /// Creates a missing directory on the node; otherwise the task does not start without it.
@@ -86,7 +86,8 @@ impl Propagation {
 /// A volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeSource {
-    /// Name; placeholders are expanded for each task. `None`: a volume of the task's own slot.
+    /// Name; placeholders are expanded for each task. `None`: an anonymous volume, owned by the
+    /// task's slot.
     #[serde(default, rename = "source", skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Driver that creates it; `None`: `local`.
@@ -98,7 +99,7 @@ pub struct VolumeSource {
     /// Labels of the volume.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// A new volume is empty, instead of beginning with what the image has at the target.
+    /// A new volume starts empty, instead of with a copy of the image's files at the target.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_copy: bool,
     /// Directory of the volume to mount; `None`: all of it.

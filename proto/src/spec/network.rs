@@ -38,7 +38,7 @@ pub struct NetworkSpec {
 }
 
 impl NetworkSpec {
-    /// A network without any options set. Unencrypted, other than the default for users.
+    /// A network without any options set. Unencrypted, unlike the default for users.
     pub fn named(name: Name) -> Self {
         Self {
             name,

@@ -28,16 +28,17 @@ pub struct Constraint {
 pub enum ParseConstraintError {
     /// Missing operator.
     #[error(
-        "constraint {0:?} has no operator: write KEY==VALUE, KEY!=VALUE, \"KEY in (VALUE, ...)\" or \
-         \"KEY notin (VALUE, ...)\""
+        "constraint {0:?} has no operator: write KEY==VALUE, KEY!=VALUE, \"KEY in (VALUE, ...)\" \
+         or \"KEY notin (VALUE, ...)\""
     )]
     Operator(String),
     /// Unknown key.
     #[error("unknown constraint key {0:?}: expected {NODE_IP}, {KEYS}")]
     Key(String),
-    /// No address.
+    /// Invalid address.
     #[error(
-        "invalid address {0:?} for {NODE_IP}: expected one like 10.1.2.3, or a subnet like 10.0.0.0/8"
+        "invalid address {0:?} for {NODE_IP}: expected one like 10.1.2.3, or a subnet like \
+         10.0.0.0/8"
     )]
     Address(String),
     /// Missing value.
@@ -48,8 +49,8 @@ pub enum ParseConstraintError {
 const KEYS: &str = "node.id, node.hostname, node.role, node.labels.KEY, node.platform.os or \
      node.platform.arch";
 
-/// Returns the attribute of nodes that a key names; `None` if it names none. Swarm mode has further
-/// labels that a node's engine is started with; here a node has one set of them.
+/// Returns the node attribute that a key refers to; `None` if it is unknown. Swarm mode also has
+/// engine labels; here a node has a single set of labels.
 fn known_key(key: &str) -> Option<String> {
     let key = match key.strip_prefix("engine.labels.") {
         Some(label) => format!("node.labels.{label}"),
@@ -63,7 +64,7 @@ fn known_key(key: &str) -> Option<String> {
 
 /// Splits a constraint into its key, `true` for equality, and the values.
 fn split(text: &str) -> Option<(&str, bool, Vec<&str>)> {
-    // The first operator counts: values may contain any of them.
+    // The first operator wins, because values may contain operators.
     let single = ["==", "!="]
         .into_iter()
         .filter_map(|operator| Some((text.find(operator)?, operator)))
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn constraints_say_what_is_wrong_with_them() {
+    fn invalid_constraints_are_explained() {
         assert_eq!(
             "node.labels.disk == ssd".parse(),
             Ok(Constraint {
@@ -229,8 +230,8 @@ mod tests {
             Err(ParseConstraintError::Operator(_))
         ));
         for odd in ["node.ip==10.0.0.0/33", "node.ip in (10.0.0.1, n2)"] {
-            let refused = odd.parse::<Constraint>();
-            assert!(matches!(refused, Err(ParseConstraintError::Address(_))), "{odd}");
+            let result = odd.parse::<Constraint>();
+            assert!(matches!(result, Err(ParseConstraintError::Address(_))), "{odd}");
         }
         // Each node has its own, so there is nothing to spread over.
         assert!("spread=node.ip".parse::<SpreadPreference>().is_err());

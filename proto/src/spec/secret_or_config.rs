@@ -10,7 +10,7 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SecretOrConfigKind {
-    /// Readable by tasks only: its data is in no API response and no event, and on no worker's
+    /// Readable only by tasks: its data never appears in an API response or event, or on a worker's
     /// disk.
     Secret,
     /// Readable by every user of the cluster.

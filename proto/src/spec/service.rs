@@ -74,9 +74,10 @@ impl fmt::Display for HostPort {
 /// Formats a network as the prefix of a port mapping: IPv6 in brackets, a single address without
 /// its prefix length.
 pub fn bracketed(address: IpNet) -> String {
-    let text = match address.prefix_len() == address.max_prefix_len() {
-        true => address.addr().to_string(),
-        false => address.to_string(),
+    let text = if address.prefix_len() == address.max_prefix_len() {
+        address.addr().to_string()
+    } else {
+        address.to_string()
     };
     match address {
         IpNet::V4(_) => text,
@@ -154,8 +155,8 @@ fn rollback() -> UpdateConfig {
 }
 
 impl ServiceSpec {
-    /// Returns the ports of its tasks that are published over TCP, in either mode, without duplicates:
-    /// HTTP routes that name no port lead to the only one.
+    /// Returns the distinct target ports that are published over TCP, in either mode. If there is
+    /// only one, it is the default for HTTP routes.
     pub fn published_targets(&self) -> Vec<u16> {
         let mesh = self.ports.iter().map(|port| (port.protocol, port.target));
         let hosts = self.task.host_ports.iter().map(|port| (port.protocol, port.target));

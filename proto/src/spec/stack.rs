@@ -1,10 +1,10 @@
-//! Finds the stack of an object in its labels, of which Weft and Docker have one each.
+//! Finds an object's stack from its labels, either Weft's or Docker's.
 
 use crate::spec::Labels;
 
 /// Label with the name of an object's stack.
 pub const STACK_LABEL: &str = "weft.stack";
-/// The same, as Docker sets it.
+/// Docker's equivalent of [`STACK_LABEL`].
 pub const DOCKER_STACK_LABEL: &str = "com.docker.stack.namespace";
 
 /// Name of the stack that an object belongs to; `None` if it has neither label.
@@ -12,8 +12,8 @@ pub fn stack_of(labels: &Labels) -> Option<&str> {
     labels.get(STACK_LABEL).or_else(|| labels.get(DOCKER_STACK_LABEL)).map(String::as_str)
 }
 
-/// Checks whether an object belongs to `stack` alone: neither label may name another one. For
-/// people who are limited to it.
+/// Checks whether an object belongs only to `stack`: neither label may name another one. Used to
+/// authorize users who are restricted to a stack.
 pub fn is_only_of_stack(labels: &Labels, stack: &str) -> bool {
     let given = [STACK_LABEL, DOCKER_STACK_LABEL].map(|key| labels.get(key));
     let same = given.iter().flatten().all(|name| *name == stack);

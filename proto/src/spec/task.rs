@@ -17,7 +17,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Runtime {
-    /// A program of the node's own file system, isolated in namespaces and a cgroup.
+    /// A program from the node's own file system, isolated in namespaces and a cgroup.
     Process,
     /// A container image, run by the node's container engine.
     Container,
@@ -48,7 +48,7 @@ pub struct Resources {
 /// Generic resources, which are only counted, by name: `gpu`, `license`.
 pub type GenericResources = BTreeMap<String, u64>;
 
-/// Condition for restarting a task that ended.
+/// Condition for restarting a task that has exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RestartCondition {
@@ -56,7 +56,7 @@ pub enum RestartCondition {
     None,
     /// When it failed.
     OnFailure,
-    /// However it ended.
+    /// Regardless of how it exited.
     Any,
 }
 
@@ -65,7 +65,7 @@ pub enum RestartCondition {
 pub struct RestartPolicy {
     /// Condition.
     pub condition: RestartCondition,
-    /// Delay after the end of a task (backoff).
+    /// Delay after a task exits (backoff).
     pub delay: Duration,
     /// Maximum number of restarts within `window`; zero: unlimited.
     pub max_attempts: u32,
@@ -78,7 +78,7 @@ pub struct RestartPolicy {
 pub struct NetworkRef {
     /// Network ID.
     pub id: NetworkId,
-    /// Further DNS names of the service on this network.
+    /// Additional DNS names of the service on this network.
     pub aliases: Vec<DnsName>,
     /// Virtual IP of the service on this network; `None`: allocated by the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -90,10 +90,10 @@ pub struct NetworkRef {
 pub struct TaskSpec {
     /// Runtime.
     pub runtime: Runtime,
-    /// Container image; `None`: the command is a program of the node.
+    /// Container image; `None`: the command is a program on the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<Image>,
-    /// Program and arguments. Empty only with an image: its own command.
+    /// Program and arguments. May be empty only with an image, whose command is then used.
     pub command: Vec<String>,
     /// Environment, as `NAME=value`.
     pub env: Vec<String>,
@@ -124,20 +124,20 @@ pub struct TaskSpec {
     /// share a node.
     #[serde(default)]
     pub host_ports: Vec<HostPort>,
-    /// TCP ports on which it expects the PROXY protocol: each connection from outside of the task
-    /// begins with a version 2 header with the client's address.
+    /// TCP ports on which it expects the PROXY protocol: each connection from outside the task
+    /// starts with a version 2 header with the client's address.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub proxy_protocol: BTreeSet<u16>,
-    /// Health check; `None`: the image's own, or a running task is healthy.
+    /// Health check; `None`: the image's, and without one a running task is healthy.
     #[serde(default)]
     pub health: Option<HealthCheck>,
     /// Secrets and configs mounted as files; no two at the same path, and none below another.
     #[serde(default)]
     pub files: Vec<FileRef>,
-    /// Volumes, directories of the node, and file systems in memory; no two at the same path.
+    /// Volumes, bind mounts and tmpfs mounts; no two at the same path.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mounts: Vec<Mount>,
-    /// Options of isolation and environment.
+    /// Container options.
     #[serde(default, skip_serializing_if = "ContainerOptions::is_default")]
     pub options: ContainerOptions,
     /// Labels of its service that templates in its environment, host name and files refer to.
@@ -145,7 +145,8 @@ pub struct TaskSpec {
     pub template_labels: Labels,
     /// Networks to attach to.
     pub networks: Vec<NetworkRef>,
-    /// Stop signal by name, as in `SIGTERM`. `None` only with an image: its own.
+    /// Stop signal by name, as in `SIGTERM`. May be `None` only with an image, whose signal is then
+    /// used.
     pub stop_signal: Option<String>,
     /// Grace period between the stop signal and SIGKILL.
     pub stop_grace: Duration,
@@ -195,8 +196,8 @@ impl TaskSpec {
         }
     }
 
-    /// Whether it uses fields that the first release does not know, or names of generic resources
-    /// that it refuses.
+    /// Whether it uses fields that the first release lacks, or generic resource names that it
+    /// rejects.
     pub fn needs_task_options(&self) -> bool {
         let mut generic = self.reserved_generic.keys();
         self.image.is_some()
@@ -211,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_resources_that_the_first_release_refuses_count_as_new() {
+    fn resource_names_that_the_first_release_rejects_count_as_new() {
         let reserves = |name: &str| {
             let mut spec = TaskSpec::of(["true"]);
             spec.reserved_generic = [(name.to_owned(), 1)].into();

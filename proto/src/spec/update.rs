@@ -73,8 +73,7 @@ impl FromStr for Ratio {
         if !digits(whole) || !digits(decimals) || decimals.len() > 3 {
             return Err(wrong());
         }
-        let number = format!("{whole}{decimals:0<3}");
-        let number = number.parse().map_err(|_| wrong())?;
+        let number = format!("{whole}{decimals:0<3}").parse().map_err(|_| wrong())?;
         Ratio::from_thousandths(number).map_err(|_| wrong())
     }
 }
@@ -108,13 +107,13 @@ pub struct UpdateConfig {
     pub delay: Duration,
     /// Stop-first or start-first.
     pub order: UpdateOrder,
-    /// Time for which a new task is monitored; one that ends within this time counts as failed.
+    /// Time for which a new task is monitored; one that exits within this time counts as failed.
     #[serde(default = "monitor")]
     pub monitor: Duration,
     /// Action when the failure ratio is exceeded.
     #[serde(default = "failure_action")]
     pub failure_action: FailureAction,
-    /// Ratio of updated slots that may fail before that.
+    /// Ratio of updated slots that may fail without triggering `failure_action`.
     #[serde(default)]
     pub max_failure_ratio: Ratio,
 }

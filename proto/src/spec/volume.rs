@@ -1,4 +1,4 @@
-//! Defines the spec of a volume, and tells drivers that keep data on one node from others.
+//! Defines the spec of a volume, and distinguishes node-local drivers from shared ones.
 
 use crate::spec::Labels;
 use serde::{Deserialize, Serialize};
@@ -33,9 +33,8 @@ const LOCAL: &str = "local";
 const REMOTE: &[&str] =
     &["nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs", "9p", "lustre", "beegfs"];
 
-/// Checks whether the data of a volume is on one node, so that its tasks have to stay there. That of a
-/// network file system and of a plugin is where all nodes reach it, and a file system in memory keeps
-/// nothing.
+/// Checks whether a volume's data is node-local, which pins its tasks to that node. Network file
+/// systems and plugins are reachable from all nodes, and tmpfs stores nothing persistently.
 pub fn is_kept_by_node(driver: Option<&str>, options: &Labels) -> bool {
     let kind = options.get("type").map(String::as_str).unwrap_or_default();
     let remote = REMOTE.contains(&kind)
@@ -45,8 +44,8 @@ pub fn is_kept_by_node(driver: Option<&str>, options: &Labels) -> bool {
     driver.is_none_or(|driver| driver == LOCAL) && !remote && kind != "tmpfs"
 }
 
-/// Checks the name of a volume by Docker's rules: 2 to 255 letters, digits, `_`, `.` and `-`, the first a
-/// letter or digit.
+/// Checks the name of a volume by Docker's rules: 2 to 255 letters, digits, `_`, `.` and `-`, the
+/// first a letter or digit.
 pub fn is_volume_name(text: &str) -> bool {
     let inner = |b: u8| b.is_ascii_alphanumeric() || b"_.-".contains(&b);
     let first = text.bytes().next();
@@ -60,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_on_a_disk_of_the_node_binds_a_task_to_it() {
+    fn only_node_local_data_pins_a_task_to_its_node() {
         let kept = |driver, options: &[(&str, &str)]| {
             let options =
                 options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));

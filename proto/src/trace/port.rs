@@ -11,8 +11,8 @@ pub struct PortQuery {
     pub protocol: Protocol,
     /// Published port.
     pub port: u16,
-    /// Clients connect to this node, so it traces the paths to all tasks instead of only to its
-    /// own.
+    /// Whether clients connect to this node. If so, it traces the paths to all tasks instead of
+    /// only to its own.
     pub called: bool,
 }
 

@@ -4,7 +4,7 @@ use crate::spec::RestartCondition;
 use proptest::prelude::*;
 use std::time::Duration;
 
-/// The same spec as somebody else would write it: other orders, a condition twice, capitals.
+/// An equivalent spec written differently: reordered, with a repeated constraint and in uppercase.
 fn rewritten(mut spec: ServiceSpec) -> impl Strategy<Value = (ServiceSpec, ServiceSpec)> {
     let mut names = BTreeSet::new();
     spec.task.env.retain(|entry| names.insert(entry.split('=').next().unwrap().to_owned()));
@@ -50,7 +50,7 @@ proptest! {
 }
 
 #[test]
-fn the_root_is_another_working_directory_than_that_of_the_image() {
+fn the_root_differs_from_the_images_working_directory() {
     let image = || crate::spec::Image::of("nginx".parse().unwrap());
     let mut own = TaskSpec::of_image(image());
     let mut root = own.clone();
@@ -75,7 +75,7 @@ fn network(n: u128) -> NetworkRef {
 }
 
 #[test]
-fn tasks_take_over_what_their_process_never_sees() {
+fn tasks_adopt_settings_that_their_process_never_sees() {
     let keeps = |change: fn(&mut TaskSpec)| {
         let (old, new) = changed(change);
         assert_ne!(old, new);
@@ -93,7 +93,7 @@ fn tasks_take_over_what_their_process_never_sees() {
 }
 
 #[test]
-fn an_added_network_comes_behind_those_that_were_there() {
+fn an_added_network_comes_after_the_existing_ones() {
     let (old, new) = changed(|spec| spec.networks = vec![network(3), network(2), network(1)]);
     let ids = |spec: &TaskSpec| spec.networks.iter().map(|net| net.id).collect::<Vec<_>>();
     let expected = [1, 2, 3].map(|n| network(n).id);

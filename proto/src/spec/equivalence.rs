@@ -1,4 +1,4 @@
-//! Compares specs by what they mean: which changes are none, and which ones running tasks take over
+//! Compares specs semantically: which changes have no effect, and which apply to running tasks
 //! without a restart.
 
 use crate::id::NetworkId;
@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 impl ServiceSpec {
-    /// Returns this spec, written like `old` wherever both mean the same, so that only what differs
-    /// in meaning compares unequal.
+    /// Returns this spec with `old`'s representation wherever the two are equivalent, so that only
+    /// real changes compare unequal.
     #[must_use]
     pub fn written_like(mut self, old: &ServiceSpec) -> ServiceSpec {
         keep(&mut self.ports, &old.ports, sorted_ports);
@@ -25,7 +25,7 @@ impl ServiceSpec {
 
 impl TaskSpec {
     /// See [`ServiceSpec::written_like`]. Networks keep their order even if others are added or
-    /// removed, since it decides which one is `eth0`.
+    /// removed, since it determines which one is `eth0`.
     fn written_like(mut self, old: &TaskSpec) -> TaskSpec {
         keep(&mut self.env, &old.env, variables);
         keep(&mut self.constraints, &old.constraints, conditions);
@@ -35,13 +35,13 @@ impl TaskSpec {
             ports.iter().copied().collect::<BTreeSet<_>>()
         });
         keep(&mut self.files, &old.files, by_target);
-        // What a registry told of the same image at another time.
+        // For the same image, keep the architectures that the registry reported earlier.
         if let (Some(image), Some(old)) = (&mut self.image, &old.image)
             && (&image.reference, &image.digest) == (&old.reference, &old.digest)
         {
             image.processors.clone_from(&old.processors);
         }
-        // An image has a directory of its own, which "/" replaces.
+        // An image has its own working directory, which "/" overrides.
         let dir = |spec: &TaskSpec| match (&spec.image, &spec.working_dir) {
             (None, None) => Some("/".to_owned()),
             (_, dir) => dir.clone(),
@@ -54,11 +54,11 @@ impl TaskSpec {
         self
     }
 
-    /// Checks whether running tasks of the spec `old` can take over this one. Their processes never
-    /// see the settings that differ: managers and agents read them when they need them, for
-    /// placement, after the end of a task, to stop it, and to resolve names.
+    /// Checks whether running tasks of the spec `old` can adopt this one without a restart. Their
+    /// processes never see the settings that differ: managers and agents read those on demand, to
+    /// place, restart or stop a task, and to resolve names.
     pub fn keeps_tasks_of(&self, old: &TaskSpec) -> bool {
-        // What usually differs, without a copy.
+        // Fast path: compare what usually differs, without cloning.
         if (&self.command, &self.env, self.force_update)
             != (&old.command, &old.env, old.force_update)
         {
@@ -74,9 +74,10 @@ impl TaskSpec {
             restart: self.restart,
             stop_signal: self.stop_signal.clone(),
             stop_grace: self.stop_grace,
-            networks: match links(self) == links(old) {
-                true => self.networks.clone(),
-                false => old.networks.clone(),
+            networks: if links(self) == links(old) {
+                self.networks.clone()
+            } else {
+                old.networks.clone()
             },
             ..old.clone()
         };
@@ -90,7 +91,7 @@ fn keep<T: Clone, M: PartialEq>(new: &mut Vec<T>, old: &Vec<T>, meaning: impl Fn
     }
 }
 
-/// Of two values of one variable, the last one counts.
+/// If a variable is set twice, the last value wins.
 fn variables(env: &[String]) -> BTreeMap<String, String> {
     let split = |entry: &String| {
         let (name, value) = entry.split_once('=').unwrap_or((entry, ""));
@@ -108,7 +109,7 @@ fn conditions(constraints: &[Constraint]) -> BTreeSet<(String, bool, BTreeSet<St
     constraints.iter().map(condition).collect()
 }
 
-/// Groups within groups: their order counts, and a key that comes again divides nothing.
+/// Preferences are nested, so their order matters, and a repeated key has no effect.
 fn levels(preferences: &[SpreadPreference]) -> Vec<String> {
     let mut keys: Vec<String> = Vec::new();
     for preference in preferences {
@@ -141,5 +142,5 @@ fn sorted_ports(ports: &[Port]) -> Vec<Port> {
 }
 
 #[cfg(test)]
-#[path = "meaning_tests.rs"]
+#[path = "equivalence_tests.rs"]
 mod tests;
