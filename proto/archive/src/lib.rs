@@ -1,29 +1,20 @@
-//! Copies files by tar archives, with the rules of `docker cp`. Used on both sides: in tasks, and where a
-//! person copies to or from.
+//! Copies files as tar archives, following the rules of `docker cp`. Used on both ends: in the task
+//! and on the client.
 #![forbid(unsafe_code)]
 
+mod destination;
 mod pack;
-mod place;
 mod unpack;
 
+pub use destination::{BadDestination, Existing, Placement, existing, place};
 pub use pack::{describe, pack};
-pub use place::{BadDestination, Existing, Placement, existing, place};
 pub use unpack::{Unpack, unpack};
 
 use std::io;
 
-/// Formats an error with its causes, which say what the operating system refused.
+/// Formats an error with its sources, which carry the operating system's reason.
 pub fn explain(error: &io::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.get_ref().and_then(|inner| inner.source());
-    while let Some(inner) = cause {
-        let said = inner.to_string();
-        if !text.contains(&said) {
-            text = format!("{text}: {said}");
-        }
-        cause = inner.source();
-    }
-    text
+    weft_proto::error_chain::error_chain(error)
 }
 
 #[cfg(test)]

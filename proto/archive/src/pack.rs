@@ -8,21 +8,23 @@ use std::{fs, io};
 use tar::{Builder, Header};
 use weft_proto::access::{CopySource, SourceKind};
 
-/// Describes a path that is to be copied: `DIR/.` means what is in the directory.
+/// Describes a path to copy. `DIR/.` means the directory's contents.
 ///
 /// # Errors
-/// It does not exist, or cannot be read.
+/// The path does not exist or cannot be read.
 pub fn describe(path: &Path) -> io::Result<CopySource> {
     let metadata = fs::symlink_metadata(path)?;
     let text = path.to_string_lossy();
-    let kind = match metadata.is_dir() {
-        false => SourceKind::File,
-        true if text == "." || text.ends_with("/.") => SourceKind::Contents,
-        true => SourceKind::Directory,
+    let kind = if !metadata.is_dir() {
+        SourceKind::File
+    } else if text == "." || text.ends_with("/.") {
+        SourceKind::Contents
+    } else {
+        SourceKind::Directory
     };
     let name = match path.file_name() {
         Some(name) => Some(name.to_owned()),
-        // `..` has a name of its own.
+        // For `..`, use the name of the directory it resolves to.
         None => path.canonicalize()?.file_name().map(ToOwned::to_owned),
     };
     match name {
@@ -31,11 +33,11 @@ pub fn describe(path: &Path) -> io::Result<CopySource> {
     }
 }
 
-/// Writes an archive of `path`, whose names begin with `prefix`, if there is one. Symbolic links stay
-/// links. Sockets and devices are left out.
+/// Writes an archive of `path`, with `prefix` prepended to every name. Symbolic links are not
+/// followed. Sockets and devices are skipped.
 ///
 /// # Errors
-/// Something cannot be read, or the archive cannot be written.
+/// A file cannot be read, or the archive cannot be written.
 pub fn pack(path: &Path, source: &CopySource, prefix: &str, to: impl Write) -> io::Result<()> {
     let mut archive = Builder::new(to);
     let name = match (prefix, source.kind) {
@@ -44,8 +46,8 @@ pub fn pack(path: &Path, source: &CopySource, prefix: &str, to: impl Write) -> i
         (prefix, _) => PathBuf::from(prefix),
     };
     // Not recursive: directories may be deep.
-    let mut waiting = vec![(path.to_owned(), name)];
-    while let Some((path, name)) = waiting.pop() {
+    let mut pending = vec![(path.to_owned(), name)];
+    while let Some((path, name)) = pending.pop() {
         let named = |error| about(&path, error);
         let metadata = match fs::symlink_metadata(&path) {
             Ok(metadata) => metadata,
@@ -60,9 +62,9 @@ pub fn pack(path: &Path, source: &CopySource, prefix: &str, to: impl Write) -> i
                 let entry = entry.map_err(named)?.file_name();
                 inside.push((path.join(&entry), name.join(&entry)));
             }
-            // The last is taken first.
+            // Reversed, because entries are popped from the end.
             inside.sort_by(|one, other| other.cmp(one));
-            waiting.append(&mut inside);
+            pending.append(&mut inside);
         }
     }
     archive.into_inner()?.flush()
@@ -87,7 +89,7 @@ fn append<W: Write>(
     if kind.is_socket() || kind.is_fifo() || kind.is_char_device() || kind.is_block_device() {
         return Ok(());
     }
-    // A log may grow or shrink meanwhile, but the archive has promised a size.
+    // A file may grow or shrink while it is read, but the header has fixed its size.
     let size = metadata.len();
     let promised = File::open(path)?.take(size).chain(io::repeat(0)).take(size);
     archive.append_data(&mut header, name, promised)

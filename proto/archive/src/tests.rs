@@ -1,4 +1,4 @@
-//! Copies real files, and unpacks archives that try to get out of their place.
+//! Copies real files, and unpacks archives that try to escape their destination.
 
 use super::*;
 use std::fs;
@@ -70,7 +70,7 @@ fn a_file_arrives_under_its_new_name_and_replaces_a_link_instead_of_following_it
 }
 
 #[test]
-fn names_in_an_archive_for_others_begin_with_the_prefix() {
+fn exported_names_start_with_the_prefix() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("file"), "x").unwrap();
     let bytes = packed(dir.path(), "etc");
@@ -83,8 +83,8 @@ fn names_in_an_archive_for_others_begin_with_the_prefix() {
     assert_eq!(names, [Path::new("etc"), Path::new("etc/file")]);
 }
 
-/// An archive with names and links that no honest program writes.
-fn hostile(entries: &[(EntryType, &str, &str)]) -> Vec<u8> {
+/// Builds an archive with malicious names and links.
+fn malicious_archive(entries: &[(EntryType, &str, &str)]) -> Vec<u8> {
     let mut archive = tar::Builder::new(Vec::new());
     for (kind, name, link) in entries {
         let mut header = Header::new_gnu();
@@ -117,8 +117,8 @@ fn no_archive_writes_outside_of_its_destination() {
         fs::write(dir.path().join("precious"), "precious").unwrap();
         let to = dir.path().join("to");
         let placement = Placement::Directory(to.clone());
-        let refused = unpack(hostile(&entries).as_slice(), &placement, Unpack::default());
-        assert!(refused.is_err(), "{entries:?}");
+        let result = unpack(malicious_archive(&entries).as_slice(), &placement, Unpack::default());
+        assert!(result.is_err(), "{entries:?}");
         let mut outside: Vec<_> =
             fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         outside.sort();
@@ -129,29 +129,29 @@ fn no_archive_writes_outside_of_its_destination() {
 }
 
 #[test]
-fn an_absolute_name_is_one_below_the_destination() {
+fn an_absolute_name_is_unpacked_below_the_destination() {
     let dir = tempfile::tempdir().unwrap();
     let placement = Placement::Directory(dir.path().join("to"));
-    let bytes = hostile(&[(EntryType::Regular, "/etc/weft-outside", "")]);
+    let bytes = malicious_archive(&[(EntryType::Regular, "/etc/weft-outside", "")]);
     unpack(bytes.as_slice(), &placement, Unpack::default()).unwrap();
     assert!(dir.path().join("to/etc/weft-outside").exists());
     assert!(!Path::new("/etc/weft-outside").exists());
 }
 
 #[test]
-fn a_file_that_is_a_directory_or_a_foreign_link_is_refused() {
+fn a_directory_or_hard_link_in_place_of_a_file_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let to = dir.path().join("to");
     let placement = Placement::File(to.clone());
     for entry in [(EntryType::Directory, "a", ""), (EntryType::Link, "a", "/etc/passwd")] {
-        let refused = unpack(hostile(&[entry]).as_slice(), &placement, Unpack::default());
-        assert!(refused.is_err() && !to.exists(), "{entry:?}");
+        let result = unpack(malicious_archive(&[entry]).as_slice(), &placement, Unpack::default());
+        assert!(result.is_err() && !to.exists(), "{entry:?}");
     }
     assert!(unpack(&b""[..], &placement, Unpack::default()).is_err());
 }
 
 #[test]
-fn a_copy_that_breaks_off_leaves_what_was_there() {
+fn an_interrupted_copy_keeps_the_existing_files() {
     let dir = tempfile::tempdir().unwrap();
     let (from, to) = (dir.path().join("from"), dir.path().join("to"));
     for (root, text) in [(&from, "new".repeat(2_000)), (&to, "old".to_owned())] {

@@ -1,5 +1,6 @@
-//! Unpacks a tar archive without ever writing outside of the destination, whatever it contains. Files are
-//! written beside their places, so a copy that breaks off leaves what was there.
+//! Unpacks a tar archive without ever writing outside the destination, whatever it contains. Each
+//! file is written under a temporary name and then renamed, so an interrupted copy keeps the
+//! existing files.
 
 use super::Placement;
 use std::fs::{File, FileTimes, Permissions};
@@ -11,8 +12,8 @@ use std::time::{Duration, SystemTime};
 use std::{fs, io};
 use tar::{Archive, Entry, EntryType};
 
-/// What is unpacked beside directories: no devices and pipes, and nothing unknown.
-const UNPACKED: [EntryType; 5] = [
+/// Entry types that are unpacked besides directories. Devices, pipes and unknown types are skipped.
+const UNPACKED_TYPES: [EntryType; 5] = [
     EntryType::Regular,
     EntryType::Continuous,
     EntryType::GNUSparse,
@@ -20,19 +21,19 @@ const UNPACKED: [EntryType; 5] = [
     EntryType::Link,
 ];
 
-/// What is taken over from an archive, beside modes and times.
+/// Attributes to preserve from an archive, besides permissions and times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unpack {
     /// Owners, which only root can set.
     pub owners: bool,
-    /// Bits such as setuid. Never for archives that come out of a task.
+    /// Mode bits such as setuid. Never preserved for archives that come from a task.
     pub special_modes: bool,
 }
 
-/// Unpacks an archive to its place.
+/// Unpacks an archive to its destination.
 ///
 /// # Errors
-/// Something cannot be written, or the archive contains names or links that lead out of the destination.
+/// A file cannot be written, or the archive has names or links that escape the destination.
 pub fn unpack(from: impl Read, placement: &Placement, options: Unpack) -> io::Result<()> {
     let mut archive = Archive::new(from);
     archive.set_preserve_mtime(true);
@@ -49,9 +50,9 @@ pub fn unpack(from: impl Read, placement: &Placement, options: Unpack) -> io::Re
             Some(path.as_path())
         }
     };
-    // The sender still writes the end of the archive.
+    // Drain the stream: the sender is still writing the archive's trailer.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
-    // Nobody is told of a copy that a power failure could take back.
+    // Sync before reporting success, so that a power failure cannot undo the copy.
     let directory = File::open(directory.unwrap_or(Path::new(".")))?;
     Ok(nix::unistd::syncfs(directory)?)
 }
@@ -60,40 +61,40 @@ fn unpack_file(archive: &mut Archive<impl Read>, path: &Path) -> io::Result<()> 
     let mut entry =
         archive.entries()?.next().ok_or_else(|| invalid("the archive is empty".to_owned()))??;
     let kind = entry.header().entry_type();
-    // A hard link would name a file of this side.
+    // A hard link would refer to a file on the receiving side.
     if !kind.is_file() && !kind.is_contiguous() && !kind.is_symlink() {
-        let problem = format!("expected a file, and the archive has {kind:?}");
+        let problem = format!("expected a file, but the archive has {kind:?}");
         return Err(invalid(problem));
     }
     replace(&mut entry, path)
 }
 
-/// Unpacks a file beside its place, and then puts it there.
+/// Unpacks a file under a temporary name, then renames it to `path`.
 fn replace(entry: &mut Entry<'_, impl Read>, path: &Path) -> io::Result<()> {
     static COPIES: AtomicU64 = AtomicU64::new(0);
     let number = COPIES.fetch_add(1, Ordering::Relaxed);
     let name = format!(".weft-cp-{}-{number}", std::process::id());
-    let beside = Beside(path.with_file_name(name));
-    entry.unpack(&beside.0)?;
-    // A new file is synced with all others at the end. One that replaces another has to be there before.
+    let temporary = TempFile(path.with_file_name(name));
+    entry.unpack(&temporary.0)?;
+    // New files are synced together at the end. A replacement must be durable before the rename.
     let replaces = fs::symlink_metadata(path).is_ok();
     if replaces && !entry.header().entry_type().is_symlink() {
-        match File::open(&beside.0) {
+        match File::open(&temporary.0) {
             Ok(file) => file.sync_all()?,
             // Its mode may forbid its owner to read it.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
             Err(error) => return Err(error),
         }
     }
-    fs::rename(&beside.0, path)
+    fs::rename(&temporary.0, path)
 }
 
-/// File that is removed unless it was put in its place.
-struct Beside(PathBuf);
+/// A temporary file, removed on drop unless it was renamed.
+struct TempFile(PathBuf);
 
-impl Drop for Beside {
+impl Drop for TempFile {
     fn drop(&mut self) {
-        // Mostly it is gone.
+        // Usually it has been renamed already.
         drop(fs::remove_file(&self.0));
     }
 }
@@ -115,48 +116,46 @@ fn unpack_directory(archive: &mut Archive<impl Read>, path: &Path) -> io::Result
         if kind.is_dir() && is_root(&entry)? {
             root = Some(Attributes::of(&entry)?);
         } else if kind.is_dir() {
-            // Last, since they may be read-only, and writing into them changes their times.
+            // Directories come last: they may be read-only, and writing into them changes their
+            // times.
             directories.push(entry);
-        } else if UNPACKED.contains(&kind) {
+        } else if UNPACKED_TYPES.contains(&kind) {
             inside(&mut entry, path)?;
         }
     }
-    // Inner ones first.
+    // Deepest first.
     directories.sort_by(|one, other| other.path_bytes().cmp(&one.path_bytes()));
     for mut directory in directories {
         inside(&mut directory, path)?;
     }
-    // A directory that was there keeps its own.
+    // An existing directory keeps its attributes.
     let root = root.filter(|_| created);
     root.map_or(Ok(()), |root| root.apply(path))
 }
 
-/// Unpacks an entry below `path`. For all but files, the library refuses to write through links that lead out,
-/// and skips names that do.
+/// Unpacks an entry below `path`. For entries other than files, the tar crate refuses to write
+/// through links that escape, and skips names that do.
 fn inside(entry: &mut Entry<'_, impl Read>, path: &Path) -> io::Result<()> {
     let kind = entry.header().entry_type();
     if kind.is_file() || kind.is_contiguous() || kind.is_gnu_sparse() {
         let place = place_inside(entry, path)?;
         return replace(entry, &place);
     }
-    match entry.unpack_in(path)? {
-        true => Ok(()),
-        false => Err(leads_out(entry)),
-    }
+    if entry.unpack_in(path)? { Ok(()) } else { Err(escape_error(entry)) }
 }
 
-/// Returns the place of a file below `root`, and creates the directories above it.
+/// Returns a file's path below `root`, and creates its parent directories.
 fn place_inside(entry: &Entry<'_, impl Read>, root: &Path) -> io::Result<PathBuf> {
     let name = entry.path()?;
     let mut parts = Vec::new();
     for part in name.components() {
         match part {
             Component::Normal(part) => parts.push(part),
-            Component::ParentDir => return Err(leads_out(entry)),
+            Component::ParentDir => return Err(escape_error(entry)),
             Component::Prefix(_) | Component::RootDir | Component::CurDir => {}
         }
     }
-    let (file, directories) = parts.split_last().ok_or_else(|| leads_out(entry))?;
+    let (file, directories) = parts.split_last().ok_or_else(|| escape_error(entry))?;
     let root = root.canonicalize()?;
     let mut place = root.clone();
     for directory in directories {
@@ -167,7 +166,7 @@ fn place_inside(entry: &Entry<'_, impl Read>, root: &Path) -> io::Result<PathBuf
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 place = place.canonicalize()?;
                 if !place.starts_with(&root) {
-                    return Err(leads_out(entry));
+                    return Err(escape_error(entry));
                 }
             }
             Err(error) => return Err(error),
@@ -177,9 +176,9 @@ fn place_inside(entry: &Entry<'_, impl Read>, root: &Path) -> io::Result<PathBuf
     Ok(place)
 }
 
-fn leads_out(entry: &Entry<'_, impl Read>) -> io::Error {
+fn escape_error(entry: &Entry<'_, impl Read>) -> io::Error {
     let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-    invalid(format!("the archive contains {name:?}, which leads out of it"))
+    invalid(format!("the archive contains {name:?}, which is outside the destination"))
 }
 
 fn is_root(entry: &Entry<'_, impl Read>) -> io::Result<bool> {
@@ -187,7 +186,7 @@ fn is_root(entry: &Entry<'_, impl Read>) -> io::Result<bool> {
     Ok(path.components().all(|part| part == Component::CurDir))
 }
 
-/// What a new destination itself takes over.
+/// Attributes to apply to a newly created destination directory.
 struct Attributes {
     mode: u32,
     modified: SystemTime,

@@ -1,18 +1,18 @@
-//! Finds the service that already has a route which another one asks for.
+//! Detects routes that conflict with those of another service.
 
-use crate::claims::{Claims, Clash};
+use crate::conflict_index::{Clash, ConflictIndex};
 use crate::route::{Action, Dialect, Route};
 use std::fmt;
 
 /// A route that belongs to another service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// The service that has it.
+    /// The service that owns the route.
     pub service: String,
     /// The route, as in `app.example.com/api`.
     pub route: String,
-    /// The new service must be refused. Otherwise a warning: both are written for a proxy that may run
-    /// here itself.
+    /// Whether the new service must be rejected. Otherwise this is a warning: both routes are
+    /// written for a proxy that may itself run in the cluster.
     pub fatal: bool,
     remedy: &'static str,
 }
@@ -26,16 +26,16 @@ impl fmt::Display for Conflict {
 
 impl std::error::Error for Conflict {}
 
-/// Returns the first route of a new or changed service that another service has. `others`: their names
-/// and routes, without the service itself. Looks at each of them once.
+/// Returns the first route of a new or updated service that conflicts with another service's.
+/// `others` yields the names and routes of all other services, and is iterated once.
 ///
-/// Services share a route if their labels are Interlock's (`com.docker.lb.*`), or if each says its
+/// Services may share a route if both use Interlock's labels (`com.docker.lb.*`), or if both set
 /// `weft.http.weight`.
 pub fn conflict<'o>(
     routes: &[Route],
     others: impl IntoIterator<Item = (&'o str, &'o [Route])>,
 ) -> Option<Conflict> {
-    let mut claims = Claims::default();
+    let mut claims = ConflictIndex::default();
     for route in routes {
         claims.add(route);
     }
@@ -55,8 +55,8 @@ pub fn conflict<'o>(
 
 fn may_share(clash: &Clash<'_, '_>) -> bool {
     let (first, second) = (clash.first, clash.second);
-    if first.dialect.refuses() != second.dialect.refuses() {
-        // One of them gives way.
+    if first.dialect.is_strict() != second.dialect.is_strict() {
+        // One route takes precedence, so there is no conflict.
         return true;
     }
     if clash.tls {
@@ -71,7 +71,7 @@ fn may_share(clash: &Clash<'_, '_>) -> bool {
         (Action::Passthrough(_), Action::Passthrough(_)) => {
             first.dialect == Dialect::Interlock && second.dialect == Dialect::Interlock
         }
-        // The answer is the same, whoever gives it.
+        // Either route sends the same response.
         (one, other) => one == other,
     }
 }
@@ -80,16 +80,16 @@ fn describe(service: &str, clash: &Clash<'_, '_>) -> Conflict {
     let weights = clash.first.dialect == Dialect::Weft && clash.second.dialect == Dialect::Weft;
     let forwards = |route: &Route| matches!(route.action, Action::Forward(_));
     let remedy = if clash.tls {
-        "one of them passes TLS connections through that the other one ends; choose another host"
+        "one of them passes through TLS connections that the other terminates; choose another host"
     } else if weights && forwards(clash.first) && forwards(clash.second) {
-        "choose another host or path, or write weft.http.weight on both to share the requests"
+        "choose another host or path, or set weft.http.weight on both to share the requests"
     } else {
         "choose another host or path"
     };
     Conflict {
         service: service.to_owned(),
         route: clash.first.place(),
-        fatal: clash.first.dialect.refuses(),
+        fatal: clash.first.dialect.is_strict(),
         remedy,
     }
 }

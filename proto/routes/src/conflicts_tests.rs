@@ -1,7 +1,7 @@
 use super::*;
 use crate::fixture::routes;
 
-/// Checks who has the route of a new service, and whether the service is refused.
+/// Checks which service owns a new service's route, and whether the conflict is fatal.
 #[track_caller]
 fn check(new: &[(&str, &str)], old: &[(&str, &str)], expected: Option<bool>) {
     let (new, old) = (routes(new), routes(old));
@@ -17,13 +17,13 @@ const INTERLOCK: (&str, &str) = ("com.docker.lb.hosts", "a.example");
 const TRAEFIK: (&str, &str) = ("traefik.http.routers.a.rule", "Host(`a.example`)");
 
 #[test]
-fn a_taken_route_is_refused_with_its_owner() {
+fn a_conflicting_route_is_rejected_and_names_its_owner() {
     check(&[HOST], &[HOST], Some(true));
     let new = routes(&[("weft.http.host", "a.example,b.example"), ("weft.http.path", "/api")]);
     let old = routes(&[("weft.http.host", "b.example"), ("weft.http.path", "/api/")]);
     let found = conflict(&new, [("shop", old.as_slice())]).unwrap().to_string();
-    let text = "the route {a.example,b.example}/api belongs to service shop: choose another host or path, \
-                or write weft.http.weight on both to share the requests";
+    let text = "the route {a.example,b.example}/api belongs to service shop: choose another host or \
+         path, or set weft.http.weight on both to share the requests";
     assert_eq!(found, text);
 }
 
@@ -42,7 +42,7 @@ fn other_hosts_paths_conditions_and_clusters_are_free() {
 }
 
 #[test]
-fn services_share_a_route_when_both_mean_to() {
+fn services_share_a_route_when_both_opt_in() {
     let weight = ("weft.http.weight", "5");
     check(&[HOST, weight], &[HOST, weight], None);
     check(&[HOST, weight], &[HOST], Some(true));
@@ -56,19 +56,19 @@ fn services_share_a_route_when_both_mean_to() {
 }
 
 #[test]
-fn labels_for_other_proxies_give_way_or_warn() {
+fn labels_for_other_proxies_yield_or_warn() {
     check(&[TRAEFIK], &[TRAEFIK], Some(false));
     check(&[HOST], &[TRAEFIK], None);
     check(&[TRAEFIK], &[HOST], None);
 }
 
 #[test]
-fn nobody_takes_the_tls_connections_of_a_route_with_a_certificate() {
-    let whole = [HOST, ("weft.http.passthrough", "true")];
+fn passthrough_conflicts_with_a_route_that_has_a_certificate() {
+    let passthrough = [HOST, ("weft.http.passthrough", "true")];
     let secure = [HOST, ("weft.http.path", "/api"), ("weft.http.tls", "pem")];
-    check(&whole, &secure, Some(true));
-    check(&secure, &whole, Some(true));
-    check(&whole, &whole, Some(true));
+    check(&passthrough, &secure, Some(true));
+    check(&secure, &passthrough, Some(true));
+    check(&passthrough, &passthrough, Some(true));
     // Plain HTTP of the same host is free.
-    check(&[HOST], &whole, None);
+    check(&[HOST], &passthrough, None);
 }

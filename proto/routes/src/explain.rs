@@ -1,4 +1,4 @@
-//! Explains which route takes a request, and why the others do not.
+//! Explains which route matches a request, and why the others do not.
 
 use crate::labels::Address;
 use crate::normalize;
@@ -11,10 +11,10 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
-/// The address of a request, as a person types it.
+/// The URL of a request, as a user types it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// Port that it comes to.
+    /// HTTP or HTTPS.
     pub scheme: Scheme,
     /// Normalized host name.
     pub host: String,
@@ -23,10 +23,10 @@ pub struct Target {
 }
 
 impl Target {
-    /// Reads `https://app.example.com/path?query`; without a scheme it is plain HTTP.
+    /// Parses `https://app.example.com/path?query`. The scheme defaults to HTTP.
     ///
     /// # Errors
-    /// It is no such address. The text says what was expected.
+    /// The URL is invalid. The message states the expected format.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.split(['?', '#']).next().unwrap_or_default();
         let from = text.find("://").map_or(0, |at| at + 3);
@@ -42,7 +42,7 @@ impl Target {
         })
     }
 
-    /// A request to this address.
+    /// Builds a request for this URL.
     pub fn request<'a>(
         &'a self,
         method: &'a str,
@@ -53,40 +53,40 @@ impl Target {
     }
 }
 
-/// Who takes a request.
+/// How a request is routed.
 #[derive(Clone, Debug)]
 pub struct Explanation<'a, T> {
-    /// The routes that take it: several if services share it, none if nobody does.
+    /// The matching routes: several if services share the request, none if nothing matches.
     pub takes: Vec<&'a Entry<T>>,
-    /// All others with the reason, the nearest first.
+    /// All other routes with the reason they do not match, closest match first.
     pub others: Vec<(&'a Entry<T>, Reason)>,
-    /// Nobody takes it, because a lenient server could read the path as this one, which another route
-    /// takes.
+    /// Set if the request is rejected because a lenient server could read its path as this one,
+    /// which belongs to another route.
     pub ambiguous: Option<String>,
 }
 
-/// Why a route does not take a request. The last ones were the nearest.
+/// Why a route does not match a request. Later variants are closer matches.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
-    /// It is for other host names.
+    /// The host does not match.
     Host,
-    /// It is for other paths.
+    /// The path does not match.
     Path,
-    /// It is for the other port.
+    /// The route serves only this scheme.
     Port(Scheme),
-    /// It leaves this path to others.
+    /// The route excludes this path.
     ExceptPath,
-    /// It is for other methods.
+    /// The method does not match.
     Method,
     /// This header is missing, or has another value.
     Header(String),
     /// This cookie is missing, or has another value.
     Cookie(String),
-    /// It is for clients in other networks.
+    /// The client is not in one of the route's networks.
     Client,
-    /// The whole TLS connection goes to tasks before a request can be seen.
+    /// TLS is passed through for this host, so the router never sees the request.
     Passthrough,
-    /// It would take the request, but the one that does is asked before it.
+    /// The route matches, but another one takes precedence.
     Outranked,
 }
 
@@ -97,43 +97,39 @@ impl fmt::Display for Reason {
             Self::Path => f.write_str("other path"),
             Self::Port(Scheme::Http) => f.write_str("only plain HTTP"),
             Self::Port(Scheme::Https) => f.write_str("only HTTPS"),
-            Self::ExceptPath => f.write_str("leaves this path to others"),
+            Self::ExceptPath => f.write_str("excludes this path"),
             Self::Method => f.write_str("other method"),
             Self::Header(name) => write!(f, "header {name} is missing or different"),
             Self::Cookie(name) => write!(f, "cookie {name} is missing or different"),
             Self::Client => f.write_str("client in another network"),
             Self::Passthrough => f.write_str("TLS is passed through on this host"),
-            Self::Outranked => f.write_str("a more specific route takes it"),
+            Self::Outranked => f.write_str("a more specific route matches"),
         }
     }
 }
 
-/// Explains which of the routes takes a request, as [`Table`] finds it.
+/// Explains which of the routes matches a request, using the same logic as [`Table`].
 pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explanation<'a, T> {
     let numbered = entries.iter().enumerate();
     let table =
         Table::new(numbered.map(|(service, entry)| Entry { route: entry.route.clone(), service }));
-    let whole = match request.scheme {
+    let passthrough = match request.scheme {
         Scheme::Https => table.find_passthrough(request.host),
         Scheme::Http => &[],
     };
-    let found = match whole.is_empty() {
-        true => table.find(request),
-        false => whole,
-    };
-    let takers: BTreeSet<usize> = found.iter().map(|entry| entry.service).collect();
+    let found = if passthrough.is_empty() { table.find(request) } else { passthrough };
+    let matched: BTreeSet<usize> = found.iter().map(|entry| entry.service).collect();
     let mut explanation = Explanation { takes: Vec::new(), others: Vec::new(), ambiguous: None };
     for (number, entry) in entries.iter().enumerate() {
-        match takers.contains(&number) {
-            true => explanation.takes.push(entry),
-            false => {
-                let reason = reason(&entry.route, request, !whole.is_empty());
-                explanation.others.push((entry, reason));
-            }
+        if matched.contains(&number) {
+            explanation.takes.push(entry)
+        } else {
+            let reason = reason(&entry.route, request, !passthrough.is_empty());
+            explanation.others.push((entry, reason));
         }
     }
     explanation.others.sort_by_key(|(_, reason)| Reverse(reason.clone()));
-    if takers.is_empty() {
+    if matched.is_empty() {
         let strict = explanation.others.iter().any(|(_, reason)| *reason == Reason::Outranked);
         let lenient = normalize::lenient(request.path);
         explanation.ambiguous = lenient.filter(|path| {
@@ -144,8 +140,9 @@ pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explana
     explanation
 }
 
-/// Why a route does not take a request. `whole`: TLS of this host is passed through.
-fn reason(route: &Route, request: &Request<'_>, whole: bool) -> Reason {
+/// Returns why a route does not match a request. `passthrough`: TLS is passed through for this
+/// host.
+fn reason(route: &Route, request: &Request<'_>, passthrough: bool) -> Reason {
     let rules = Rule::of(route);
     let mut rules = rules.iter().filter(|rule| rule.host.takes(request.host)).peekable();
     if rules.peek().is_none() {
@@ -179,7 +176,7 @@ fn reason(route: &Route, request: &Request<'_>, whole: bool) -> Reason {
         && !matches.clients.iter().any(|net| net.contains(&client))
     {
         Reason::Client
-    } else if whole {
+    } else if passthrough {
         Reason::Passthrough
     } else {
         Reason::Outranked

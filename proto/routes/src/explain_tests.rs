@@ -19,7 +19,7 @@ const LABELS: &[(&str, &str)] = &[
     ("weft.http.web.host", "app.example.com"),
 ];
 
-/// Names of the routes that take a request, and the others with their reasons.
+/// Returns the names of the matching routes, and the other routes with their reasons.
 fn explained(url: &str) -> (Vec<String>, Vec<(String, Reason)>, Option<String>) {
     let entries: Vec<Entry<()>> =
         routes(LABELS).into_iter().map(|route| Entry::new(route, ())).collect();
@@ -34,7 +34,7 @@ fn explained(url: &str) -> (Vec<String>, Vec<(String, Reason)>, Option<String>) 
 }
 
 #[test]
-fn each_route_says_why_it_does_not_take_a_request() {
+fn each_route_reports_why_it_does_not_match() {
     let (takes, others, _) = explained("https://App.example.com:443/api/x?y=/z");
     assert_eq!(takes, ["api"]);
     let expected = [
@@ -53,7 +53,7 @@ fn each_route_says_why_it_does_not_take_a_request() {
 }
 
 #[test]
-fn whole_connections_are_taken_before_requests_are_seen() {
+fn passthrough_takes_precedence_over_request_routes() {
     let (takes, others, _) = explained("https://db.example.com/");
     assert_eq!(takes, ["db"]);
     assert_eq!(others[0], ("all".to_owned(), Reason::Passthrough));
@@ -63,14 +63,14 @@ fn whole_connections_are_taken_before_requests_are_seen() {
 }
 
 #[test]
-fn a_path_that_could_be_another_routes_is_named() {
+fn an_ambiguous_path_is_reported() {
     let (takes, _, ambiguous) = explained("http://app.example.com/x/%2e%2e/%2fapi");
     assert_eq!((takes.len(), ambiguous.as_deref()), (0, Some("/api")));
     assert_eq!(explained("http://app.example.com/api/a%2Fb").0, ["api"]);
 }
 
 #[test]
-fn an_address_that_is_none_is_refused() {
+fn an_invalid_url_is_rejected() {
     for url in ["", "ftp://a", "http://", "http://a b/", "http://a/../..", "http://a:x/"] {
         assert!(Target::parse(url).is_err(), "{url}");
     }

@@ -1,4 +1,4 @@
-//! Makes routes and requests for tests.
+//! Builds routes and requests for tests.
 
 use crate::labels::Reading;
 use crate::route::*;
@@ -81,7 +81,7 @@ pub(crate) fn passthrough(hosts: &[&str]) -> Route {
     Route { action, ..route(hosts, &[]) }
 }
 
-/// Reads labels of a service whose tasks publish port 8080.
+/// Parses the labels of a service that publishes port 8080.
 pub(crate) fn read(labels: &[(&str, &str)]) -> Reading {
     read_with(labels, &[8080])
 }
@@ -91,7 +91,7 @@ pub(crate) fn read_with(labels: &[(&str, &str)], ports: &[u16]) -> Reading {
     crate::labels::read(&own.collect(), ports)
 }
 
-/// The routes of labels without a fault.
+/// Returns the routes of valid labels.
 #[track_caller]
 pub(crate) fn routes(labels: &[(&str, &str)]) -> Vec<Route> {
     let reading = read(labels);
@@ -99,7 +99,7 @@ pub(crate) fn routes(labels: &[(&str, &str)]) -> Vec<Route> {
     reading.routes
 }
 
-/// The only route of labels without a fault.
+/// Returns the only route of valid labels.
 #[track_caller]
 pub(crate) fn only(labels: &[(&str, &str)]) -> Route {
     let mut routes = routes(labels);
@@ -107,7 +107,7 @@ pub(crate) fn only(labels: &[(&str, &str)]) -> Route {
     routes.remove(0)
 }
 
-/// How the only route of labels sends requests to tasks.
+/// Returns the forwarding settings of the only route.
 #[track_caller]
 pub(crate) fn forward(labels: &[(&str, &str)]) -> Forward {
     match only(labels).action {
@@ -118,16 +118,16 @@ pub(crate) fn forward(labels: &[(&str, &str)]) -> Forward {
     }
 }
 
-/// Checks that labels give no route, and one problem with this text at this label.
+/// Asserts that the labels yield no route, and one problem at `label` that contains `text`.
 #[track_caller]
-pub(crate) fn refused(labels: &[(&str, &str)], label: &str, text: &str) {
+pub(crate) fn assert_rejected(labels: &[(&str, &str)], label: &str, text: &str) {
     let reading = read(labels);
     assert_eq!(reading.routes, [], "{labels:?}");
-    let told: Vec<String> = reading.problems.iter().map(ToString::to_string).collect();
-    let found = told
-        .iter()
-        .any(|told| told.starts_with(&format!("label {label}: ")) && told.contains(text));
-    assert!(found, "expected {label}: {text}, got {told:#?}");
+    let problems: Vec<String> = reading.problems.iter().map(ToString::to_string).collect();
+    let found = problems.iter().any(|problems| {
+        problems.starts_with(&format!("label {label}: ")) && problems.contains(text)
+    });
+    assert!(found, "expected {label}: {text}, got {problems:#?}");
     let fatal = !label.starts_with("com.df.") && !label.starts_with("traefik.");
     assert!(reading.problems.iter().all(|problem| problem.fatal == fatal));
 }

@@ -1,4 +1,4 @@
-//! Orders the routes of one host pattern for look-ups.
+//! Indexes the routes of one host pattern.
 
 use crate::paths::Paths;
 use crate::route::{Action, Scheme};
@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 /// The routes that name one host pattern.
 #[derive(Clone, Debug)]
 pub(crate) struct HostRoutes<T> {
-    /// All of them, as they were given.
+    /// All routes, in their original order.
     all: Vec<Entry<T>>,
-    /// Routes with the same conditions stand side by side. One that shares different conditions with
-    /// different services is there several times.
+    /// Routes with the same conditions are adjacent. A route appears several times if it shares
+    /// different conditions with different services.
     grouped: Vec<Entry<T>>,
     http: Paths<Group>,
     https: Paths<Group>,
@@ -26,17 +26,17 @@ struct Group {
     to: usize,
 }
 
-/// Who takes the TLS connections to a host name.
+/// Where TLS connections to a host name are terminated.
 #[derive(Clone, Copy, Debug)]
 enum Connections {
-    /// Tasks.
+    /// In the tasks (passthrough).
     Tasks(Group),
-    /// The router: it has a certificate.
+    /// In the router, which has a certificate.
     Router,
 }
 
 impl<T: Clone> HostRoutes<T> {
-    /// Orders the routes of a host pattern.
+    /// Indexes the routes of a host pattern.
     pub(crate) fn new(host: &HostRule, all: Vec<Entry<T>>) -> Self {
         let rules: Vec<BTreeSet<Rule>> =
             all.iter().map(|entry| Rule::at(&entry.route, host)).collect();
@@ -45,8 +45,9 @@ impl<T: Clone> HostRoutes<T> {
             let taking = |at: usize| all.get(at).is_some_and(|e| e.route.serves(scheme));
             let shared = shared(&rules, taking).into_iter();
             Paths::new(shared.map(|(rule, mut members)| {
-                // Labels for a proxy that may run here itself give way to those that must hold.
-                let holds = |at: &usize| all.get(*at).is_some_and(|e| e.route.dialect.refuses());
+                // Labels for a proxy that may itself run in the cluster yield to those of strict
+                // dialects.
+                let holds = |at: &usize| all.get(*at).is_some_and(|e| e.route.dialect.is_strict());
                 if members.iter().any(holds) {
                     members.retain(holds);
                 }
@@ -62,12 +63,12 @@ impl<T: Clone> HostRoutes<T> {
 }
 
 impl<T> HostRoutes<T> {
-    /// Returns all routes of the host pattern, as they were given.
+    /// Returns all routes of the host pattern, in their original order.
     pub(crate) fn all(&self) -> &[Entry<T>] {
         &self.all
     }
 
-    /// Returns the routes that take a request; `None`: the next pattern is asked.
+    /// Returns the routes that match a request, or `None` to try the next host pattern.
     pub(crate) fn find(&self, request: &Request<'_>) -> Option<&[Entry<T>]> {
         let paths = match request.scheme {
             Scheme::Http => &self.http,
@@ -76,8 +77,8 @@ impl<T> HostRoutes<T> {
         paths.find(request).map(|group| self.members(group))
     }
 
-    /// Returns the routes that take whole TLS connections, none if the router ends TLS itself. `None`: the
-    /// next pattern is asked.
+    /// Returns the passthrough routes, which is empty if the router terminates TLS; or `None` to
+    /// try the next host pattern.
     pub(crate) fn connections(&self) -> Option<&[Entry<T>]> {
         self.connections.map(|connections| match connections {
             Connections::Tasks(group) => self.members(group),
@@ -90,7 +91,7 @@ impl<T> HostRoutes<T> {
     }
 }
 
-/// Collects who shares each rule.
+/// Collects the routes that share each rule.
 fn shared(rules: &[BTreeSet<Rule>], taking: impl Fn(usize) -> bool) -> BTreeMap<&Rule, Vec<usize>> {
     let mut shared: BTreeMap<&Rule, Vec<usize>> = BTreeMap::new();
     for (at, rules) in rules.iter().enumerate().filter(|(at, _)| taking(*at)) {
@@ -106,12 +107,12 @@ fn connections<T>(
     rules: &[BTreeSet<Rule>],
     groups: &mut Groups,
 ) -> Option<Connections> {
-    let whole = |at: usize| {
+    let passthrough = |at: usize| {
         let action = all.get(at).map(|entry| &entry.route.action);
         matches!(action, Some(Action::Passthrough(_)))
     };
     // The first rule has the highest priority.
-    let tasks = shared(rules, whole)
+    let tasks = shared(rules, passthrough)
         .into_values()
         .next()
         .map(|members| Connections::Tasks(groups.add(members)));
@@ -119,7 +120,7 @@ fn connections<T>(
     tasks.or_else(|| certificate().then_some(Connections::Router))
 }
 
-/// Puts the members of groups side by side, the same ones once.
+/// Stores the members of each group contiguously, and identical groups only once.
 #[derive(Debug, Default)]
 struct Groups {
     order: Vec<usize>,

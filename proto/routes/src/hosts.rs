@@ -1,4 +1,4 @@
-//! Finds what belongs to a host name, by hash: the name itself first, then the longest wildcard.
+//! Maps host patterns to values. Lookups try the exact name first, then the longest wildcard.
 
 use crate::rule::HostRule;
 use std::collections::HashMap;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 /// Values by host pattern. A clone shares them.
 #[derive(Clone, Debug)]
 pub(crate) struct Hosts<V> {
-    /// By the text of the pattern; no two kinds share one.
+    /// Keyed by the pattern's string, which is unique across kinds of patterns.
     values: HashMap<Arc<str>, Arc<V>>,
     suffixes: bool,
     prefixes: bool,
@@ -20,7 +20,7 @@ impl<V> Default for Hosts<V> {
 }
 
 impl<V> Hosts<V> {
-    /// Returns the value of a pattern itself.
+    /// Returns the value of exactly this pattern.
     pub(crate) fn get(&self, host: &HostRule) -> Option<&V> {
         self.values.get(host.text()).map(|value| &**value)
     }
@@ -37,12 +37,13 @@ impl<V> Hosts<V> {
         self.values.insert(host.text().into(), Arc::new(value));
     }
 
-    /// Forgets a pattern.
+    /// Removes a pattern.
     pub(crate) fn remove(&mut self, host: &HostRule) {
         self.values.remove(host.text());
     }
 
-    /// Returns the values of all patterns that take a normalized host name, in the order of rules.
+    /// Returns the values of all patterns that match a normalized host name, in order of
+    /// precedence.
     pub(crate) fn find<'a>(&'a self, host: &str) -> impl Iterator<Item = &'a V> {
         let named = (!host.is_empty()).then_some(host);
         let dots = || host.match_indices('.').map(|(at, _)| at);

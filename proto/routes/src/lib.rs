@@ -1,32 +1,32 @@
-//! Reads HTTP routes from the labels of services, and finds the route of a request. Pure.
+//! Parses HTTP routes from service labels, and matches requests against them. Performs no I/O.
 //!
-//! The labels of a service are its routes: managers check them, and each node's router reads them
-//! again. So there is one reader for all, and it knows neither the cluster nor the network.
+//! Labels are the only stored form of a route: managers validate them, and each node's router
+//! parses them again. Both use this crate, which knows nothing about the cluster or the network.
 #![forbid(unsafe_code)]
 
-mod claims;
+mod acme;
+mod conflict_index;
 mod conflicts;
+mod describe;
 mod explain;
 #[cfg(test)]
 mod fixture;
-mod foreign_hosts;
+mod host_ownership;
 mod host_routes;
 mod hosts;
 mod labels;
-mod line;
 pub mod normalize;
-mod ordered;
 mod paths;
 mod route;
 mod rule;
 mod table;
 
+pub use acme::{acme_hosts, acme_secret_name};
 pub use conflicts::{Conflict, conflict};
 pub use explain::{Explanation, Reason, Target, explain};
-pub use foreign_hosts::foreign_host;
+pub use host_ownership::foreign_host;
 pub use labels::{
     Problem, Reading, is_route_label, label_with_extended_units, ports, read, secrets,
 };
-pub use ordered::{ordered_hosts, ordered_name};
 pub use route::*;
 pub use table::{Entry, Request, Table};

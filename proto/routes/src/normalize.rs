@@ -1,49 +1,51 @@
-//! Normalizes host names and paths, so that each has one spelling: the one that routes are matched by.
+//! Normalizes host names and paths to the canonical form in which routes match them.
 //!
-//! What two servers could read in two ways is refused: a route that protects `/admin` must see every
-//! request that a task would answer from there.
+//! Input that servers could interpret differently is rejected: a route that protects `/admin` must
+//! see every request that a task would serve from there.
 
 use std::borrow::Cow;
 use std::net::Ipv6Addr;
 
 /// Longest host name, in bytes (RFC 1035).
 const HOST_MAX: usize = 253;
-/// Longest part of a host name between dots, in bytes (RFC 1035).
+/// Longest DNS label, in bytes (RFC 1035).
 const LABEL_MAX: usize = 63;
 
-/// Why a host name or a path is refused.
+/// Why a host name or path is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// Not a host name.
     #[error(
-        "expected a host name of letters, digits, hyphens and dots (others as browsers send them: xn--...)"
+        "expected a host name of letters, digits, hyphens and dots (international names in \
+         Punycode: xn--...)"
     )]
     Host,
-    /// Not a port behind the host name.
-    #[error("expected a port from 0 to 65535 behind the host name")]
+    /// Invalid port after the host name.
+    #[error("expected a port from 0 to 65535 after the host name")]
     Port,
-    /// Does not begin with a slash.
-    #[error("expected a path that begins with /")]
+    /// The path does not start with a slash.
+    #[error("expected a path that starts with /")]
     Start,
-    /// A percent sign without two hexadecimal digits, or an encoded zero.
-    #[error("expected two hexadecimal digits other than 00 behind %")]
+    /// A percent sign without two hexadecimal digits, or an encoded NUL.
+    #[error("expected two hexadecimal digits other than 00 after %")]
     Percent,
-    /// A control character, or the beginning of a query or fragment.
+    /// A control character, or the start of a query or fragment.
     #[error("expected a path without control characters, ? and #")]
     Character,
-    /// Leads above the root.
+    /// The path escapes the root.
     #[error("the path leads above /")]
     Above,
-    /// Dots beside an encoded slash, a backslash or a semicolon: servers disagree on what they mean.
-    #[error("the path has . or .. beside an encoded slash, a backslash or a semicolon")]
+    /// Dots next to an encoded slash, a backslash or a semicolon, which servers interpret
+    /// differently.
+    #[error("the path has . or .. next to an encoded slash, a backslash or a semicolon")]
     Dots,
 }
 
-/// Returns a host name in lower case, without its port and final dot. IPv6 addresses keep their
-/// brackets. An empty one stays empty: only routes without a host take it.
+/// Returns a host name in lowercase, without port and trailing dot. IPv6 addresses keep their
+/// brackets. An empty name stays empty, and matches only routes without a host.
 ///
 /// # Errors
-/// It is not a host name, or its port is none.
+/// The host name or its port is invalid.
 pub fn host(text: &str) -> Result<Cow<'_, str>, Refusal> {
     if let Some(literal) = text.strip_prefix('[') {
         let (addr, rest) = literal.split_once(']').ok_or(Refusal::Host)?;
@@ -65,14 +67,15 @@ pub fn host(text: &str) -> Result<Cow<'_, str>, Refusal> {
     if name.len() > HOST_MAX || !name.split('.').all(is_label) {
         return Err(Refusal::Host);
     }
-    match name.bytes().any(|byte| byte.is_ascii_uppercase()) {
-        true => Ok(Cow::Owned(name.to_ascii_lowercase())),
-        false => Ok(Cow::Borrowed(name)),
+    if name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        Ok(Cow::Owned(name.to_ascii_lowercase()))
+    } else {
+        Ok(Cow::Borrowed(name))
     }
 }
 
-/// Recognizes most names that need no change. Looks at all letters without an early end: so the compiler can
-/// take many at once.
+/// Fast path for most names that are already normalized. Has no early exit, so that the compiler
+/// can vectorize it.
 fn is_plain_name(name: &str) -> bool {
     let known = |byte: u8| {
         byte.is_ascii_lowercase() | byte.is_ascii_digit() | matches!(byte, b'.' | b'-' | b'_')
@@ -94,18 +97,18 @@ fn is_port(text: &str) -> bool {
     digits && (text.is_empty() || text.parse::<u16>().is_ok())
 }
 
-/// Underscores are not for host names, but people have them, and browsers send them.
+/// Underscores are invalid in host names, but they are in use and browsers send them.
 fn is_label(text: &str) -> bool {
     let known = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
     !text.is_empty() && text.len() <= LABEL_MAX && text.bytes().all(known)
 }
 
-/// Returns a path without `.`, `..` and double slashes, and with one spelling for each character:
-/// plain where that means the same, else encoded in capitals. Encoded slashes stay encoded. Send it to
-/// tasks as it is returned, so that they see what was matched.
+/// Returns a path without `.`, `..` and double slashes, and with each character in canonical form:
+/// decoded if that keeps its meaning, otherwise percent-encoded in uppercase. Encoded slashes stay
+/// encoded. Forward the result unchanged, so that tasks see the path that was matched.
 ///
 /// # Errors
-/// It has no single safe meaning.
+/// The path is invalid or ambiguous.
 pub fn path(text: &str) -> Result<Cow<'_, str>, Refusal> {
     if !text.starts_with('/') {
         return Err(Refusal::Start);
@@ -113,10 +116,10 @@ pub fn path(text: &str) -> Result<Cow<'_, str>, Refusal> {
     if is_normal(text) {
         return Ok(Cow::Borrowed(text));
     }
-    without_dots(&respell(text)?).map(Cow::Owned)
+    without_dots(&canonical_encoding(text)?).map(Cow::Owned)
 }
 
-/// Recognizes most paths that need no change.
+/// Fast path for most paths that are already normalized.
 fn is_normal(text: &str) -> bool {
     let mut before = 0;
     text.bytes().all(|byte| {
@@ -126,14 +129,14 @@ fn is_normal(text: &str) -> bool {
     })
 }
 
-/// Characters that mean the same whether they are encoded or not. Not so `+`, which some servers read as
-/// a space, and `;`, which begins parameters.
+/// Characters that mean the same whether or not they are encoded. Excludes `+`, which some servers
+/// read as a space, and `;`, which starts parameters.
 fn is_plain(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-._~!$&'()*,:=@".contains(&byte)
 }
 
-/// Gives each character its one spelling.
-fn respell(text: &str) -> Result<String, Refusal> {
+/// Converts each character to its canonical encoding.
+fn canonical_encoding(text: &str) -> Result<String, Refusal> {
     let mut out = String::with_capacity(text.len());
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
@@ -190,13 +193,14 @@ fn without_dots(text: &str) -> Result<String, Refusal> {
     Ok(out)
 }
 
-/// A server that decodes first, or cuts parameters off, would find `.` or `..` in this segment.
+/// Whether a server that decodes first, or strips parameters, would find `.` or `..` in this
+/// segment.
 fn hides_dots(segment: &str) -> bool {
     let decoded = decode_separators(segment);
     decoded.split('/').map(without_parameters).any(|name| matches!(name, "." | ".."))
 }
 
-/// Decodes what separates segments and their parameters for some servers.
+/// Decodes the characters that some servers treat as separators of segments and parameters.
 fn decode_separators(text: &str) -> String {
     text.replace("%2F", "/").replace("%5C", "/").replace("%3B", ";")
 }
@@ -205,8 +209,8 @@ fn without_parameters(segment: &str) -> &str {
     segment.split(';').next().unwrap_or_default()
 }
 
-/// Returns what a lenient server makes of a normalized path: one that takes encoded slashes and
-/// backslashes for slashes, and cuts parameters off (`/a;x=1/b`). `None`: the same.
+/// Returns a normalized path as a lenient server reads it: with encoded slashes and backslashes as
+/// slashes, and without parameters (`/a;x=1/b`). Returns `None` if that changes nothing.
 pub(crate) fn lenient(path: &str) -> Option<String> {
     const TELLING: [&str; 5] = [";", "%2F", "%5C", "%3B", "%2B"];
     let simple = !path.bytes().any(|byte| matches!(byte, b'%' | b';'));

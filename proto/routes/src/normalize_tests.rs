@@ -2,7 +2,7 @@ use super::*;
 use proptest::prelude::*;
 
 #[test]
-fn a_host_name_has_one_spelling() {
+fn host_names_are_normalized() {
     let cases = [
         ("app.example.com", "app.example.com"),
         ("APP.Example.COM", "app.example.com"),
@@ -23,7 +23,7 @@ fn a_host_name_has_one_spelling() {
 }
 
 #[test]
-fn what_is_no_host_name_is_refused() {
+fn invalid_host_names_are_rejected() {
     let long = "a".repeat(64);
     let names = [
         ".",
@@ -52,7 +52,7 @@ fn what_is_no_host_name_is_refused() {
 }
 
 #[test]
-fn a_path_has_one_spelling() {
+fn paths_are_normalized() {
     let cases = [
         ("/", "/"),
         ("//", "/"),
@@ -83,7 +83,7 @@ fn a_path_has_one_spelling() {
 }
 
 #[test]
-fn paths_that_servers_read_in_two_ways_are_refused() {
+fn ambiguous_paths_are_rejected() {
     let cases = [
         ("/admin/..%2f", Refusal::Dots),
         ("/public/..%2fadmin", Refusal::Dots),

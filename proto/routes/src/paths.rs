@@ -1,8 +1,8 @@
-//! Finds the first rule that takes a path, among those of one host.
+//! Finds the first of a host's rules that matches a path.
 //!
-//! The texts are sorted, and each knows the longest other that it begins with. One binary search leads to
-//! the neighbour of a path, and from there a chain of ever shorter texts to all that the path begins with:
-//! no allocation, and no look at the other rules.
+//! The prefixes are sorted, and each links to the longest other prefix that it starts with. A
+//! binary search finds the path's nearest neighbor, and the links lead from there to every prefix
+//! of the path. A lookup neither allocates nor visits unrelated rules.
 
 use crate::route::PathPattern;
 use crate::rule::{Conditions, Rule};
@@ -13,33 +13,33 @@ use std::sync::Arc;
 /// Rules of one host.
 #[derive(Clone, Debug)]
 pub(crate) struct Paths<V> {
-    /// Beginnings of paths, sorted by text.
-    heads: Vec<Head<V>>,
-    /// Ends of paths.
-    tails: HashMap<Box<str>, Vec<Candidate<V>>>,
-    /// Their lengths, each once.
-    tail_lengths: Vec<usize>,
+    /// Path prefixes, sorted.
+    prefixes: Vec<Prefix<V>>,
+    /// Path suffixes.
+    suffixes: HashMap<Box<str>, Vec<Candidate<V>>>,
+    /// The distinct lengths of the suffixes.
+    suffix_lengths: Vec<usize>,
 }
 
 #[derive(Clone, Debug)]
-struct Head<V> {
+struct Prefix<V> {
     text: Box<str>,
-    /// The longest other text that this one begins with.
+    /// Index of the longest other prefix that this one starts with.
     parent: Option<usize>,
     candidates: Vec<Candidate<V>>,
 }
 
-/// A rule whose text fits.
+/// A rule whose prefix or suffix matches.
 #[derive(Clone, Debug)]
 struct Candidate<V> {
-    /// Its place in the order of rules.
+    /// Its position in the order of precedence.
     rank: usize,
     kind: Kind,
     conditions: Arc<Conditions>,
     value: V,
 }
 
-/// What may follow the text in a path.
+/// What may follow the prefix in a path.
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Nothing,
@@ -58,10 +58,10 @@ impl Kind {
 }
 
 impl<V: Copy> Paths<V> {
-    /// Indexes rules that come in their order.
+    /// Indexes rules, which must be in order of precedence.
     pub(crate) fn new(rules: impl IntoIterator<Item = (Rule, V)>) -> Self {
-        let mut heads: BTreeMap<String, Vec<Candidate<V>>> = BTreeMap::new();
-        let mut tails: HashMap<Box<str>, Vec<Candidate<V>>> = HashMap::new();
+        let mut prefixes: BTreeMap<String, Vec<Candidate<V>>> = BTreeMap::new();
+        let mut suffixes: HashMap<Box<str>, Vec<Candidate<V>>> = HashMap::new();
         for (rank, (rule, value)) in rules.into_iter().enumerate() {
             let candidate = |kind| Candidate { rank, kind, conditions: rule.conditions, value };
             let (text, kind) = match rule.path {
@@ -69,34 +69,34 @@ impl<V: Copy> Paths<V> {
                 PathPattern::Prefix(text) => (text, Kind::Segment),
                 PathPattern::Text(text) => (text, Kind::Anything),
                 PathPattern::Suffix(text) => {
-                    let same = tails.entry(text.into()).or_default();
+                    let same = suffixes.entry(text.into()).or_default();
                     same.push(candidate(Kind::Anything));
                     continue;
                 }
             };
-            heads.entry(text).or_default().push(candidate(kind));
+            prefixes.entry(text).or_default().push(candidate(kind));
         }
-        let mut tail_lengths: Vec<usize> = tails.keys().map(|text| text.len()).collect();
-        tail_lengths.sort_unstable();
-        tail_lengths.dedup();
-        Self { heads: linked(heads), tails, tail_lengths }
+        let mut suffix_lengths: Vec<usize> = suffixes.keys().map(|text| text.len()).collect();
+        suffix_lengths.sort_unstable();
+        suffix_lengths.dedup();
+        Self { prefixes: linked(prefixes), suffixes, suffix_lengths }
     }
 
-    /// Returns the value of the first rule that takes the request.
+    /// Returns the value of the first rule that matches the request.
     pub(crate) fn find(&self, request: &Request<'_>) -> Option<V> {
         let path = request.path;
         let mut best: Option<&Candidate<V>> = None;
-        let after = self.heads.partition_point(|head| *head.text <= *path);
+        let after = self.prefixes.partition_point(|head| *head.text <= *path);
         let mut at = after.checked_sub(1);
-        while let Some(head) = at.and_then(|at| self.heads.get(at)) {
+        while let Some(head) = at.and_then(|at| self.prefixes.get(at)) {
             if let Some(rest) = path.strip_prefix(&*head.text) {
                 best = better(best, &head.candidates, rest, request);
             }
             at = head.parent;
         }
-        for length in &self.tail_lengths {
+        for length in &self.suffix_lengths {
             let tail = path.len().checked_sub(*length).and_then(|from| path.get(from..));
-            if let Some(candidates) = tail.and_then(|tail| self.tails.get(tail)) {
+            if let Some(candidates) = tail.and_then(|tail| self.suffixes.get(tail)) {
                 best = better(best, candidates, "", request);
             }
         }
@@ -104,7 +104,7 @@ impl<V: Copy> Paths<V> {
     }
 }
 
-/// Returns the first of the candidates that takes the request, unless the best so far is before it.
+/// Returns the first candidate that matches the request, unless the best one so far outranks it.
 fn better<'c, V>(
     best: Option<&'c Candidate<V>>,
     candidates: &'c [Candidate<V>],
@@ -118,19 +118,20 @@ fn better<'c, V>(
         .or(best)
 }
 
-/// Tells each text which other one it begins with.
-fn linked<V>(sorted: BTreeMap<String, Vec<Candidate<V>>>) -> Vec<Head<V>> {
-    let mut heads: Vec<Head<V>> = Vec::with_capacity(sorted.len());
-    // The texts that the last one begins with, and itself.
+/// Links each prefix to the longest other prefix that it starts with.
+fn linked<V>(sorted: BTreeMap<String, Vec<Candidate<V>>>) -> Vec<Prefix<V>> {
+    let mut prefixes: Vec<Prefix<V>> = Vec::with_capacity(sorted.len());
+    // The previous prefix and its ancestors.
     let mut open: Vec<usize> = Vec::new();
     for (text, candidates) in sorted {
-        let begins = |at: &usize| heads.get(*at).is_some_and(|head| text.starts_with(&*head.text));
+        let begins =
+            |at: &usize| prefixes.get(*at).is_some_and(|head| text.starts_with(&*head.text));
         while open.last().is_some_and(|at| !begins(at)) {
             open.pop();
         }
         let parent = open.last().copied();
-        open.push(heads.len());
-        heads.push(Head { text: text.into(), parent, candidates });
+        open.push(prefixes.len());
+        prefixes.push(Prefix { text: text.into(), parent, candidates });
     }
-    heads
+    prefixes
 }

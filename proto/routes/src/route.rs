@@ -1,21 +1,21 @@
-//! Defines a route: which requests it takes, and what happens to them.
+//! Defines a route: which requests it matches, and how it handles them.
 
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A rule that takes requests, and sends them to the tasks of its service or answers them itself.
+/// Matches requests, and forwards them to its service's tasks or responds to them directly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
     /// Its name among the routes of its service; empty for the only one.
     pub name: String,
-    /// The labels that it was written in.
+    /// The label dialect that it was defined in.
     pub dialect: Dialect,
     /// The service cluster that serves it; `None`: the nodes without one.
     pub service_cluster: Option<String>,
-    /// The requests that it takes.
+    /// The requests that it matches.
     pub matches: Matches,
-    /// Takes part in HTTPS; `None`: plain HTTP only.
+    /// HTTPS settings; `None`: plain HTTP only.
     pub tls: Option<Tls>,
     /// What happens to the requests.
     pub action: Action,
@@ -37,7 +37,7 @@ pub enum Dialect {
 }
 
 impl Dialect {
-    /// What the keys of its labels begin with.
+    /// Returns the prefix of its label keys.
     pub fn prefix(self) -> &'static str {
         match self {
             Self::Weft => "weft.http.",
@@ -48,9 +48,9 @@ impl Dialect {
         }
     }
 
-    /// A label that cannot be honoured refuses the service. Not so where the proxy that the labels are
-    /// meant for may run in the cluster itself.
-    pub fn refuses(self) -> bool {
+    /// Whether a service with an unsupported label is rejected. False for proxies that may
+    /// themselves run in the cluster.
+    pub fn is_strict(self) -> bool {
         match self {
             Self::Weft | Self::Interlock | Self::RoutingMesh => true,
             Self::DockerFlow | Self::Traefik => false,
@@ -58,30 +58,31 @@ impl Dialect {
     }
 }
 
-/// Conditions for a request. All kinds that are given must hold, and one entry of each.
+/// Match conditions for a request. Every non-empty field must match; for most lists, one matching
+/// entry is enough.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Matches {
     /// Host names; empty: those that no other route names (default backend).
     pub hosts: Vec<HostPattern>,
     /// Paths; empty: all.
     pub paths: Vec<PathPattern>,
-    /// Paths that it leaves to others.
+    /// Paths that are excluded.
     pub except_paths: Vec<PathPattern>,
-    /// Methods, in capitals; empty: all.
+    /// Methods, in uppercase; empty: all.
     pub methods: BTreeSet<String>,
-    /// Headers that must all be there.
+    /// Headers that must all be present.
     pub headers: Vec<HeaderPattern>,
-    /// Cookies that must all be there, with their values.
+    /// Cookies that must all be present, with their values.
     pub cookies: Vec<(String, String)>,
     /// Networks that the client must be in; empty: all.
     pub clients: Vec<IpNet>,
-    /// The port that the request must have come to; `None`: both.
+    /// The scheme that the request must use; `None`: both.
     pub scheme: Option<Scheme>,
-    /// Decides before the length of the path does; the highest wins.
+    /// Takes precedence over the length of the path; the highest wins.
     pub priority: i32,
 }
 
-/// The port that a request comes to.
+/// The scheme of a request, which is given by the port it arrives on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scheme {
     /// Plain HTTP.
@@ -91,7 +92,7 @@ pub enum Scheme {
 }
 
 impl Scheme {
-    /// The other one.
+    /// Returns the other scheme.
     pub fn other(self) -> Self {
         match self {
             Self::Http => Self::Https,
@@ -100,14 +101,14 @@ impl Scheme {
     }
 }
 
-/// A pattern for host names, in lower case, without a port or a final dot.
+/// A pattern for host names, in lowercase, without port or trailing dot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum HostPattern {
     /// One name.
     Exact(String),
-    /// All names that end with this, which begins with a dot: `.example.com` for `*.example.com`.
+    /// All names with this suffix, which starts with a dot: `.example.com` for `*.example.com`.
     Suffix(String),
-    /// All names that begin with this, which ends with a dot: `shop.` for `shop.*`.
+    /// All names with this prefix, which ends with a dot: `shop.` for `shop.*`.
     Prefix(String),
 }
 
@@ -120,16 +121,16 @@ impl HostPattern {
     }
 }
 
-/// A pattern for paths, normalized as those of requests are.
+/// A pattern for paths, normalized like request paths.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PathPattern {
     /// One path.
     Exact(String),
-    /// This path and those below it: `/app` takes `/app` and `/app/x`, and not `/apple`.
+    /// This path and those below it: `/app` matches `/app` and `/app/x`, but not `/apple`.
     Prefix(String),
-    /// All paths that begin with this text, as proxies without a sense of segments take it.
+    /// All paths that start with this string, regardless of segment boundaries, as in some proxies.
     Text(String),
-    /// All paths that end with this text.
+    /// All paths that end with this string.
     Suffix(String),
 }
 
@@ -138,13 +139,13 @@ pub enum PathPattern {
 pub struct HeaderPattern {
     /// Name, in lower case.
     pub name: String,
-    /// Value, or a part of it; `None`: any.
+    /// Value or substring; `None`: any.
     pub value: Option<String>,
-    /// The value is a part of the header's, without regard to case.
+    /// Matches `value` as a case-insensitive substring.
     pub part: bool,
 }
 
-/// HTTPS of a route.
+/// HTTPS settings of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
     /// Where its certificate comes from.
@@ -158,52 +159,52 @@ pub struct Tls {
 pub enum Certificate {
     /// In secrets, by name.
     Secret {
-        /// Certificate chain, with the key if that has no secret of its own. PEM.
+        /// Certificate chain in PEM, including the key unless that has its own secret.
         certificate: String,
         /// Private key, PEM.
         key: Option<String>,
     },
-    /// Ordered by the cluster (ACME).
+    /// Obtained by the cluster through ACME.
     Automatic,
-    /// That of another route with the same host name.
+    /// The certificate of another route with the same host name.
     OfHost,
 }
 
 /// What happens to the requests of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// They go to the service's tasks.
+    /// Forward them to the service's tasks.
     Forward(Box<Forward>),
-    /// The router answers with another address.
+    /// Respond with a redirect.
     Redirect(Redirect),
-    /// Whole TLS connections go to the tasks, chosen by the server name in their first message. Paths,
-    /// headers and the like do not count.
+    /// Pass TLS connections through to the tasks, by server name (SNI). Paths, headers and other
+    /// request conditions do not apply.
     Passthrough(Passthrough),
-    /// The router refuses them with this status.
+    /// Deny them with this status.
     Deny(u16),
 }
 
-/// A redirect to another address.
+/// A redirect to another URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redirect {
     /// Status: 301, 302, 303, 307 or 308.
     pub status: u16,
-    /// Scheme of the new address; `None`: the same.
+    /// Scheme of the target; `None`: unchanged.
     pub scheme: Option<Scheme>,
-    /// Host of the new address, with a port if it has one; `None`: the same.
+    /// Host of the target, with an optional port; `None`: unchanged.
     pub host: Option<String>,
-    /// Path of the new address; `None`: the same path and query.
+    /// Path of the target; `None`: the request's path and query.
     pub path: Option<String>,
 }
 
-/// How TLS connections reach the tasks.
+/// Settings of TLS passthrough.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Passthrough {
     /// Port of the tasks.
     pub port: u16,
-    /// How tasks are chosen.
+    /// Load balancing algorithm.
     pub balance: Balance,
-    /// Begins with a PROXY protocol header of this version.
+    /// Starts connections with a PROXY protocol header of this version.
     pub proxy_protocol: Option<ProxyVersion>,
 }
 
@@ -216,46 +217,46 @@ pub enum ProxyVersion {
     V2,
 }
 
-/// How requests reach the tasks, and what is changed on the way.
+/// How requests are forwarded to the tasks, and how they are modified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Forward {
     /// Port of the tasks.
     pub port: u16,
     /// Protocol of the tasks.
     pub protocol: Protocol,
-    /// How tasks are chosen.
+    /// Load balancing algorithm.
     pub balance: Balance,
-    /// Share of the requests among services with the same conditions (canary). `None`: as many as the
-    /// service has tasks.
+    /// Share of the requests among services with the same conditions (canary). `None`: the
+    /// service's number of tasks.
     pub weight: Option<u32>,
     /// One share for each service instead of one for each task (VIP mode).
     pub per_service: bool,
     /// Paths where a connection may be upgraded (websockets); `None`: all.
     pub upgrades: Option<Vec<PathPattern>>,
-    /// Changes of the path, in order.
+    /// Path rewrites, in order.
     pub rewrites: Vec<Rewrite>,
-    /// Host header for the tasks; `None`: that of the client.
+    /// Host header for the tasks; `None`: the client's.
     pub host: Option<String>,
-    /// Changes of the request's headers, in order.
+    /// Changes to the request headers, in order.
     pub request_headers: Vec<HeaderChange>,
-    /// Changes of the response's headers, in order.
+    /// Changes to the response headers, in order.
     pub response_headers: Vec<HeaderChange>,
-    /// Users who may call; `None`: everybody.
+    /// Allowed users; `None`: no authentication.
     pub users: Option<Users>,
-    /// Limit for each client; `None`: none.
+    /// Rate limit per client; `None`: unlimited.
     pub rate_limit: Option<RateLimit>,
-    /// Compresses responses for clients that ask for it.
+    /// Compresses responses for clients that accept it.
     pub compress: bool,
-    /// Largest body of a request, in bytes; `None`: any.
+    /// Maximum size of a request body, in bytes; `None`: unlimited.
     pub max_body: Option<u64>,
-    /// Time limits.
+    /// Timeouts.
     pub timeouts: Timeouts,
-    /// Begins connections with a PROXY protocol header of this version.
+    /// Starts connections with a PROXY protocol header of this version.
     pub proxy_protocol: Option<ProxyVersion>,
 }
 
 impl Forward {
-    /// Sends requests to a port of the tasks, and changes nothing.
+    /// Forwards requests unmodified to a port of the tasks.
     pub fn to(port: u16) -> Self {
         Self {
             port,
@@ -287,7 +288,7 @@ pub enum Protocol {
     Http2,
     /// HTTPS, HTTP/2 if the task offers it.
     Https {
-        /// Checks the certificate of the tasks against the system's roots.
+        /// Verifies the tasks' certificates against the system's root CAs.
         verify: bool,
     },
 }
@@ -295,19 +296,19 @@ pub enum Protocol {
 /// How a task is chosen for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Balance {
-    /// The one with fewer open requests, of two by chance.
+    /// The less busy of two random tasks (power of two choices).
     LeastRequests,
-    /// In turn.
+    /// Round robin.
     RoundRobin,
     /// By the client's address.
     ClientAddress,
-    /// By the value of a cookie that the application sets: equal values, the same task.
+    /// By the value of a cookie that the application sets: equal values go to the same task.
     ApplicationCookie(String),
     /// By a cookie that the router sets.
     RouterCookie(StickyCookie),
 }
 
-/// The cookie that keeps a client with its task.
+/// The cookie that pins a client to a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StickyCookie {
     /// Name.
@@ -320,68 +321,67 @@ pub struct StickyCookie {
     pub same_site: Option<String>,
 }
 
-/// A change of the path.
+/// A path rewrite.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rewrite {
-    /// Removes the first of these prefixes that is there; what is left begins with `/`.
+    /// Removes the first of these prefixes that matches; the result starts with `/`.
     StripPrefix(Vec<String>),
-    /// Puts a prefix before it.
+    /// Prepends a prefix.
     AddPrefix(String),
-    /// Replaces it.
+    /// Replaces the whole path.
     Replace(String),
-    /// Replaces the first occurrence of a text.
+    /// Replaces the first occurrence of a string.
     ReplaceText {
-        /// The text.
+        /// The string to find.
         from: String,
         /// Its replacement.
         to: String,
     },
 }
 
-/// A change of a header.
+/// A change to a header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HeaderChange {
     /// Replaces it, or adds it.
     Set(String, String),
-    /// Adds a line.
+    /// Adds a value, keeping existing ones.
     Add(String, String),
     /// Removes it.
     Remove(String),
 }
 
-/// Users who may call (basic authentication).
+/// The users allowed by basic authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Users {
-    /// Name that browsers show.
+    /// The realm that browsers show.
     pub realm: String,
-    /// Names with their passwords, as in files of `htpasswd`: `name:hash`, or `name:password` if
-    /// `plain`.
+    /// Entries in `htpasswd` format: `name:hash`, or `name:password` if `plain`.
     pub entries: Vec<String>,
-    /// Secret with further entries, one a line or with commas between them; `None`: none.
+    /// A secret with further entries, separated by newlines or commas.
     pub secret: Option<String>,
     /// Passwords are not hashed.
     pub plain: bool,
 }
 
-/// Limit of requests for each client address.
+/// A request rate limit per client address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RateLimit {
     /// Requests in one period, on average.
     pub average: u32,
     /// The period.
     pub period: Duration,
-    /// Requests that may come at once.
+    /// Maximum burst of requests.
     pub burst: u32,
 }
 
-/// Time limits of a route.
+/// Timeouts of a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// For the connection to a task.
+    /// For connecting to a task.
     pub connect: Duration,
     /// From the end of the request to the headers of the response.
     pub response: Duration,
-    /// Without a byte in either direction, on upgraded connections and in bodies.
+    /// For inactivity in both directions, on upgraded connections and during bodies.
     pub idle: Duration,
 }
 

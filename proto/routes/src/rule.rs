@@ -1,6 +1,6 @@
-//! Takes a route apart into rules: one host name, one path and the other conditions each.
+//! Expands a route into rules, each with one host, one path and the remaining conditions.
 //!
-//! The order of rules is the order in which they are asked: the first that takes a request decides.
+//! Rules sort by precedence: the first one that matches a request wins.
 
 use crate::route::{
     Action, Certificate, HeaderPattern, HostPattern, Matches, PathPattern, Route, Scheme,
@@ -13,17 +13,17 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// One way into a route. Rules are equal if they take the same requests.
+/// One host and path combination of a route. Rules are equal if they match the same requests.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rule {
     /// The host name.
     pub(crate) host: HostRule,
-    /// Decides before the path does.
+    /// Takes precedence over the path.
     pub(crate) priority: Reverse<i32>,
     length: Reverse<usize>,
-    /// All but host and path. Before the kind of the path: more conditions come first.
+    /// All conditions but host and path. Compared before the kind of path: more conditions win.
     pub(crate) conditions: Arc<Conditions>,
-    /// The path, without a slash at its end unless it is exact. The root is an empty prefix.
+    /// The path, without a trailing slash unless it is exact. The root is an empty prefix.
     pub(crate) path: PathPattern,
 }
 
@@ -32,54 +32,53 @@ pub(crate) struct Rule {
 pub(crate) enum HostRule {
     /// One name.
     Exact(String),
-    /// Names with this end; the longest decides.
+    /// Names with this suffix; the longest wins.
     Suffix(Reverse<usize>, String),
-    /// Names with this beginning; the longest decides.
+    /// Names with this prefix; the longest wins.
     Prefix(Reverse<usize>, String),
     /// All names.
     Any,
 }
 
-/// Conditions besides host and path. Those with more of them are asked first.
+/// Conditions besides host and path. Rules with more of them take precedence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Conditions {
     count: Reverse<usize>,
-    /// Prefix length of the widest network: narrow ones are asked first.
+    /// Prefix length of the widest network: narrower networks take precedence.
     narrow: Reverse<u8>,
-    /// The port that the request came to.
+    /// The required scheme.
     pub(crate) scheme: Option<Scheme>,
     /// Methods; empty: all.
     pub(crate) methods: BTreeSet<String>,
-    /// Headers that must all be there.
+    /// Headers that must all be present.
     pub(crate) headers: BTreeSet<HeaderPattern>,
-    /// Cookies that must all be there.
+    /// Cookies that must all be present.
     pub(crate) cookies: BTreeSet<(String, String)>,
     /// Networks of clients; empty: all.
     pub(crate) clients: BTreeSet<IpNet>,
-    /// Paths that are left to others.
+    /// Excluded paths.
     pub(crate) except: BTreeSet<PathPattern>,
 }
 
 impl Rule {
-    /// Returns the rules of a route, without doubles.
+    /// Returns the distinct rules of a route.
     pub(crate) fn of(route: &Route) -> BTreeSet<Self> {
         let hosts = HostRule::of(route);
         hosts.iter().flat_map(|host| Self::at(route, host)).collect()
     }
 
-    /// Returns the rules of a route for one of its host patterns, without doubles.
+    /// Returns the distinct rules of a route for one of its host patterns.
     pub(crate) fn at(route: &Route, host: &HostRule) -> BTreeSet<Self> {
         let matches = &route.matches;
-        // Whole connections have no path that could be seen.
-        let whole = matches!(route.action, Action::Passthrough(_));
-        let paths = match whole || matches.paths.is_empty() {
-            true => vec![PathPattern::Prefix(String::new())],
-            false => matches.paths.iter().map(plain).collect(),
+        // With passthrough, the router never sees a path.
+        let passthrough = matches!(route.action, Action::Passthrough(_));
+        let paths = if passthrough || matches.paths.is_empty() {
+            vec![PathPattern::Prefix(String::new())]
+        } else {
+            matches.paths.iter().map(plain).collect()
         };
-        let conditions = Arc::new(match whole {
-            true => Conditions::default(),
-            false => Conditions::of(matches),
-        });
+        let conditions =
+            Arc::new(if passthrough { Conditions::default() } else { Conditions::of(matches) });
         let rule = |path: PathPattern| Self {
             host: host.clone(),
             priority: Reverse(matches.priority),
@@ -91,7 +90,7 @@ impl Rule {
     }
 }
 
-/// Gives equal patterns the same text: `/app/` is `/app`, and `/` is all.
+/// Canonicalizes a pattern: `/app/` is `/app`, and `/` matches everything.
 fn plain(path: &PathPattern) -> PathPattern {
     match path {
         PathPattern::Prefix(text) => PathPattern::Prefix(text.trim_end_matches('/').to_owned()),
@@ -130,7 +129,8 @@ impl HostRule {
         }
     }
 
-    /// Its text. No two kinds have the same: suffixes begin with a dot, prefixes end with one.
+    /// Returns its string, which is unique across kinds: suffixes start with a dot, prefixes end
+    /// with one.
     pub(crate) fn text(&self) -> &str {
         match self {
             Self::Exact(text) | Self::Suffix(_, text) | Self::Prefix(_, text) => text,
@@ -200,7 +200,7 @@ impl Conditions {
 }
 
 impl HeaderPattern {
-    /// Checks whether one of the headers fits.
+    /// Checks whether one of the headers matches.
     pub(crate) fn is_in(&self, headers: &HeaderMap) -> bool {
         let fits = |found: &[u8]| match &self.value {
             None => true,
@@ -215,7 +215,7 @@ impl HeaderPattern {
     }
 }
 
-/// Checks whether a cookie is there with its value.
+/// Checks whether a cookie is present with this value.
 pub(crate) fn has_cookie(headers: &HeaderMap, cookie: &(String, String)) -> bool {
     headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';')).any(
         |pair| {
@@ -226,14 +226,14 @@ pub(crate) fn has_cookie(headers: &HeaderMap, cookie: &(String, String)) -> bool
 }
 
 impl Route {
-    /// Checks whether it takes part in requests to a port at all.
+    /// Checks whether the route serves this scheme at all.
     pub(crate) fn serves(&self, scheme: Scheme) -> bool {
         let open = self.matches.scheme.is_none_or(|only| only == scheme);
         open && !matches!(self.action, Action::Passthrough(_))
             && (scheme == Scheme::Http || self.tls.is_some())
     }
 
-    /// Checks whether it brings a certificate for its host names.
+    /// Checks whether the route provides a certificate for its host names.
     pub(crate) fn has_certificate(&self) -> bool {
         let certificate = self.tls.as_ref().map(|tls| &tls.certificate);
         matches!(certificate, Some(Certificate::Secret { .. } | Certificate::Automatic))

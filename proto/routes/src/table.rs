@@ -1,4 +1,4 @@
-//! Finds the routes of a request.
+//! The routing table, which finds the routes that match a request.
 
 use crate::host_routes::HostRoutes;
 use crate::hosts::Hosts;
@@ -10,12 +10,13 @@ use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// What a route is chosen by. Host and path are normalized ([`crate::normalize`]).
+/// The parts of a request that routes match on. Host and path are normalized
+/// ([`crate::normalize`]).
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
-    /// The port that it came to.
+    /// HTTP or HTTPS.
     pub scheme: Scheme,
-    /// Host name in lower case, without a port or a final dot.
+    /// Host name in lowercase, without port or trailing dot.
     pub host: &'a str,
     /// Path, without the query.
     pub path: &'a str,
@@ -27,29 +28,29 @@ pub struct Request<'a> {
     pub client: IpAddr,
 }
 
-/// A route with what belongs to it.
+/// A route and its service.
 #[derive(Clone, Debug)]
 pub struct Entry<T> {
-    /// The route. Shared, since tables follow each other while most routes stay.
+    /// The route. Shared between successive tables, since most routes do not change.
     pub route: Arc<Route>,
-    /// Its service, for whoever asks.
+    /// The caller's data about its service.
     pub service: T,
 }
 
 impl<T> Entry<T> {
-    /// Puts a route and its service together.
+    /// Pairs a route with its service.
     pub fn new(route: impl Into<Arc<Route>>, service: T) -> Self {
         Self { route: route.into(), service }
     }
 }
 
-/// All routes, ordered for look-ups. Never changes: [`Table::replace`] makes the next one, which shares with
-/// it what stays. Clones share everything.
+/// An immutable index of all routes. [`Table::replace`] returns a new table that shares the
+/// unchanged parts. Cloning is cheap.
 ///
-/// An exact host name decides first, then the longest wildcard (`*.example.com`), then patterns like
-/// `shop.*`, then routes without a host. Among the routes of a host, the highest priority decides, then
-/// the longest path, then the most other conditions. Where none of a host's routes takes the request, the
-/// next pattern is asked.
+/// Hosts are tried in this order: the exact name, the longest wildcard (`*.example.com`), patterns
+/// like `shop.*`, and routes without a host. Among the routes of a host, the highest priority wins,
+/// then the longest path, then the most other conditions. If none of a host's routes matches, the
+/// next pattern is tried.
 #[derive(Clone, Debug)]
 pub struct Table<T>(Arc<Hosts<HostRoutes<T>>>);
 
@@ -60,7 +61,7 @@ impl<T> Default for Table<T> {
 }
 
 impl<T: Clone> Table<T> {
-    /// Orders routes for look-ups.
+    /// Indexes the routes.
     pub fn new(entries: impl IntoIterator<Item = Entry<T>>) -> Self {
         let mut hosts = Hosts::default();
         for (host, entries) in by_host(entries) {
@@ -69,8 +70,9 @@ impl<T: Clone> Table<T> {
         Self(Arc::new(hosts))
     }
 
-    /// Returns the table without the routes that are `gone`, and with `new` ones. Orders only the routes of
-    /// hosts that these name. `rank` is the order of services, in which they share requests on every node.
+    /// Returns the table without the routes that are `gone`, and with the `new` ones. Only the
+    /// affected hosts are indexed again. `rank` orders services that share requests, so that every
+    /// node uses the same order.
     pub fn replace<R: Ord>(
         &self,
         gone: &[Entry<T>],
@@ -93,9 +95,10 @@ impl<T: Clone> Table<T> {
                 .chain(new)
                 .collect();
             all.sort_by_key(|entry| rank(&entry.service));
-            match all.is_empty() {
-                true => hosts.remove(&host),
-                false => hosts.insert(&host, HostRoutes::new(&host, all)),
+            if all.is_empty() {
+                hosts.remove(&host)
+            } else {
+                hosts.insert(&host, HostRoutes::new(&host, all))
             }
         }
         Self(Arc::new(hosts))
@@ -103,23 +106,20 @@ impl<T: Clone> Table<T> {
 }
 
 impl<T> Table<T> {
-    /// Returns the routes that take a request: several if services share the same conditions (canary),
-    /// none if nobody takes it. Nobody does either if an encoded slash or a parameter (`/a;b`) lets a
-    /// lenient server read the path as that of another route: else it would go round that one's users
-    /// and networks.
+    /// Returns the routes that match a request: several if services share the same conditions
+    /// (canary). Returns none if nothing matches, or if an encoded slash or a parameter (`/a;b`)
+    /// would let a lenient server read the path as another route's, which would bypass that route's
+    /// authentication and network restrictions.
     pub fn find(&self, request: &Request<'_>) -> &[Entry<T>] {
         let found = self.first(request);
         let Some(path) = normalize::lenient(request.path) else {
             return found;
         };
         let lenient = Request { path: &path, ..*request };
-        match are_same(self.first(&lenient), found) {
-            true => found,
-            false => &[],
-        }
+        if are_same(self.first(&lenient), found) { found } else { &[] }
     }
 
-    /// Returns the routes of whole TLS connections to a host name; none if the router ends TLS itself.
+    /// Returns the passthrough routes of a host name; none if the router terminates TLS.
     pub fn find_passthrough(&self, server_name: &str) -> &[Entry<T>] {
         self.0.find(server_name).find_map(HostRoutes::connections).unwrap_or_default()
     }

@@ -4,7 +4,7 @@ use crate::route::{HeaderPattern, HostPattern, Matches, PathPattern};
 use http::HeaderMap;
 use proptest::prelude::*;
 
-/// Routes with their numbers as services.
+/// Builds a table in which each route's index is its service.
 fn table(routes: Vec<Route>) -> Table<usize> {
     let entry = |(service, route)| Entry::new(route, service);
     Table::new(routes.into_iter().enumerate().map(entry))
@@ -19,7 +19,7 @@ fn with(mut route: Route, change: impl FnOnce(&mut Matches)) -> Route {
     route
 }
 
-/// Checks who takes `GET http://HOST/PATH`.
+/// Checks which routes match `GET http://HOST/PATH`.
 #[track_caller]
 fn check(table: &Table<usize>, url: &str, expected: &[usize]) {
     let (host, path) = url.split_at(url.find('/').unwrap());
@@ -29,7 +29,7 @@ fn check(table: &Table<usize>, url: &str, expected: &[usize]) {
 }
 
 #[test]
-fn the_name_itself_decides_before_wildcards_and_the_default() {
+fn an_exact_host_wins_over_wildcards_and_the_default() {
     let table = table(vec![
         route(&[], &[]),
         route(&["shop.*"], &[]),
@@ -49,7 +49,7 @@ fn the_name_itself_decides_before_wildcards_and_the_default() {
 }
 
 #[test]
-fn the_longest_path_decides_and_ends_at_a_slash() {
+fn the_longest_path_wins_and_ends_at_a_slash() {
     let hosts = &["a"];
     let table = table(vec![
         route(hosts, &["/"]),
@@ -75,7 +75,7 @@ fn the_longest_path_decides_and_ends_at_a_slash() {
 }
 
 #[test]
-fn where_no_path_of_a_host_fits_wildcards_and_the_default_are_asked() {
+fn wildcards_and_the_default_apply_if_no_path_of_a_host_matches() {
     let table = table(vec![
         route(&["a.example.com"], &["/api"]),
         route(&["*.example.com"], &["/docs"]),
@@ -87,7 +87,7 @@ fn where_no_path_of_a_host_fits_wildcards_and_the_default_are_asked() {
 }
 
 #[test]
-fn priority_decides_before_the_length_of_the_path() {
+fn priority_wins_over_path_length() {
     let table = table(vec![
         with(route(&["a"], &["/"]), |m| m.priority = 5),
         route(&["a"], &["/app"]),
@@ -99,7 +99,7 @@ fn priority_decides_before_the_length_of_the_path() {
 }
 
 #[test]
-fn of_equal_paths_the_one_with_more_conditions_decides() {
+fn of_equal_paths_the_one_with_more_conditions_wins() {
     let header = |value: Option<&str>, part| HeaderPattern {
         name: "x-version".to_owned(),
         value: value.map(str::to_owned),
@@ -137,7 +137,7 @@ fn of_equal_paths_the_one_with_more_conditions_decides() {
 }
 
 #[test]
-fn the_narrowest_network_of_the_client_decides() {
+fn the_narrowest_client_network_wins() {
     let from = |nets: &[&str]| nets.iter().map(|net| net.parse().unwrap()).collect();
     let table = table(vec![
         with(route(&["a"], &[]), |m| m.clients = from(&["10.0.0.0/8"])),
@@ -166,7 +166,7 @@ fn services_with_the_same_conditions_share_the_requests() {
 }
 
 #[test]
-fn https_reaches_only_routes_that_take_part_in_it() {
+fn https_reaches_only_routes_that_serve_it() {
     let mut secure = route(&["a"], &["/secure"]);
     secure.tls = certificate();
     let mut only = with(route(&["a"], &[]), |m| m.scheme = Some(Scheme::Https));
@@ -184,7 +184,7 @@ fn https_reaches_only_routes_that_take_part_in_it() {
 }
 
 #[test]
-fn tls_connections_go_to_tasks_unless_a_nearer_name_has_a_certificate() {
+fn tls_is_passed_through_unless_a_more_specific_host_has_a_certificate() {
     let mut secure = route(&["shop.example.com"], &[]);
     secure.tls = certificate();
     let mut urgent = passthrough(&["db.example.com"]);
@@ -210,7 +210,7 @@ fn tls_connections_go_to_tasks_unless_a_nearer_name_has_a_certificate() {
 }
 
 #[test]
-fn an_encoded_slash_leads_round_no_protected_path() {
+fn an_encoded_slash_cannot_bypass_a_protected_path() {
     let table =
         table(vec![route(&["a"], &["/"]), route(&["a"], &["/admin"]), route(&["a"], &["/api"])]);
     let find = |text: &str| {
@@ -258,7 +258,7 @@ fn any_route() -> impl Strategy<Value = Route> {
     })
 }
 
-/// What decides between routes, written down once more: the greatest takes the request.
+/// A reference model of precedence: the greatest value wins.
 type Order = (u8, usize, i32, usize, bool);
 
 fn order(route: &Route, request: &Request<'_>) -> Option<Order> {
@@ -285,14 +285,13 @@ fn order(route: &Route, request: &Request<'_>) -> Option<Order> {
         };
         takes.then_some(length)
     };
-    let (kind, length) = match matches.hosts.is_empty() {
-        true => (0, 0),
-        false => matches.hosts.iter().filter_map(host).max()?,
+    let (kind, length) = if matches.hosts.is_empty() {
+        (0, 0)
+    } else {
+        matches.hosts.iter().filter_map(host).max()?
     };
-    let path = match matches.paths.is_empty() {
-        true => 0,
-        false => matches.paths.iter().filter_map(path).max()?,
-    };
+    let path =
+        if matches.paths.is_empty() { 0 } else { matches.paths.iter().filter_map(path).max()? };
     let method = matches.methods.is_empty() || matches.methods.contains(request.method);
     let secure = request.scheme == Scheme::Http || route.tls.is_some();
     let conditions = !matches.methods.is_empty();
@@ -321,7 +320,7 @@ proptest! {
             for entry in found {
                 prop_assert_eq!(order(&entry.route, &request), best);
             }
-            // All that say the very same are found together.
+            // Routes with identical conditions are returned together.
             for (service, route) in routes.iter().enumerate() {
                 let same = found.iter().any(|entry| entry.route.matches == route.matches);
                 if same && order(route, &request).is_some() {
@@ -338,27 +337,26 @@ proptest! {
         leaves in prop::collection::vec(any::<bool>(), 8),
         requests in prop::collection::vec(("(x\\.)?(a\\.)?[bc]", "(/[ab]{1,3}){0,3}/"), 1..20),
     ) {
-        // Each third number is left to a route that comes later, between the others.
-        let before = before.into_iter().enumerate();
-        let before = before.map(|(at, route)| Entry::new(route, at * 3));
+        // Every third number is reserved for a route that is inserted later.
+        let before = before.into_iter().enumerate().map(|(at, route)| Entry::new(route, at * 3));
         let before: Vec<Entry<usize>> = before.collect();
-        let added = added.into_iter().enumerate();
-        let added: Vec<Entry<usize>> = added.map(|(at, route)| Entry::new(route, at * 3 + 1)).collect();
+        let added: Vec<Entry<usize>> =
+            added.into_iter().enumerate().map(|(at, route)| Entry::new(route, at * 3 + 1)).collect();
         let (mut gone, mut all) = (Vec::new(), added.clone());
         for (entry, leaves) in before.iter().cloned().zip(leaves) {
             if leaves { gone.push(entry) } else { all.push(entry) }
         }
         all.sort_by_key(|entry| entry.service);
         let changed = Table::new(before).replace(&gone, &added, |service| *service);
-        let anew = Table::new(all);
+        let rebuilt = Table::new(all);
         let none = HeaderMap::new();
         for (host, path) in &requests {
             for scheme in [Scheme::Http, Scheme::Https] {
                 let request = Request { scheme, ..get(host, path, &none) };
-                prop_assert_eq!(services(changed.find(&request)), services(anew.find(&request)));
+                prop_assert_eq!(services(changed.find(&request)), services(rebuilt.find(&request)));
             }
-            let [changed, anew] = [&changed, &anew].map(|table| services(table.find_passthrough(host)));
-            prop_assert_eq!(changed, anew);
+            let [changed, rebuilt] = [&changed, &rebuilt].map(|table| services(table.find_passthrough(host)));
+            prop_assert_eq!(changed, rebuilt);
         }
     }
 }

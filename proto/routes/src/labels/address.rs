@@ -1,11 +1,11 @@
-//! Reads addresses like `https://app.example.com/path`.
+//! Parses URLs like `https://app.example.com/path`.
 
 use super::values;
 use super::values::Parsed;
 use crate::normalize;
 use crate::route::{Redirect, Scheme};
 
-/// An address, or a part of one.
+/// A URL, possibly partial.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Address {
     pub(crate) scheme: Option<Scheme>,
@@ -17,9 +17,9 @@ pub(crate) struct Address {
 }
 
 impl Address {
-    /// Reads `https://app.example.com/path`, `app.example.com` or `/path`.
+    /// Parses `https://app.example.com/path`, `app.example.com` or `/path`.
     pub(crate) fn parse(text: &str) -> Parsed<Self> {
-        let expected = || "expected an address, as in https://app.example.com".to_owned();
+        let expected = || "expected a URL, as in https://app.example.com".to_owned();
         let (scheme, rest) = match text.split_once("://") {
             Some(("http", rest)) => (Some(Scheme::Http), rest),
             Some(("https", rest)) => (Some(Scheme::Https), rest),
@@ -45,7 +45,7 @@ impl Address {
         })
     }
 
-    /// A redirect to this address. Without a path of its own it keeps path and query.
+    /// Returns a redirect to this URL. If it has no path, the request's path and query are kept.
     pub(crate) fn redirect(&self, status: u16) -> Redirect {
         let authority = |host: &String| match self.port {
             Some(port) => format!("{host}:{port}"),

@@ -1,4 +1,4 @@
-//! Reads the labels of Interlock, `com.docker.lb.*`.
+//! Parses the labels of Interlock, `com.docker.lb.*`.
 
 use super::keys::{Keys, Label, Report};
 use super::values::Parsed;
@@ -13,7 +13,7 @@ pub(crate) const PREFIX: &str = "com.docker.lb.";
 const KEYS: &[&str] = &[
     "hosts",
     "port",
-    // The router reaches tasks without a network in common, so it says nothing here.
+    // Ignored: the router reaches tasks without a shared network.
     "network",
     "context_root",
     "context_root_rewrite",
@@ -32,7 +32,7 @@ const KEYS: &[&str] = &[
     "default_backend",
 ];
 
-/// Redirects go before the routes of the same host, whatever their paths.
+/// Redirects take precedence over other routes of the same host, whatever their paths.
 const REDIRECT_PRIORITY: i32 = 1;
 
 pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
@@ -54,7 +54,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
 fn routes(keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
     let default = keys.flag("default_backend");
     if !default && !keys.has("hosts") {
-        keys.refuse("hosts", "missing: write com.docker.lb.hosts=app.example.com");
+        keys.reject("hosts", "missing: set com.docker.lb.hosts=app.example.com");
     }
     let passthrough = keys.flag("ssl_passthrough");
     let context =
@@ -64,12 +64,11 @@ fn routes(keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
         paths: context.into_iter().collect(),
         ..Matches::default()
     };
-    let (tls, action) = match passthrough {
-        true => (None, Action::Passthrough(whole_connections(keys, ports))),
-        false => {
-            let forward = forward(keys, ports, &matches);
-            (Some(tls(keys)), Action::Forward(Box::new(forward)))
-        }
+    let (tls, action) = if passthrough {
+        (None, Action::Passthrough(passthrough_settings(keys, ports)))
+    } else {
+        let forward = forward(keys, ports, &matches);
+        (Some(tls(keys)), Action::Forward(Box::new(forward)))
     };
     let route = Route {
         name: String::new(),
@@ -84,17 +83,18 @@ fn routes(keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
         .into_iter()
         .map(|(matches, action)| Route { matches, ..route.instead(action) })
         .collect();
-    match default {
-        true => routes.extend(route.with_default()),
-        false => routes.push(route),
+    if default {
+        routes.extend(route.with_default())
+    } else {
+        routes.push(route)
     }
     routes
 }
 
-fn whole_connections(keys: &Keys<'_>, ports: &[u16]) -> Passthrough {
-    keys.refuse_all(
+fn passthrough_settings(keys: &Keys<'_>, ports: &[u16]) -> Passthrough {
+    keys.reject_all(
         &["context_root", "redirects", "sticky_session_cookie", "ssl_only"],
-        "does not go with ssl_passthrough: the router sees nothing but the host name then",
+        "conflicts with ssl_passthrough: the router sees only the host name",
     );
     Passthrough { port: keys.port("port", ports), balance: balance(keys), proxy_protocol: None }
 }
@@ -109,11 +109,10 @@ fn forward(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Forward {
     let rewrite = Some(context).filter(|context| !context.is_empty());
     let upgrades = keys.read("websocket_endpoints", values::paths);
     Forward {
-        protocol: match keys.flag("ssl_backend") {
-            true => Protocol::Https {
-                verify: keys.read("ssl_backend_tls_verify", verify).unwrap_or(true),
-            },
-            false => Protocol::Http,
+        protocol: if keys.flag("ssl_backend") {
+            Protocol::Https { verify: keys.read("ssl_backend_tls_verify", verify).unwrap_or(true) }
+        } else {
+            Protocol::Http
         },
         balance: balance(keys),
         per_service: keys.read("backend_mode", per_service).unwrap_or_default(),
@@ -128,8 +127,8 @@ fn balance(keys: &Keys<'_>) -> Balance {
     let hashed = keys.flag("ip_hash");
     match cookie {
         Some(_) if hashed => {
-            let text = "does not go with sticky_session_cookie: choose one of them";
-            keys.refuse("ip_hash", text);
+            let text = "conflicts with sticky_session_cookie: choose one of them";
+            keys.reject("ip_hash", text);
             Balance::ClientAddress
         }
         Some(cookie) => Balance::ApplicationCookie(cookie),
@@ -158,10 +157,7 @@ fn tls(keys: &Keys<'_>) -> Tls {
     let certificate = keys.read("ssl_cert", values::secret);
     let key = keys.read("ssl_key", values::secret);
     if key.is_some() && !keys.has("ssl_cert") {
-        keys.refuse(
-            "ssl_cert",
-            "missing: write the secret of the certificate that the key belongs to",
-        );
+        keys.reject("ssl_cert", "missing: name the secret with the certificate for this key");
     }
     Tls {
         certificate: match certificate {
@@ -186,11 +182,11 @@ fn redirects(text: &str) -> Parsed<Vec<(Matches, Action)>> {
     pairs.map(read).collect()
 }
 
-/// A redirect from one address to another.
+/// Builds a redirect from one URL to another.
 pub(crate) fn redirect(source: &str, target: &str, status: u16) -> Parsed<(Matches, Action)> {
     let source = Address::parse(source)?;
     let target = Address::parse(target)?;
-    // From http://app to https://app: only plain requests, or they would go in circles.
+    // From http://app to https://app: match only plain HTTP, or the redirect would loop.
     let upgrade = source.host == target.host && target.scheme == Some(Scheme::Https);
     if source.host == target.host && !upgrade && source.path == target.path {
         return Err("expected a target that differs from the source".to_owned());

@@ -5,7 +5,7 @@ use crate::route::Redirect;
 const HOSTS: (&str, &str) = ("com.docker.lb.hosts", "app.example.com");
 const PORT: (&str, &str) = ("com.docker.lb.port", "8080");
 
-/// How requests are sent with one more label.
+/// Returns the forwarding settings with one more label.
 fn with(key: &str, value: &str) -> Forward {
     forward(&[HOSTS, PORT, (&format!("com.docker.lb.{key}"), value)])
 }
@@ -25,7 +25,7 @@ fn network_is_not_needed_and_does_no_harm() {
 }
 
 #[test]
-fn context_root_takes_one_path_of_a_host() {
+fn context_root_matches_one_path_of_a_host() {
     let labels = [HOSTS, PORT, ("com.docker.lb.context_root", "/app")];
     assert_eq!(only(&labels).matches.paths, [path("/app")]);
     assert_eq!(forward(&labels).rewrites, []);
@@ -53,7 +53,7 @@ fn ssl_cert_and_ssl_key_name_secrets() {
     assert_eq!(tls(&[HOSTS, PORT, cert, key]), both);
     // Both in one secret, as its HAProxy extension had it.
     assert_eq!(tls(&[HOSTS, PORT, cert]), secret(cert.1, None));
-    refused(&[HOSTS, PORT, key], "com.docker.lb.ssl_cert", "missing");
+    assert_rejected(&[HOSTS, PORT, key], "com.docker.lb.ssl_cert", "missing");
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn ssl_passthrough_leaves_tls_to_the_tasks() {
         let key = format!("com.docker.lb.{key}");
         let mut labels = labels.to_vec();
         labels.push((&key, value));
-        refused(&labels, &key, "does not go with ssl_passthrough");
+        assert_rejected(&labels, &key, "conflicts with ssl_passthrough");
     }
     assert_eq!(with("ssl_passthrough", "false"), Forward::to(8080));
 }
@@ -109,7 +109,7 @@ fn ip_hash_keeps_clients_with_a_task() {
         ("com.docker.lb.ip_hash", "true"),
         ("com.docker.lb.sticky_session_cookie", "a"),
     ];
-    refused(&both, "com.docker.lb.ip_hash", "choose one");
+    assert_rejected(&both, "com.docker.lb.ip_hash", "choose one");
 }
 
 #[test]
@@ -128,21 +128,21 @@ fn redirects_send_old_names_to_new_ones() {
         path: None,
     };
     assert_eq!(found[0].action, Action::Redirect(expected));
-    // The old name is among the hosts too, so the redirect must be asked first.
+    // The old name is among the hosts too, so the redirect must take precedence.
     assert!(found[0].matches.priority > found[1].matches.priority);
     let upgrade = labels("http://new.local,https://new.local");
     assert_eq!(upgrade[0].matches.scheme, Some(Scheme::Http));
     let pair = [HOSTS, PORT, ("com.docker.lb.redirects", "http://old.local")];
-    refused(&pair, "com.docker.lb.redirects", "expected SOURCE,TARGET");
+    assert_rejected(&pair, "com.docker.lb.redirects", "expected SOURCE,TARGET");
     let circle = [HOSTS, PORT, ("com.docker.lb.redirects", "http://a,http://a")];
-    refused(&circle, "com.docker.lb.redirects", "differs from the source");
+    assert_rejected(&circle, "com.docker.lb.redirects", "differs from the source");
 }
 
 #[test]
 fn backend_mode_vip_counts_services_instead_of_tasks() {
     assert!(with("backend_mode", "vip").per_service);
     assert!(!with("backend_mode", "task").per_service);
-    refused(
+    assert_rejected(
         &[HOSTS, PORT, ("com.docker.lb.backend_mode", "x")],
         "com.docker.lb.backend_mode",
         "task or vip",
@@ -156,17 +156,21 @@ fn service_cluster_binds_a_route_to_some_nodes() {
 }
 
 #[test]
-fn default_backend_takes_unknown_names() {
+fn default_backend_matches_unknown_hosts() {
     let default = ("com.docker.lb.default_backend", "true");
     assert_eq!(lines(&[default, PORT]), ["http://* -> web:8080"]);
     assert_eq!(lines(&[default, PORT, HOSTS]).len(), 2);
 }
 
 #[test]
-fn what_is_missing_or_misspelt_is_named() {
-    refused(&[PORT], "com.docker.lb.hosts", "missing");
+fn missing_and_misspelled_labels_are_reported() {
+    assert_rejected(&[PORT], "com.docker.lb.hosts", "missing");
     let misspelt = [HOSTS, PORT, ("com.docker.lb.context_rot", "/app")];
-    refused(&misspelt, "com.docker.lb.context_rot", "did you mean com.docker.lb.context_root?");
+    assert_rejected(
+        &misspelt,
+        "com.docker.lb.context_rot",
+        "did you mean com.docker.lb.context_root?",
+    );
     let reading = read_with(&[HOSTS], &[]);
     assert!(reading.problems[0].to_string().contains("com.docker.lb.port=8080"));
 }

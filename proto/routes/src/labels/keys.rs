@@ -1,4 +1,4 @@
-//! Takes labels by key, and collects what is wrong with them.
+//! Looks up labels by key, and collects their problems.
 
 use super::values::Parsed;
 use super::{Problem, Reading, values};
@@ -6,11 +6,11 @@ use crate::route::{Dialect, Route};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// Similarity from which on one name is proposed for another, as for the keys of stack files.
-const SIMILAR: f64 = 0.75;
+/// Minimum similarity for a "did you mean" suggestion; the same as for keys in stack files.
+const MIN_SIMILARITY: f64 = 0.75;
 
-/// Problems of the labels of one route. A route with any is not served: what could not be read may have
-/// been there to protect it.
+/// The problems with one route's labels. A route with any problem is not served, because the
+/// invalid label may have been meant to protect it.
 #[derive(Debug)]
 pub(crate) struct Report {
     fatal: bool,
@@ -19,11 +19,11 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn new(dialect: Dialect) -> Self {
-        Self { fatal: dialect.refuses(), problems: RefCell::default() }
+        Self { fatal: dialect.is_strict(), problems: RefCell::default() }
     }
 
     /// Records a problem.
-    pub(crate) fn refuse(&self, label: impl Into<String>, message: impl Into<String>) {
+    pub(crate) fn reject(&self, label: impl Into<String>, message: impl Into<String>) {
         let problem = Problem { label: label.into(), message: message.into(), fatal: self.fatal };
         let mut problems = self.problems.borrow_mut();
         if !problems.contains(&problem) {
@@ -31,7 +31,7 @@ impl Report {
         }
     }
 
-    /// Hands over the routes, or what is wrong.
+    /// Adds the routes to `reading`, or the problems if there are any.
     pub(crate) fn finish(self, routes: Vec<Route>, reading: &mut Reading) {
         let problems = self.problems.into_inner();
         if problems.is_empty() {
@@ -48,26 +48,26 @@ impl Report {
 /// A label.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Label<'a> {
-    /// Its whole key.
+    /// The full key.
     pub(crate) name: &'a str,
     /// Its value.
     pub(crate) value: &'a str,
 }
 
-/// Labels of one route or part of it, by the rest of their keys, without regard to case.
+/// The labels of one route or a part of it, by case-insensitive key suffix.
 #[derive(Debug)]
 pub(crate) struct Keys<'a> {
     prefix: String,
     labels: BTreeMap<String, Label<'a>>,
     known: &'static [&'static str],
-    /// The label that has all of them as parts of its value.
+    /// The label whose value contains all these keys, if they come from a single label.
     whole: Option<&'a str>,
     report: &'a Report,
 }
 
 impl<'a> Keys<'a> {
-    /// Takes labels with the rests of their keys behind `prefix`. Refuses those whose rest is not
-    /// `known`; `header.*` stands for all below `header`.
+    /// Collects labels by the part of their key after `prefix`. Rejects keys that are not `known`;
+    /// `header.*` allows every key below `header`.
     pub(crate) fn new<'k>(
         prefix: String,
         labels: impl IntoIterator<Item = (&'k str, Label<'a>)>,
@@ -77,16 +77,16 @@ impl<'a> Keys<'a> {
         let mut keys = Self { prefix, labels: BTreeMap::new(), known, whole: None, report };
         for (key, label) in labels {
             if !keys.knows(key) {
-                report.refuse(label.name, keys.unknown(key));
+                report.reject(label.name, keys.unknown(key));
             } else if let Some(other) = keys.labels.insert(key.to_ascii_lowercase(), label) {
-                let text = format!("says the same as {}: remove one of them", other.name);
-                report.refuse(label.name, text);
+                let text = format!("duplicates {}: remove one of them", other.name);
+                report.reject(label.name, text);
             }
         }
         keys
     }
 
-    /// Says that all are parts of the value of one label.
+    /// Marks all keys as parts of one label's value.
     pub(crate) fn within(mut self, label: &'a str) -> Self {
         self.whole = Some(label);
         self
@@ -111,7 +111,7 @@ impl<'a> Keys<'a> {
         }
     }
 
-    /// The whole key of a label, there or not.
+    /// Returns a label's full key, whether or not the label is set.
     pub(crate) fn name(&self, key: &str) -> String {
         self.get(key)
             .map(|label| label.name)
@@ -127,7 +127,7 @@ impl<'a> Keys<'a> {
         self.get(key).is_some()
     }
 
-    /// The labels below a key, by the rest of theirs: `X-Version` for `header.X-Version`.
+    /// Returns the labels below a key, by suffix: `X-Version` for `header.X-Version`.
     pub(crate) fn below(&self, key: &str) -> impl Iterator<Item = (&'a str, Label<'a>)> {
         let start = format!("{}.", key.to_ascii_lowercase());
         self.labels
@@ -141,59 +141,59 @@ impl<'a> Keys<'a> {
             .into_iter()
     }
 
-    /// Records a problem with a label, there or not.
-    pub(crate) fn refuse(&self, key: &str, message: impl Into<String>) {
-        self.report.refuse(self.name(key), message);
+    /// Records a problem with a label, whether or not it is set.
+    pub(crate) fn reject(&self, key: &str, message: impl Into<String>) {
+        self.report.reject(self.name(key), message);
     }
 
-    /// Records a problem with a label that is there.
-    pub(crate) fn refuse_label(&self, label: Label<'_>, message: impl Into<String>) {
-        self.report.refuse(label.name, message);
+    /// Records a problem with a label that is set.
+    pub(crate) fn reject_label(&self, label: Label<'_>, message: impl Into<String>) {
+        self.report.reject(label.name, message);
     }
 
-    /// Records a problem for each of these labels that is there.
-    pub(crate) fn refuse_all(&self, keys: &[&str], message: &str) {
+    /// Records a problem for each of these labels that is set.
+    pub(crate) fn reject_all(&self, keys: &[&str], message: &str) {
         for key in keys.iter().filter(|key| self.has(key)) {
-            self.refuse(key, message);
+            self.reject(key, message);
         }
     }
 
-    /// Reads a value, if the label is there. Records what is wrong with it.
+    /// Parses a label's value if it is set, and records any error.
     pub(crate) fn read<T>(&self, key: &str, parse: impl FnOnce(&str) -> Parsed<T>) -> Option<T> {
         self.read_label(self.get(key)?, parse)
     }
 
-    /// Reads the value of a label. Records what is wrong with it.
+    /// Parses a label's value, and records any error.
     pub(crate) fn read_label<T>(
         &self,
         label: Label<'_>,
         parse: impl FnOnce(&str) -> Parsed<T>,
     ) -> Option<T> {
-        let refuse = |expected| {
+        let reject = |expected| {
             let text = format!("invalid value {}: {expected}", values::quote(label.value));
-            self.report.refuse(label.name, text);
+            self.report.reject(label.name, text);
         };
-        parse(label.value.trim()).map_err(refuse).ok()
+        parse(label.value.trim()).map_err(reject).ok()
     }
 
-    /// Reads a value that must not be shown: problems do not repeat it.
-    pub(crate) fn read_hidden<T>(
+    /// Parses a sensitive value, which error messages must not repeat.
+    pub(crate) fn read_sensitive<T>(
         &self,
         key: &str,
         parse: impl FnOnce(&str) -> Parsed<T>,
     ) -> Option<T> {
         let label = self.get(key)?;
-        let refuse =
-            |expected| self.report.refuse(label.name, format!("invalid value: {expected}"));
-        parse(label.value.trim()).map_err(refuse).ok()
+        let reject =
+            |expected| self.report.reject(label.name, format!("invalid value: {expected}"));
+        parse(label.value.trim()).map_err(reject).ok()
     }
 
-    /// Reads `true` or `false`; missing is false.
+    /// Parses `true` or `false`; defaults to false.
     pub(crate) fn flag(&self, key: &str) -> bool {
         self.read(key, values::flag).unwrap_or_default()
     }
 
-    /// Reads the port of the tasks. Without the label it is the only one that they publish.
+    /// Parses the tasks' port. Defaults to their only published port.
     pub(crate) fn port(&self, key: &str, published: &[u16]) -> u16 {
         if self.has(key) {
             return self.read(key, values::port).unwrap_or_default();
@@ -203,13 +203,12 @@ impl<'a> Keys<'a> {
         }
         let name = format!("{}{key}", self.prefix);
         let ports: Vec<String> = published.iter().map(u16::to_string).collect();
-        self.refuse(
+        self.reject(
             key,
-            match ports.is_empty() {
-                true => {
-                    format!("missing: write the port that the tasks listen on, as in {name}=8080")
-                }
-                false => format!("missing: choose one of the published ports {}", ports.join(", ")),
+            if ports.is_empty() {
+                format!("missing: set the port that the tasks listen on, as in {name}=8080")
+            } else {
+                format!("missing: choose one of the published ports {}", ports.join(", "))
             },
         );
         0
@@ -223,7 +222,7 @@ pub(crate) fn nearest<'n>(name: &str, known: &[&'n str]) -> Option<&'n str> {
     known
         .iter()
         .map(|known| rate(known))
-        .filter(|(similarity, _)| *similarity >= SIMILAR)
+        .filter(|(similarity, _)| *similarity >= MIN_SIMILARITY)
         .max_by(|(a, _), (b, _)| a.total_cmp(b))
         .map(|(_, known)| known)
 }

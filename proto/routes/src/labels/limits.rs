@@ -1,21 +1,21 @@
-//! Limits of what one service may ask of the routers, far above what people bring.
+//! Limits on the routes of one service, far above what real configurations need.
 
 use super::{Problem, Reading};
 
-/// Host names of one route.
-pub(crate) const HOSTS: usize = 1000;
-/// Paths of one route.
-pub(crate) const PATHS: usize = 100;
-/// Bytes of a path.
-pub(crate) const PATH_LENGTH: usize = 1024;
-/// Bytes of a header that routes set.
-pub(crate) const HEADER_LENGTH: usize = 4096;
-/// Routes of one service.
-pub(crate) const ROUTES: usize = 200;
-/// Pairs of host name and path of one service.
-pub(crate) const PAIRS: usize = 5000;
-/// Problems that are told at once.
-pub(crate) const PROBLEMS: usize = 50;
+/// Maximum number of host names per route.
+pub(crate) const MAX_HOSTS: usize = 1000;
+/// Maximum number of paths per route.
+pub(crate) const MAX_PATHS: usize = 100;
+/// Maximum length of a path, in bytes.
+pub(crate) const MAX_PATH_LENGTH: usize = 1024;
+/// Maximum length of a header that a route sets, in bytes.
+pub(crate) const MAX_HEADER_LENGTH: usize = 4096;
+/// Maximum number of routes per service.
+pub(crate) const MAX_ROUTES: usize = 200;
+/// Maximum number of host and path combinations per service.
+pub(crate) const MAX_PAIRS: usize = 5000;
+/// Maximum number of problems to report.
+pub(crate) const MAX_PROBLEMS: usize = 50;
 
 /// Drops the routes of a service that has too many.
 pub(crate) fn check(reading: &mut Reading) {
@@ -25,20 +25,21 @@ pub(crate) fn check(reading: &mut Reading) {
             .map(|matches| matches.hosts.len().max(1) * matches.paths.len().max(1))
             .sum::<usize>()
     };
-    let many = reading.routes.len() > ROUTES;
-    if many || size(reading) > PAIRS {
+    let too_many_routes = reading.routes.len() > MAX_ROUTES;
+    if too_many_routes || size(reading) > MAX_PAIRS {
         let Some(first) = reading.routes.first() else {
             return;
         };
         reading.problems.push(Problem {
             label: format!("{}*", first.dialect.prefix()),
-            message: match many {
-                true => format!("expected at most {ROUTES} routes of one service"),
-                false => format!("expected at most {PAIRS} pairs of host name and path"),
+            message: if too_many_routes {
+                format!("expected at most {MAX_ROUTES} routes per service")
+            } else {
+                format!("expected at most {MAX_PAIRS} pairs of host name and path")
             },
-            fatal: first.dialect.refuses(),
+            fatal: first.dialect.is_strict(),
         });
         reading.routes.clear();
     }
-    reading.problems.truncate(PROBLEMS);
+    reading.problems.truncate(MAX_PROBLEMS);
 }

@@ -1,13 +1,13 @@
-//! Reads routes from labels, in the dialects of several proxies.
+//! Parses routes from labels, in the dialects of several proxies.
 
 mod address;
+mod common;
 mod docker_flow;
 mod extended_units;
 mod interlock;
 mod keys;
 mod limits;
 mod overlaps;
-mod parts;
 mod routing_mesh;
 mod traefik;
 mod values;
@@ -19,25 +19,25 @@ pub use extended_units::label_with_extended_units;
 use crate::route::{Action, Certificate, Route};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The routes of a service, and what was wrong with its labels.
+/// The routes parsed from a service's labels, and the problems found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reading {
-    /// Routes that can be served as they were meant.
+    /// Routes that can be served exactly as specified.
     pub routes: Vec<Route>,
-    /// Labels that cannot be honoured. A route that needs one of them is not among the routes.
+    /// Invalid or unsupported labels. Routes that depend on them are left out of `routes`.
     pub problems: Vec<Problem>,
 }
 
-/// A label that cannot be honoured.
+/// An invalid or unsupported label.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("label {label}: {message}")]
 pub struct Problem {
     /// The label's key.
     pub label: String,
-    /// What is wrong, and what to write instead.
+    /// What is wrong, and how to fix it.
     pub message: String,
-    /// The service must be refused. Otherwise a warning: the labels are those of a proxy that may run
-    /// here itself and honour them.
+    /// Whether the service must be rejected. Otherwise this is a warning: the label is for a proxy
+    /// that may itself run in the cluster and support it.
     pub fatal: bool,
 }
 
@@ -55,18 +55,18 @@ pub fn is_route_label(key: &str) -> bool {
     FAMILIES.iter().any(|family| key.starts_with(family)) || key == routing_mesh::ONLY
 }
 
-/// Reads the routes of a service from its labels. `ports`: those that its tasks publish, for labels that
-/// name none.
+/// Parses a service's routes from its labels. `ports` are the target ports it publishes, the
+/// default for routes that specify none.
 pub fn read(labels: &BTreeMap<String, String>, ports: &[u16]) -> Reading {
     let mut reading = Reading::default();
-    // In the order in which they decide where two say the same.
+    // In order of precedence.
     weft::read(labels, ports, &mut reading);
     interlock::read(labels, ports, &mut reading);
     routing_mesh::read(labels, ports, &mut reading);
     docker_flow::read(labels, ports, &mut reading);
     traefik::read(labels, ports, &mut reading);
     limits::check(&mut reading);
-    overlaps::settle(&mut reading);
+    overlaps::resolve(&mut reading);
     reading
 }
 

@@ -1,21 +1,21 @@
-//! Settles what happens when a service says several things about the same requests.
+//! Resolves routes of one service that match the same requests.
 
 use super::{Problem, Reading};
-use crate::claims::Claims;
+use crate::conflict_index::ConflictIndex;
 use crate::route::{HostPattern, Route};
 use std::collections::BTreeSet;
 
-/// Drops routes that say the same as an earlier one. Where labels for several proxies name the same host,
-/// the first dialect counts: people write them side by side while they move from one to the other.
-/// Routes of one dialect that contradict each other are a problem.
-pub(crate) fn settle(reading: &mut Reading) {
+/// Drops duplicate routes. If labels for several proxies name the same host, the first dialect
+/// wins: users keep both sets while they migrate. Contradictory routes within one dialect are
+/// reported as a problem.
+pub(crate) fn resolve(reading: &mut Reading) {
     let routes = std::mem::take(&mut reading.routes);
-    let mut claims = Claims::default();
+    let mut claims = ConflictIndex::default();
     let mut kept = Vec::with_capacity(routes.len());
     let mut contradicted: Vec<&Route> = Vec::new();
     for (at, route) in routes.iter().enumerate() {
         let before = routes.get(..at).unwrap_or_default();
-        if before.iter().any(|other| decides(other, route)) {
+        if before.iter().any(|other| overrides(other, route)) {
             continue;
         }
         let Some(clash) = claims.clash(route) else {
@@ -31,13 +31,13 @@ pub(crate) fn settle(reading: &mut Reading) {
             kept.push(route.clone());
         }
     }
-    // Either of them may be the one that asks for a password.
+    // Drop both: either may be the one that requires a password.
     kept.retain(|route| !contradicted.contains(&route));
     reading.routes = kept;
 }
 
-/// An earlier dialect speaks of the same host.
-fn decides(first: &Route, second: &Route) -> bool {
+/// Whether `first` is in an earlier dialect and names the same host.
+fn overrides(first: &Route, second: &Route) -> bool {
     if first.dialect == second.dialect {
         return false;
     }
@@ -48,18 +48,21 @@ fn decides(first: &Route, second: &Route) -> bool {
 
 fn contradiction(first: &Route, second: &Route) -> Problem {
     let prefix = second.dialect.prefix();
-    let name = |route: &Route| match route.name.is_empty() {
-        true => "the route without a name".to_owned(),
-        false => format!("the route {}", route.name),
+    let name = |route: &Route| {
+        if route.name.is_empty() {
+            "the unnamed route".to_owned()
+        } else {
+            format!("the route {}", route.name)
+        }
     };
     Problem {
         label: format!("{prefix}*"),
         message: format!(
-            "{} and {} take the same requests and do different things with them: give them different \
+            "{} and {} match the same requests but handle them differently: give them different \
              hosts or paths",
             name(first),
             name(second)
         ),
-        fatal: second.dialect.refuses(),
+        fatal: second.dialect.is_strict(),
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the labels of UCP's HTTP routing mesh (HRM), `com.docker.ucp.mesh.http*`.
+//! Parses the labels of UCP's HTTP routing mesh (HRM), `com.docker.ucp.mesh.http*`.
 
 use super::interlock::redirect;
 use super::keys::{Keys, Label, Report};
@@ -24,7 +24,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
         let report = Report::new(Dialect::RoutingMesh);
         let pairs = values::list(value)
             .flat_map(|pair| match pair.split_once('=') {
-                // The old short form says the port first: `80=http://app.example.com`.
+                // The old short form starts with the port: `80=http://app.example.com`.
                 Some((port, route)) if values::port(port).is_ok() => {
                     vec![("internal_port", port), ("external_route", route)]
                 }
@@ -42,7 +42,7 @@ fn route(number: &str, keys: &Keys<'_>, ports: &[u16]) -> Option<Route> {
     let Some(external) = keys.get("external_route") else {
         let text =
             "expected KEY=VALUE,..., as in external_route=http://app.example.com,internal_port=80";
-        keys.refuse("external_route", text);
+        keys.reject("external_route", text);
         return None;
     };
     let external = external.value;
@@ -50,16 +50,17 @@ fn route(number: &str, keys: &Keys<'_>, ports: &[u16]) -> Option<Route> {
         Some(("http", address)) => (false, address),
         Some(("sni", address)) => (true, address),
         _ => {
-            let text = "expected external_route=http://app.example.com, or sni://app.example.com for TLS \
-                        that the tasks end themselves";
-            keys.refuse("external_route", text);
+            let text = "expected external_route=http://app.example.com, or sni://app.example.com if the \
+                 tasks terminate TLS";
+            keys.reject("external_route", text);
             return None;
         }
     };
-    // Without a name it takes what no other route does.
-    let address = match address.is_empty() {
-        true => Address::default(),
-        false => keys.read("external_route", |_| Address::parse(address))?,
+    // Without a host name, this is the default backend.
+    let address = if address.is_empty() {
+        Address::default()
+    } else {
+        keys.read("external_route", |_| Address::parse(address))?
     };
     let matches = Matches {
         hosts: address.host.into_iter().map(HostPattern::Exact).collect(),
@@ -74,11 +75,11 @@ fn route(number: &str, keys: &Keys<'_>, ports: &[u16]) -> Option<Route> {
         tls,
         action,
     };
-    // The router always tells the tasks; so `false` asks for nothing that could fail.
+    // The router always sends X-Forwarded-For, so the value is only validated.
     keys.flag("include_forwarded_for");
     if whole {
-        let text = "does not go with sni://: the router sees nothing but the host name then";
-        keys.refuse_all(&["sticky_sessions", "redirect"], text);
+        let text = "conflicts with sni://: the router sees only the host name";
+        keys.reject_all(&["sticky_sessions", "redirect"], text);
         let action = Action::Passthrough(Passthrough {
             port: port(keys, ports),
             balance: Balance::LeastRequests,

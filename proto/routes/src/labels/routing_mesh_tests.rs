@@ -49,7 +49,7 @@ fn several_numbered_routes_redirect_to_each_other() {
         "http://new.example.com -> web:8080",
     ];
     assert_eq!(renamed, expected);
-    // From HTTP to the same name with TLS, which the tasks end.
+    // From HTTP to the same host over TLS, which the tasks terminate.
     let upgraded = routes(&[
         (
             "com.docker.ucp.mesh.http.1",
@@ -63,7 +63,7 @@ fn several_numbered_routes_redirect_to_each_other() {
 }
 
 #[test]
-fn what_cannot_be_honoured_is_refused_at_its_label() {
+fn unsupported_values_are_rejected_at_their_label() {
     let cases = [
         ("", "expected KEY=VALUE"),
         ("internal_port=80", "expected KEY=VALUE"),
@@ -71,15 +71,15 @@ fn what_cannot_be_honoured_is_refused_at_its_label() {
         ("external_route=http://a b", "expected a host name"),
         ("external_route=http://a,internal_port=x", "expected a port"),
         ("external_route=http://a,internal_prot=80", "did you mean internal_port?"),
-        ("external_route=sni://a,sticky_sessions=x", "does not go with sni://"),
-        ("external_route=sni://a,redirect=http://b", "does not go with sni://"),
+        ("external_route=sni://a,sticky_sessions=x", "conflicts with sni://"),
+        ("external_route=sni://a,redirect=http://b", "conflicts with sni://"),
         ("external_route=http://a,redirect=http://a", "differs from the source"),
     ];
     for (value, text) in cases {
-        refused(&[(LABEL, value)], LABEL, text);
+        assert_rejected(&[(LABEL, value)], LABEL, text);
     }
     let reading = read_with(&[("com.docker.ucp.mesh.http.x", "external_route=http://a")], &[]);
-    let told = reading.problems[0].to_string();
-    assert!(told.starts_with("label com.docker.ucp.mesh.http.x: missing"), "{told}");
-    assert!(told.ends_with("as in internal_port=8080"), "{told}");
+    let problems = reading.problems[0].to_string();
+    assert!(problems.starts_with("label com.docker.ucp.mesh.http.x: missing"), "{problems}");
+    assert!(problems.ends_with("as in internal_port=8080"), "{problems}");
 }

@@ -21,7 +21,7 @@ fn only_labels_of_known_proxies_describe_routes() {
 }
 
 #[test]
-fn the_first_dialect_counts_where_several_name_a_host() {
+fn the_first_dialect_wins_if_several_name_a_host() {
     let found = lines(&[
         ("traefik.http.routers.a.rule", "Host(`a.example`)"),
         ("traefik.http.routers.b.rule", "Host(`b.example`)"),
@@ -33,12 +33,12 @@ fn the_first_dialect_counts_where_several_name_a_host() {
 }
 
 #[test]
-fn a_service_may_say_the_same_twice_but_not_contradict_itself() {
+fn a_service_may_repeat_a_route_but_not_contradict_it() {
     let host = |name: &'static str| (name, "a.example");
     let same = [host("weft.http.a.host"), host("weft.http.b.host")];
     assert_eq!(lines(&same).len(), 1);
     let reading = fixture::read(&[same[0], same[1], ("weft.http.b.port", "9000")]);
-    let text = "label weft.http.*: the route a and the route b take the same requests";
+    let text = "label weft.http.*: the route a and the route b match the same requests";
     assert!(reading.problems[0].to_string().starts_with(text), "{reading:?}");
     assert!(reading.problems[0].fatal);
     assert_eq!(reading.routes, [], "neither is served");
@@ -68,14 +68,16 @@ fn secrets_and_ports_of_all_routes_are_listed() {
 
 #[test]
 fn a_service_has_limits() {
-    let names: Vec<String> = (0..=limits::ROUTES).map(|n| format!("weft.http.r{n}.host")).collect();
-    let hosts: Vec<String> = (0..=limits::ROUTES).map(|n| format!("h{n}.example")).collect();
+    let names: Vec<String> =
+        (0..=limits::MAX_ROUTES).map(|n| format!("weft.http.r{n}.host")).collect();
+    let hosts: Vec<String> = (0..=limits::MAX_ROUTES).map(|n| format!("h{n}.example")).collect();
     let labels: Vec<(&str, &str)> =
         names.iter().zip(&hosts).map(|(n, h)| (n.as_str(), h.as_str())).collect();
-    assert_eq!(fixture::read(&labels[1..]).routes.len(), limits::ROUTES);
+    assert_eq!(fixture::read(&labels[1..]).routes.len(), limits::MAX_ROUTES);
     let reading = fixture::read(&labels);
     assert!(reading.routes.is_empty() && reading.problems[0].fatal);
-    let hosts = (0..limits::HOSTS).map(|n| format!("h{n}.example")).collect::<Vec<_>>().join(",");
+    let hosts =
+        (0..limits::MAX_HOSTS).map(|n| format!("h{n}.example")).collect::<Vec<_>>().join(",");
     let paths = "/a,/b,/c,/d,/e,/f";
     let reading = fixture::read(&[("weft.http.host", &hosts), ("weft.http.path", paths)]);
     assert!(reading.problems[0].message.contains("pairs of host name and path"));
@@ -84,7 +86,7 @@ fn a_service_has_limits() {
 /// Labels, and the lines of their routes.
 type Stack<'a> = (&'a [(&'a str, &'a str)], &'a [&'a str]);
 
-/// Examples of vendors' documentation and of stacks that people have, with the routes that they mean.
+/// Examples from vendor documentation and real stacks, with their expected routes.
 #[test]
 fn labels_of_known_stacks_give_the_expected_routes() {
     let cases: &[Stack<'_>] = &[
@@ -167,7 +169,7 @@ fn labels_of_known_stacks_give_the_expected_routes() {
     }
 }
 
-/// Keys and values that labels of all dialects are put together from.
+/// Keys and values from which labels of all dialects are generated.
 const KEYS: &[&str] = &[
     "weft.http.host",
     "weft.http.path",
@@ -217,17 +219,17 @@ proptest! {
         labels in prop::collection::btree_map(prop::sample::select(KEYS.to_vec()), any_value(), 0..8),
         more in prop::collection::btree_map("(weft\\.http|traefik|com\\.df)\\.[a-zé.]{0,12}", any_value(), 0..3),
     ) {
-        let labels = labels.into_iter().map(|(key, value)| (key.to_owned(), value)).chain(more);
-        let labels: BTreeMap<String, String> = labels.collect();
+        let labels: BTreeMap<String, String> =
+                labels.into_iter().map(|(key, value)| (key.to_owned(), value)).chain(more).collect();
         let reading = read(&labels, &[80]);
-        prop_assert!(reading.problems.len() <= limits::PROBLEMS);
+        prop_assert!(reading.problems.len() <= limits::MAX_PROBLEMS);
         for problem in &reading.problems {
             prop_assert!(!problem.message.is_empty() && is_route_label(&problem.label));
         }
         for route in &reading.routes {
             prop_assert!(!route.line("web").is_empty());
         }
-        // What was read can be looked up.
+        // Whatever was parsed can be indexed.
         let entries = reading.routes.into_iter().map(|route| crate::Entry::new(route, ()));
         let headers = http::HeaderMap::new();
         let _ = crate::Table::new(entries).find(&fixture::get("a.example", "/a/b", &headers));

@@ -1,4 +1,4 @@
-//! Reads the values of labels. Each error says what was expected.
+//! Parses label values. Each error states the expected format.
 
 use super::limits;
 use crate::normalize;
@@ -9,19 +9,19 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// A value, or what was expected.
+/// A value, or a message that states the expected format.
 pub(crate) type Parsed<T> = Result<T, String>;
 
-/// Puts a value into quotes, shortened.
+/// Quotes and truncates a value for an error message.
 pub(crate) fn quote(text: &str) -> String {
-    const SHOWN: usize = 60;
-    match text.char_indices().nth(SHOWN) {
+    const MAX_SHOWN: usize = 60;
+    match text.char_indices().nth(MAX_SHOWN) {
         Some((end, _)) => format!("{:?}...", text.get(..end).unwrap_or_default()),
         None => format!("{text:?}"),
     }
 }
 
-/// Cuts a list at its commas.
+/// Splits a comma-separated list.
 pub(crate) fn list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
@@ -42,7 +42,7 @@ pub(crate) fn port(text: &str) -> Parsed<u16> {
 }
 
 pub(crate) fn number<T: std::str::FromStr>(text: &str) -> Parsed<T> {
-    text.parse().map_err(|_| "expected a whole number".to_owned())
+    text.parse().map_err(|_| "expected an integer".to_owned())
 }
 
 /// Status of a redirect.
@@ -59,8 +59,8 @@ pub(crate) fn hosts(text: &str) -> Parsed<Vec<HostPattern>> {
     if hosts.is_empty() {
         return Err("expected host names, as in app.example.com,*.example.com".to_owned());
     }
-    if hosts.len() > limits::HOSTS {
-        return Err(format!("expected at most {} host names", limits::HOSTS));
+    if hosts.len() > limits::MAX_HOSTS {
+        return Err(format!("expected at most {} host names", limits::MAX_HOSTS));
     }
     if hosts.contains(&"*") {
         return Ok(Vec::new());
@@ -68,7 +68,7 @@ pub(crate) fn hosts(text: &str) -> Parsed<Vec<HostPattern>> {
     hosts.into_iter().map(host).collect()
 }
 
-/// A host name, perhaps with a wildcard.
+/// Parses a host name, which may have a wildcard.
 pub(crate) fn host(text: &str) -> Parsed<HostPattern> {
     if text.contains("//") || text.contains('/') {
         let text = "expected a host name without http:// and path, as in app.example.com";
@@ -91,32 +91,33 @@ pub(crate) fn host(text: &str) -> Parsed<HostPattern> {
     }
 }
 
-/// Paths: `/app` with all below it, `=/app` alone.
+/// Parses paths: `/app` matches everything below it too, `=/app` only itself.
 pub(crate) fn paths(text: &str) -> Parsed<Vec<PathPattern>> {
     let read = |text: &str| match text.strip_prefix('=') {
         Some(exact) => path(exact.trim()).map(PathPattern::Exact),
         None => path(text.strip_suffix("/*").unwrap_or(text)).map(PathPattern::Prefix),
     };
     let paths = list(text).map(read).collect::<Parsed<Vec<_>>>()?;
-    if paths.is_empty() || paths.len() > limits::PATHS {
-        return Err(format!("expected 1 to {} paths, as in /app,/api", limits::PATHS));
+    if paths.is_empty() || paths.len() > limits::MAX_PATHS {
+        return Err(format!("expected 1 to {} paths, as in /app,/api", limits::MAX_PATHS));
     }
     Ok(paths)
 }
 
 /// A path, normalized as those of requests are. An empty one is the root.
 pub(crate) fn path(text: &str) -> Parsed<String> {
-    if text.len() > limits::PATH_LENGTH {
-        return Err(format!("expected a path of at most {} bytes", limits::PATH_LENGTH));
+    if text.len() > limits::MAX_PATH_LENGTH {
+        return Err(format!("expected a path of at most {} bytes", limits::MAX_PATH_LENGTH));
     }
     if text.is_empty() {
         return Ok("/".to_owned());
     }
     let path = normalize::path(text).map_err(|refusal| refusal.to_string())?;
     if path.contains('*') {
-        return Err("expected a path without *: it takes all below it anyway".to_owned());
+        return Err("expected a path without *: it already matches everything below it".to_owned());
     }
-    // Requests for them are refused where a lenient server could take them for another route's.
+    // Requests for such paths are rejected if a lenient server could mistake them for another
+    // route's.
     match normalize::lenient(&path) {
         Some(_) => Err("expected a path without ; and encoded slashes".to_owned()),
         None => Ok(path.into_owned()),
@@ -143,22 +144,24 @@ pub(crate) fn networks(text: &str) -> Parsed<Vec<IpNet>> {
         .ok_or_else(|| "expected networks, as in 10.0.0.0/8,2001:db8::/32".to_owned())
 }
 
-/// Name of a secret, as the cluster takes it.
+/// Parses the name of a secret, by the cluster's naming rules.
 pub(crate) fn secret(text: &str) -> Parsed<String> {
     let inner = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     let fits = !text.is_empty() && text.len() <= 64 && text.bytes().all(inner);
-    match fits {
-        true => Ok(text.to_owned()),
-        false => Err("expected the name of a secret (weft secret ls)".to_owned()),
+    if fits {
+        Ok(text.to_owned())
+    } else {
+        Err("expected the name of a secret (weft secret ls)".to_owned())
     }
 }
 
 /// Name of a cookie.
 pub(crate) fn cookie_name(text: &str) -> Parsed<String> {
     let fits = |byte: u8| byte.is_ascii_graphic() && !b"()<>@,;:\\\"/[]?={}".contains(&byte);
-    match !text.is_empty() && text.bytes().all(fits) {
-        true => Ok(text.to_owned()),
-        false => Err("expected the name of a cookie".to_owned()),
+    if !text.is_empty() && text.bytes().all(fits) {
+        Ok(text.to_owned())
+    } else {
+        Err("expected the name of a cookie".to_owned())
     }
 }
 
@@ -184,8 +187,8 @@ pub(crate) fn header_pattern(text: &str) -> Parsed<HeaderPattern> {
     Ok(HeaderPattern { name: header_name(name)?, value, part: false })
 }
 
-/// The name of a header that may be changed. Those that say where a message ends, or how a connection
-/// goes on, are the router's.
+/// Parses the name of a header that routes may change. Framing and hop-by-hop headers are reserved
+/// for the router.
 pub(crate) fn changed_header(text: &str) -> Parsed<String> {
     const KEPT: [&str; 9] = [
         "connection",
@@ -199,16 +202,17 @@ pub(crate) fn changed_header(text: &str) -> Parsed<String> {
         "http2-settings",
     ];
     let name = header_name(text)?;
-    match KEPT.contains(&name.as_str()) {
-        true => Err(format!("expected another header: the router itself sets {name}")),
-        false => Ok(name),
+    if KEPT.contains(&name.as_str()) {
+        Err(format!("expected another header: the router itself sets {name}"))
+    } else {
+        Ok(name)
     }
 }
 
 /// The value of a header.
 pub(crate) fn header_value(text: &str) -> Parsed<String> {
     match HeaderValue::from_str(text) {
-        Ok(_) if text.len() <= limits::HEADER_LENGTH => Ok(text.to_owned()),
+        Ok(_) if text.len() <= limits::MAX_HEADER_LENGTH => Ok(text.to_owned()),
         _ => Err("expected a value without line breaks".to_owned()),
     }
 }
@@ -216,13 +220,14 @@ pub(crate) fn header_value(text: &str) -> Parsed<String> {
 /// A header to set or, without a value, to remove.
 pub(crate) fn header_change(name: &str, value: &str) -> Parsed<HeaderChange> {
     let name = changed_header(name)?;
-    Ok(match value.is_empty() {
-        true => HeaderChange::Remove(name),
-        false => HeaderChange::Set(name, header_value(value)?),
+    Ok(if value.is_empty() {
+        HeaderChange::Remove(name)
+    } else {
+        HeaderChange::Set(name, header_value(value)?)
     })
 }
 
-/// A time, as in `90s`, `1m30s` or `500ms`; a number alone is seconds.
+/// Parses a duration, as in `90s`, `1m30s` or `500ms`; a bare number means seconds.
 pub(crate) fn duration(text: &str) -> Parsed<Duration> {
     match text.parse() {
         Ok(seconds) => Ok(Duration::from_secs(seconds)),
@@ -230,12 +235,13 @@ pub(crate) fn duration(text: &str) -> Parsed<Duration> {
     }
 }
 
-/// A time limit: not zero, and not longer than a day.
-pub(crate) fn time_limit(text: &str) -> Parsed<Duration> {
+/// Parses a timeout, which must be above zero and at most a day.
+pub(crate) fn timeout_value(text: &str) -> Parsed<Duration> {
     let limit = duration(text)?;
-    match limit < Duration::from_millis(1) || limit > Duration::from_secs(24 * 3600) {
-        true => Err("expected a time limit from 1ms to 24h".to_owned()),
-        false => Ok(limit),
+    if limit < Duration::from_millis(1) || limit > Duration::from_secs(24 * 3600) {
+        Err("expected a timeout from 1ms to 24h".to_owned())
+    } else {
+        Ok(limit)
     }
 }
 
@@ -247,7 +253,7 @@ pub(crate) fn size(text: &str) -> Parsed<u64> {
         .ok_or_else(|| "expected a size above 0, as in 10M".to_owned())
 }
 
-/// Requests in a time, as in `100/s`.
+/// Parses a request rate, as in `100/s`.
 pub(crate) fn rate(text: &str) -> Parsed<RateLimit> {
     let (number, period) = text.split_once('/').unwrap_or((text, "s"));
     let period = match period.trim() {
@@ -264,7 +270,7 @@ pub(crate) fn rate(text: &str) -> Parsed<RateLimit> {
             period: Duration::from_secs(period),
             burst: average,
         })
-        .ok_or_else(|| "expected requests in a time, as in 100/s or 600/m".to_owned())
+        .ok_or_else(|| "expected a request rate, as in 100/s or 600/m".to_owned())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn times_and_sizes_have_the_units_that_people_write() {
+fn durations_and_sizes_accept_common_units() {
     let times = [("30", 30_000), ("30s", 30_000), ("500ms", 500), ("1h2m3s", 3_723_000)];
     for (text, millis) in times {
         assert_eq!(duration(text), Ok(Duration::from_millis(millis)), "{text}");
@@ -26,20 +26,20 @@ fn times_and_sizes_have_the_units_that_people_write() {
 }
 
 #[test]
-fn long_values_are_shortened_in_problems() {
+fn long_values_are_truncated_in_problems() {
     assert_eq!(quote("a"), "\"a\"");
     assert_eq!(quote(&"é".repeat(100)), format!("\"{}\"...", "é".repeat(60)));
 }
 
 #[test]
-fn limits_hold() {
+fn limits_are_enforced() {
     let many = |text: &str, count| vec![text; count].join(",");
-    assert!(hosts(&many("a.example", limits::HOSTS)).is_ok());
-    assert!(hosts(&many("a.example", limits::HOSTS + 1)).is_err());
-    assert!(paths(&many("/a", limits::PATHS)).is_ok());
-    assert!(paths(&many("/a", limits::PATHS + 1)).is_err());
+    assert!(hosts(&many("a.example", limits::MAX_HOSTS)).is_ok());
+    assert!(hosts(&many("a.example", limits::MAX_HOSTS + 1)).is_err());
+    assert!(paths(&many("/a", limits::MAX_PATHS)).is_ok());
+    assert!(paths(&many("/a", limits::MAX_PATHS + 1)).is_err());
     let long = |length| format!("/{}", "a".repeat(length - 1));
-    assert!(path(&long(limits::PATH_LENGTH)).is_ok());
-    assert!(path(&long(limits::PATH_LENGTH + 1)).is_err());
-    assert!(header_value(&"a".repeat(limits::HEADER_LENGTH + 1)).is_err());
+    assert!(path(&long(limits::MAX_PATH_LENGTH)).is_ok());
+    assert!(path(&long(limits::MAX_PATH_LENGTH + 1)).is_err());
+    assert!(header_value(&"a".repeat(limits::MAX_HEADER_LENGTH + 1)).is_err());
 }

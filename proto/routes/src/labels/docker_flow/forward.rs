@@ -1,4 +1,4 @@
-//! Reads how requests reach the tasks of a destination.
+//! Parses the forwarding settings of a destination.
 
 use crate::labels::keys::Keys;
 use crate::labels::values;
@@ -14,11 +14,12 @@ pub(crate) fn read(keys: &Keys<'_>, ports: &[u16], route: &Route) -> Forward {
         _ => Err("expected sticky-server".to_owned()),
     });
     let default = Timeouts::default();
-    let timeout = |key, default| keys.read(key, values::time_limit).unwrap_or(default);
+    let timeout = |key, default| keys.read(key, values::timeout_value).unwrap_or(default);
     Forward {
-        protocol: match keys.flag("sslVerifyNone") {
-            true => Protocol::Https { verify: false },
-            false => Protocol::Http,
+        protocol: if keys.flag("sslVerifyNone") {
+            Protocol::Https { verify: false }
+        } else {
+            Protocol::Http
         },
         balance: sticky.unwrap_or(Balance::LeastRequests),
         rewrites: rewrites(keys),
@@ -52,23 +53,23 @@ fn rewrites(keys: &Keys<'_>) -> Vec<Rewrite> {
 
 fn replace(from: &str, to: &str) -> Parsed<Rewrite> {
     if from.is_empty() || format!("{from}{to}").contains(|c| r"^$*+?()[]{}|\".contains(c)) {
-        return Err("expected plain text, no regular expression, as in /old/,/new/".to_owned());
+        return Err("expected plain text, not a regular expression, as in /old/,/new/".to_owned());
     }
     Ok(Rewrite::ReplaceText { from: from.to_owned(), to: to.to_owned() })
 }
 
-/// Headers as HAProxy takes them: `NAME VALUE`, with commas between them.
+/// Parses headers in HAProxy's format: comma-separated `NAME VALUE` pairs.
 fn changes(keys: &Keys<'_>, add: &str, set: &str, remove: &str) -> Vec<HeaderChange> {
     let one = |text: &str| {
         let (name, value) =
             text.split_once(' ').ok_or("expected NAME VALUE, as in X-Source web")?;
         let value = value.trim().trim_matches('"').replace("\\ ", " ");
         let sample = value.contains('%') || value.contains(" if ") || value.contains(" unless ");
-        match sample {
-            true => {
-                Err("expected a fixed value: %[...] and conditions are HAProxy's own".to_owned())
-            }
-            false => Ok((values::changed_header(name)?, values::header_value(&value)?)),
+        if sample {
+            Err("expected a fixed value: HAProxy's %[...] and conditions are not supported"
+                .to_owned())
+        } else {
+            Ok((values::changed_header(name)?, values::header_value(&value)?))
         }
     };
     let read = |key| {
@@ -85,13 +86,14 @@ fn changes(keys: &Keys<'_>, add: &str, set: &str, remove: &str) -> Vec<HeaderCha
         .collect()
 }
 
-/// `user:password,...`, or a secret whose name begins with `dfp_users_`.
+/// Parses `user:password,...`, or a secret whose name starts with `dfp_users_`.
 fn users(keys: &Keys<'_>) -> Option<Users> {
-    let entries = keys.read_hidden("users", |text| {
+    let entries = keys.read_sensitive("users", |text| {
         let entries: Vec<String> = values::list(text).map(str::to_owned).collect();
-        match !entries.is_empty() && entries.iter().all(|entry| entry.contains(':')) {
-            true => Ok(entries),
-            false => Err("expected USER:PASSWORD,...".to_owned()),
+        if !entries.is_empty() && entries.iter().all(|entry| entry.contains(':')) {
+            Ok(entries)
+        } else {
+            Err("expected USER:PASSWORD,...".to_owned())
         }
     });
     let secret = keys.read("usersSecret", |text| values::secret(&format!("dfp_users_{text}")));

@@ -1,12 +1,12 @@
-//! Adds the routes that keep requests from the tasks of a destination: they refuse or redirect them.
+//! Adds guard routes, which deny or redirect requests before they reach a destination's tasks.
 //!
-//! Each has all conditions of the route that it guards and one more, so it is always asked first.
+//! Each has all conditions of the route it guards plus one more, so it always takes precedence.
 
 use crate::labels::keys::Keys;
 use crate::labels::values;
 use crate::route::{Action, HeaderPattern, HostPattern, Matches, Redirect, Route, Scheme};
 
-/// What HAProxy answers when it denies a request.
+/// The status with which HAProxy denies a request.
 const DENIED: u16 = 403;
 
 pub(crate) fn add(routes: Vec<Route>, keys: &Keys<'_>) -> Vec<Route> {
@@ -24,7 +24,10 @@ pub(crate) fn add(routes: Vec<Route>, keys: &Keys<'_>) -> Vec<Route> {
     let first = routes.first().cloned();
     if let (Some(hosts), Some(first)) = (moved, first) {
         let Some(HostPattern::Exact(target)) = first.matches.hosts.first() else {
-            keys.refuse("redirectFromDomain", "write com.df.serviceDomain too: it says where to");
+            keys.reject(
+                "redirectFromDomain",
+                "requires com.df.serviceDomain, which is the target of the redirect",
+            );
             return routes;
         };
         let mut route = first.instead(Action::Redirect(Redirect {
@@ -39,7 +42,7 @@ pub(crate) fn add(routes: Vec<Route>, keys: &Keys<'_>) -> Vec<Route> {
     routes
 }
 
-/// Refuses methods, and plain HTTP.
+/// Denies forbidden methods and plain HTTP.
 fn limited(mut route: Route, keys: &Keys<'_>) -> Vec<Route> {
     let denied = keys.read("deniedMethods", values::methods).unwrap_or_default();
     let allowed = keys.read("allowedMethods", values::methods);
@@ -74,12 +77,12 @@ fn limited(mut route: Route, keys: &Keys<'_>) -> Vec<Route> {
     routes
 }
 
-/// To HTTPS, at the same name and path.
+/// Redirects to HTTPS with the same host and path.
 fn secure() -> Action {
     Action::Redirect(Redirect { status: 302, scheme: Some(Scheme::Https), host: None, path: None })
 }
 
-/// A proxy in front says what the client spoke.
+/// Matches the scheme that an upstream proxy reports for the client.
 fn with_proto(mut route: Route, proto: &str) -> Route {
     route.matches.headers.push(HeaderPattern {
         name: "x-forwarded-proto".to_owned(),
@@ -96,9 +99,9 @@ fn unless_secure(route: Route) -> Vec<Route> {
     let mut plain = route.clone();
     plain.matches.scheme = Some(Scheme::Http);
     let redirect = plain.instead(secure());
-    let told = with_proto(plain, "https");
+    let by_header = with_proto(plain, "https");
     match route.matches.scheme {
-        Some(_) => vec![redirect, told],
-        None => vec![route, redirect, told],
+        Some(_) => vec![redirect, by_header],
+        None => vec![route, redirect, by_header],
     }
 }

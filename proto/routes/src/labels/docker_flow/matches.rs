@@ -1,4 +1,4 @@
-//! Reads which requests a destination takes.
+//! Parses the match conditions of a destination.
 
 use crate::labels::keys::Keys;
 use crate::labels::values;
@@ -33,7 +33,7 @@ pub(crate) fn read(keys: &Keys<'_>) -> Matches {
     }
 }
 
-/// HAProxy's ways to compare paths, as far as they can be looked up.
+/// Parses those of HAProxy's path match types that can be indexed.
 fn path_type(text: &str) -> Parsed<fn(String) -> PathPattern> {
     match text {
         "path_beg" => Ok(PathPattern::Text),
@@ -43,18 +43,17 @@ fn path_type(text: &str) -> Parsed<fn(String) -> PathPattern> {
     }
 }
 
-/// Ends of paths (`.php`) are no whole paths.
+/// A suffix such as `.php` is not a full path.
 fn path_text(text: &str) -> Parsed<String> {
-    match text.starts_with('/') {
-        true => values::path(text),
-        false => {
-            let path = values::path(&format!("/{text}"))?;
-            Ok(path.trim_start_matches('/').to_owned())
-        }
+    if text.starts_with('/') {
+        values::path(text)
+    } else {
+        let path = values::path(&format!("/{text}"))?;
+        Ok(path.trim_start_matches('/').to_owned())
     }
 }
 
-/// HAProxy's ways to compare names: true if those below count too.
+/// Parses HAProxy's host match types; `true` if subdomains match too.
 fn subdomains(text: &str) -> Parsed<bool> {
     match text {
         "hdr(host)" | "hdr_beg(host)" => Ok(false),
@@ -63,7 +62,7 @@ fn subdomains(text: &str) -> Parsed<bool> {
     }
 }
 
-/// `app.example.com`, or `*example.com` for all names with that end.
+/// Parses `app.example.com`, or `*example.com` for all names with that suffix.
 fn domain(text: &str, subdomains: bool) -> Parsed<Vec<HostPattern>> {
     let wild = text.strip_prefix('*').filter(|rest| !rest.starts_with('.'));
     let host = values::host(wild.unwrap_or(text))?;
@@ -76,7 +75,7 @@ fn domain(text: &str, subdomains: bool) -> Parsed<Vec<HostPattern>> {
     Ok([host].into_iter().chain(below).collect())
 }
 
-/// The port that requests come to.
+/// Parses the port on which requests arrive.
 fn source(text: &str) -> Parsed<Scheme> {
     match text {
         "80" => Ok(Scheme::Http),
@@ -85,12 +84,12 @@ fn source(text: &str) -> Parsed<Scheme> {
     }
 }
 
-/// `X-Version:3,name:Viktor`: all must be there.
+/// Parses `X-Version:3,name:Viktor`. All headers must match.
 fn headers(text: &str) -> Parsed<Vec<HeaderPattern>> {
     values::list(text).map(values::header_pattern).collect()
 }
 
-/// Makes a route for each part of a browser's name that is asked for: one of them is enough.
+/// Creates one route for each User-Agent substring, since any of them may match.
 pub(crate) fn by_user_agent(routes: Vec<Route>, keys: &Keys<'_>) -> Vec<Route> {
     let agents = keys
         .read("userAgent", |text| Ok(values::list(text).map(str::to_owned).collect::<Vec<_>>()));

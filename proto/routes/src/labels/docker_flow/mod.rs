@@ -1,4 +1,4 @@
-//! Reads the labels of Docker Flow Proxy, `com.df.*`.
+//! Parses the labels of Docker Flow Proxy, `com.df.*`.
 
 mod forward;
 mod guards;
@@ -63,7 +63,7 @@ const KEYS: &[&str] = &[
     "templateBePath",
     "templateFePath",
     "userDef",
-    // These steer Docker Flow's own parts, or say what Weft does anyway.
+    // These configure Docker Flow's own components, or ask for what Weft does anyway.
     "distribute",
     "reschedule",
     "serviceName",
@@ -84,11 +84,12 @@ const KEYS: &[&str] = &[
     "scale*",
 ];
 
-/// Keys that belong to one destination, and are not meant for the others.
-const OF_DESTINATION: &[&str] = &["port", "httpsPort", "servicePath", "srcPort", "srcHttpsPort"];
+/// Keys that apply to a single destination and are not inherited by the others.
+const DESTINATION_KEYS: &[&str] = &["port", "httpsPort", "servicePath", "srcPort", "srcHttpsPort"];
 
-/// Keys without which a service only talks to other parts of Docker Flow.
-const OF_ROUTES: &[&str] = &["port", "servicePath", "serviceDomain", "isDefaultBackend", "reqMode"];
+/// Keys that define a route. Without any, the labels are for other Docker Flow components.
+const ROUTE_KEYS: &[&str] =
+    &["port", "servicePath", "serviceDomain", "isDefaultBackend", "reqMode"];
 
 pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
     let notify = labels.get("com.df.notify").map(|value| values::flag(value.trim()));
@@ -97,7 +98,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
     }
     for (index, labels) in destinations(labels) {
         let there = |key: &&str| labels.iter().any(|(name, _)| name.eq_ignore_ascii_case(key));
-        if !OF_ROUTES.iter().any(there) {
+        if !ROUTE_KEYS.iter().any(there) {
             continue;
         }
         let report = Report::new(Dialect::DockerFlow);
@@ -107,8 +108,8 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
     }
 }
 
-/// Sorts the labels by destination: `com.df.port.1` and `com.df.port.2` are two. Labels without a number
-/// count for all, or are the only destination.
+/// Groups labels by destination: `com.df.port.1` and `com.df.port.2` define two. Unnumbered labels
+/// apply to all destinations, or define the only one.
 fn destinations(labels: &Labels) -> BTreeMap<&str, Vec<(&str, Label<'_>)>> {
     let mut destinations: BTreeMap<&str, Vec<(&str, Label<'_>)>> = BTreeMap::new();
     for (name, value) in labels {
@@ -125,20 +126,20 @@ fn destinations(labels: &Labels) -> BTreeMap<&str, Vec<(&str, Label<'_>)>> {
     for (_, labels) in destinations.iter_mut().filter(|(index, _)| !index.is_empty()) {
         numbered = true;
         for (key, label) in &common {
-            let own = OF_DESTINATION.contains(key) || labels.iter().any(|(name, _)| name == key);
+            let own = DESTINATION_KEYS.contains(key) || labels.iter().any(|(name, _)| name == key);
             if !own {
                 labels.push((key, *label));
             }
         }
     }
-    if numbered && !common.iter().any(|(key, _)| OF_DESTINATION.contains(key)) {
+    if numbered && !common.iter().any(|(key, _)| DESTINATION_KEYS.contains(key)) {
         destinations.remove("");
     }
     destinations
 }
 
 fn routes(index: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
-    refuse_unportable(keys);
+    reject_unsupported(keys);
     let mode = keys.read("reqMode", |text| match text.to_ascii_lowercase().as_str() {
         "http" => Ok(false),
         "sni" => Ok(true),
@@ -147,7 +148,7 @@ fn routes(index: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
     let mut route = Route {
         name: index.to_owned(),
         dialect: Dialect::DockerFlow,
-        // `docker-flow` is the name of the proxy that everybody has.
+        // `docker-flow` is the default proxy's name.
         service_cluster: keys
             .read("proxyInstanceName", |text| Ok(text.to_owned()))
             .filter(|name| name != "docker-flow"),
@@ -161,11 +162,11 @@ fn routes(index: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
             balance: Balance::LeastRequests,
             proxy_protocol: None,
         });
-        let text = "does not go with reqMode=sni: the proxy sees nothing but the host name then";
+        let text = "conflicts with reqMode=sni: the router sees only the host name";
         let unfit =
             ["servicePath", "serviceHeader", "userAgent", "users", "usersSecret", "denyHttp"];
-        keys.refuse_all(&unfit, text);
-        keys.refuse_all(&["allowedMethods", "deniedMethods"], text);
+        keys.reject_all(&unfit, text);
+        keys.reject_all(&["allowedMethods", "deniedMethods"], text);
         return vec![route];
     }
     let only = keys.flag("httpsOnly");
@@ -184,10 +185,10 @@ fn routes(index: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
     routes
 }
 
-/// Sends what came by HTTPS to another port of the tasks.
+/// Sends HTTPS requests to a different port of the tasks.
 fn secure_port(routes: &mut Vec<Route>, port: u16, keys: &Keys<'_>) {
     if keys.has("srcPort") {
-        keys.refuse("httpsPort", "does not go with srcPort: write one destination for each port");
+        keys.reject("httpsPort", "conflicts with srcPort: define one destination for each port");
         return;
     }
     let secure: Vec<Route> = routes
@@ -204,30 +205,39 @@ fn secure_port(routes: &mut Vec<Route>, port: u16, keys: &Keys<'_>) {
     routes.extend(secure);
 }
 
-/// Refuses what only HAProxy can read, and what would open a protected route if it were left out.
-fn refuse_unportable(keys: &Keys<'_>) {
+/// Rejects HAProxy-specific labels, and those that would expose a protected route if they were
+/// ignored.
+fn reject_unsupported(keys: &Keys<'_>) {
     let haproxy = ["backendExtra", "templateBePath", "templateFePath", "userDef"];
-    keys.refuse_all(
+    keys.reject_all(
         &haproxy,
-        "is a part of a HAProxy file: write what it does as weft.http.* labels",
+        "HAProxy configuration is not supported: use weft.http.* labels instead",
     );
-    keys.refuse_all(
+    keys.reject_all(
         &["serviceGroup", "balanceGroup"],
-        "groups of services cannot be written so: give them the same weft.http.host, and a weight each",
+        "service groups are not supported: give the services the same weft.http.host and a weight \
+         each",
     );
     let checked = [
-        ("outboundHostname", "requests go to tasks of the service only: run a proxy as a service"),
+        (
+            "outboundHostname",
+            "requests can only go to the service's own tasks: run a proxy as a service",
+        ),
         (
             "serviceCert",
-            "a private key does not belong in a label: make a secret of it, and write \
+            "a private key does not belong in a label: store it in a secret and set \
              weft.http.tls=SECRET",
         ),
     ];
     for (key, text) in checked {
-        keys.refuse_all(&[key], text);
+        keys.reject_all(&[key], text);
     }
     if keys.flag("verifyClientSsl") {
-        keys.refuse("verifyClientSsl", "certificates of clients are not checked: write weft.http.passthrough=true, and let the tasks do it");
+        keys.reject(
+            "verifyClientSsl",
+            "client certificates are not verified: set weft.http.passthrough=true and verify them \
+             in the tasks",
+        );
     }
 }
 

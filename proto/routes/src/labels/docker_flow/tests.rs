@@ -7,7 +7,7 @@ const NOTIFY: (&str, &str) = ("com.df.notify", "true");
 const PORT: (&str, &str) = ("com.df.port", "8080");
 const PATH: (&str, &str) = ("com.df.servicePath", "/demo");
 
-/// Labels of a service at `/demo` with some more.
+/// Returns the labels of a service at `/demo`, plus `more`.
 fn labels<'a>(more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
     let mut labels = vec![NOTIFY, PORT, PATH];
     labels.extend(more);
@@ -26,8 +26,8 @@ fn matches_of(key: &str, value: &str) -> Matches {
     only(&labels).matches
 }
 
-/// What happens to a request at `/demo`: a port of the tasks, or a status.
-fn answer(labels: &[(&str, &str)], scheme: Scheme, method: &str, headers: &HeaderMap) -> u16 {
+/// Returns the outcome of a request for `/demo`: a port of the tasks, or a status.
+fn outcome(labels: &[(&str, &str)], scheme: Scheme, method: &str, headers: &HeaderMap) -> u16 {
     let entries = routes(labels).into_iter().map(|route| crate::Entry::new(route, ()));
     let table = crate::Table::new(entries);
     let request = crate::Request { scheme, method, ..get("a.example", "/demo", headers) };
@@ -51,7 +51,7 @@ fn only_services_that_notify_have_routes() {
 }
 
 #[test]
-fn service_path_is_the_beginning_of_a_text() {
+fn service_path_is_a_string_prefix() {
     assert_eq!(matches_of("servicePath", "/a,/b").paths, [path("/a*"), path("/b*")]);
     assert_eq!(matches_of("servicePathExclude", "/demo/x").except_paths, [path("/demo/x*")]);
     let kinds = [("path", "=/demo"), ("path_end", "*/demo"), ("path_beg", "/demo*")];
@@ -60,7 +60,7 @@ fn service_path_is_the_beginning_of_a_text() {
     }
     let files = [NOTIFY, PORT, ("com.df.servicePath", ".php"), ("com.df.pathType", "path_end")];
     assert_eq!(only(&files).matches.paths, [path("*.php")]);
-    refused(
+    assert_rejected(
         &labels(&[("com.df.pathType", "path_reg")]),
         "com.df.pathType",
         "path_beg, path or path_end",
@@ -93,14 +93,14 @@ fn service_header_and_user_agent_choose_requests() {
 }
 
 #[test]
-fn methods_and_plain_http_are_denied_whatever_else_a_route_asks_for() {
+fn methods_and_plain_http_are_denied_regardless_of_other_conditions() {
     let none = HeaderMap::new();
     let allowed = labels(&[("com.df.allowedMethods", "GET,DELETE")]);
-    assert_eq!(answer(&allowed, Scheme::Http, "GET", &none), 8080);
-    assert_eq!(answer(&allowed, Scheme::Http, "PUT", &none), 403);
+    assert_eq!(outcome(&allowed, Scheme::Http, "GET", &none), 8080);
+    assert_eq!(outcome(&allowed, Scheme::Http, "PUT", &none), 403);
     let denied = labels(&[("com.df.deniedMethods", "PUT,POST")]);
-    assert_eq!(answer(&denied, Scheme::Http, "GET", &none), 8080);
-    assert_eq!(answer(&denied, Scheme::Http, "PUT", &none), 403);
+    assert_eq!(outcome(&denied, Scheme::Http, "GET", &none), 8080);
+    assert_eq!(outcome(&denied, Scheme::Http, "PUT", &none), 403);
     let all = labels(&[
         ("com.df.denyHttp", "true"),
         ("com.df.allowedMethods", "GET,PUT"),
@@ -108,13 +108,13 @@ fn methods_and_plain_http_are_denied_whatever_else_a_route_asks_for() {
         ("com.df.serviceHeader", "X-Version:3"),
     ]);
     let version = headers(&[("x-version", "3")]);
-    assert_eq!(answer(&all, Scheme::Https, "GET", &version), 8080);
-    assert_eq!(answer(&all, Scheme::Https, "PUT", &version), 403);
-    assert_eq!(answer(&all, Scheme::Http, "GET", &version), 403);
+    assert_eq!(outcome(&all, Scheme::Https, "GET", &version), 8080);
+    assert_eq!(outcome(&all, Scheme::Https, "PUT", &version), 403);
+    assert_eq!(outcome(&all, Scheme::Http, "GET", &version), 403);
 }
 
 #[test]
-fn a_default_backend_takes_unknown_names() {
+fn a_default_backend_matches_unknown_hosts() {
     let domain = ("com.df.serviceDomain", "a.example");
     let both = lines(&labels(&[domain, ("com.df.isDefaultBackend", "true")]));
     assert_eq!(both, ["http://a.example/demo* -> web:8080", "http://*/demo* -> web:8080"]);
@@ -137,22 +137,22 @@ fn numbered_destinations_are_routes_of_their_own() {
     let lines: Vec<String> = routes.iter().map(|route| route.line("foo")).collect();
     assert_eq!(lines, ["http://*/ -> foo:8080, with password", "https://*/ -> foo:8081"]);
     let other = labels(&[("com.df.srcPort", "6379")]);
-    refused(&other, "com.df.srcPort", "publish other ports instead");
+    assert_rejected(&other, "com.df.srcPort", "publish other ports instead");
 }
 
 #[test]
-fn https_port_gets_what_came_by_https() {
+fn https_port_receives_https_requests() {
     let none = HeaderMap::new();
     let labels = labels(&[("com.df.httpsPort", "8443")]);
-    assert_eq!(answer(&labels, Scheme::Http, "GET", &none), 8080);
-    assert_eq!(answer(&labels, Scheme::Https, "GET", &none), 8443);
+    assert_eq!(outcome(&labels, Scheme::Http, "GET", &none), 8080);
+    assert_eq!(outcome(&labels, Scheme::Https, "GET", &none), 8443);
 }
 
 #[test]
 fn req_mode_sni_passes_tls_through() {
     let sni = [NOTIFY, PORT, ("com.df.serviceDomain", "a.example"), ("com.df.reqMode", "sni")];
     assert_eq!(lines(&sni), ["https://a.example -> web:8080, TLS passed through"]);
-    refused(&labels(&[("com.df.reqMode", "tcp")]), "com.df.reqMode", "publish the port");
+    assert_rejected(&labels(&[("com.df.reqMode", "tcp")]), "com.df.reqMode", "publish the port");
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn paths_and_headers_are_changed() {
 }
 
 #[test]
-fn https_only_redirects_with_the_code_that_is_asked_for() {
+fn https_only_redirects_with_the_configured_status() {
     let redirect = |more: &[(&str, &str)]| only(&labels(more)).tls.unwrap().redirect;
     let only = ("com.df.httpsOnly", "true");
     assert_eq!(redirect(&[only]), Some(302));
@@ -185,21 +185,24 @@ fn https_only_redirects_with_the_code_that_is_asked_for() {
 }
 
 #[test]
-fn a_proxy_in_front_may_say_what_the_client_spoke() {
+fn an_upstream_proxy_may_report_the_clients_scheme() {
     let (none, http, https) = (
         HeaderMap::new(),
         headers(&[("x-forwarded-proto", "http")]),
         headers(&[("x-forwarded-proto", "https")]),
     );
-    let told = labels(&[("com.df.redirectWhenHttpProto", "true")]);
-    let plain = |labels: &[(&str, &str)], headers| answer(labels, Scheme::Http, "GET", headers);
-    assert_eq!([plain(&told, &none), plain(&told, &http), plain(&told, &https)], [8080, 302, 8080]);
+    let by_header = labels(&[("com.df.redirectWhenHttpProto", "true")]);
+    let plain = |labels: &[(&str, &str)], headers| outcome(labels, Scheme::Http, "GET", headers);
+    assert_eq!(
+        [plain(&by_header, &none), plain(&by_header, &http), plain(&by_header, &https)],
+        [8080, 302, 8080]
+    );
     let unless = labels(&[("com.df.redirectUnlessHttpsProto", "true")]);
     assert_eq!(
         [plain(&unless, &none), plain(&unless, &http), plain(&unless, &https)],
         [302, 302, 8080]
     );
-    assert_eq!(answer(&unless, Scheme::Https, "GET", &none), 8080);
+    assert_eq!(outcome(&unless, Scheme::Https, "GET", &none), 8080);
 }
 
 #[test]
@@ -211,7 +214,7 @@ fn old_domains_redirect_to_the_first_one() {
             .contains(&"http://old.example -> redirect to new.example".to_owned())
     );
     let nowhere = labels(&[("com.df.redirectFromDomain", "old.example")]);
-    refused(&nowhere, "com.df.redirectFromDomain", "com.df.serviceDomain");
+    assert_rejected(&nowhere, "com.df.redirectFromDomain", "com.df.serviceDomain");
 }
 
 #[test]
@@ -230,25 +233,25 @@ fn sessions_users_and_timeouts_are_kept() {
 }
 
 #[test]
-fn what_only_haproxy_can_read_is_a_warning_with_a_remedy() {
+fn haproxy_specific_labels_cause_a_warning_with_a_fix() {
     let cases = [
-        ("backendExtra", "acl a", "part of a HAProxy file"),
-        ("templateBePath", "/tmpl/be.tmpl", "part of a HAProxy file"),
-        ("templateFePath", "/tmpl/fe.tmpl", "part of a HAProxy file"),
-        ("userDef", "a", "part of a HAProxy file"),
-        ("addReqHeader", "X-Port %[dst_port]", "HAProxy's own"),
-        ("setResHeader", "X-Ssl on if { ssl_fc }", "HAProxy's own"),
+        ("backendExtra", "acl a", "HAProxy configuration"),
+        ("templateBePath", "/tmpl/be.tmpl", "HAProxy configuration"),
+        ("templateFePath", "/tmpl/fe.tmpl", "HAProxy configuration"),
+        ("userDef", "a", "HAProxy configuration"),
+        ("addReqHeader", "X-Port %[dst_port]", "HAProxy's %[...]"),
+        ("setResHeader", "X-Ssl on if { ssl_fc }", "HAProxy's %[...]"),
         ("addReqHeader", "X-A", "expected NAME VALUE"),
-        ("reqPathSearchReplace", "^/a(.*),/b", "no regular expression"),
+        ("reqPathSearchReplace", "^/a(.*),/b", "not a regular expression"),
         ("serviceGroup", "a", "weft.http.host"),
         ("balanceGroup", "a", "weft.http.host"),
-        ("outboundHostname", "acme.com", "tasks of the service only"),
+        ("outboundHostname", "acme.com", "service's own tasks"),
         ("serviceCert", "-----BEGIN", "weft.http.tls=SECRET"),
         ("verifyClientSsl", "true", "passthrough"),
         ("servicePaht", "/a", "did you mean com.df.servicePath?"),
     ];
     for (key, value, text) in cases {
         let label = format!("com.df.{key}");
-        refused(&labels(&[(&label, value)]), &label, text);
+        assert_rejected(&labels(&[(&label, value)]), &label, text);
     }
 }

@@ -1,4 +1,4 @@
-//! Turns the rule of a router into conditions: one set for each way in which it can hold.
+//! Converts a router's rule into match conditions, one set per alternative.
 
 use super::grammar;
 use super::grammar::Rule;
@@ -6,7 +6,7 @@ use crate::labels::values::Parsed;
 use crate::labels::{limits, values};
 use crate::route::{HeaderPattern, HostPattern, Matches, PathPattern};
 
-/// Reads a rule.
+/// Parses a rule.
 pub(crate) fn read(text: &str) -> Parsed<Vec<Matches>> {
     alternatives(&grammar::parse(text)?)
 }
@@ -44,7 +44,7 @@ fn alternatives(rule: &Rule) -> Parsed<Vec<Matches>> {
     }
 }
 
-/// Adds an alternative. Two that differ only in their hosts or paths become one.
+/// Adds an alternative, merging two that differ only in their hosts or paths.
 fn join(all: &mut Vec<Matches>, new: Matches) -> Parsed<()> {
     if all.contains(&new) {
         return Ok(());
@@ -64,9 +64,10 @@ fn join(all: &mut Vec<Matches>, new: Matches) -> Parsed<()> {
         }
     }
     all.push(new);
-    match all.len() > limits::ROUTES {
-        true => Err("expected a rule with fewer alternatives".to_owned()),
-        false => Ok(()),
+    if all.len() > limits::MAX_ROUTES {
+        Err("expected a rule with fewer alternatives".to_owned())
+    } else {
+        Ok(())
     }
 }
 
@@ -78,7 +79,7 @@ fn add<T: PartialEq>(list: &mut Vec<T>, more: Vec<T>) {
     }
 }
 
-/// Both must hold.
+/// Returns the conjunction of two sets of conditions.
 pub(crate) fn and(one: &Matches, other: &Matches) -> Parsed<Matches> {
     let methods = match (one.methods.is_empty(), other.methods.is_empty()) {
         (true, _) => other.methods.clone(),
@@ -86,7 +87,7 @@ pub(crate) fn and(one: &Matches, other: &Matches) -> Parsed<Matches> {
         (false, false) => one.methods.intersection(&other.methods).cloned().collect(),
     };
     if methods.is_empty() && !one.methods.is_empty() {
-        return Err("the rule never holds: a request has one method".to_owned());
+        return Err("the rule can never match: a request has only one method".to_owned());
     }
     let mut headers = one.headers.clone();
     add(&mut headers, other.headers.clone());
@@ -107,7 +108,7 @@ fn either<T: Clone + PartialEq>(one: &[T], other: &[T], name: &str) -> Parsed<Ve
     match (one, other) {
         ([], other) => Ok(other.to_vec()),
         (one, other) if other.is_empty() || one == other => Ok(one.to_vec()),
-        _ => Err(format!("expected one {name} between two ||: all others would have to hold too")),
+        _ => Err(format!("expected at most one {name} per alternative: separate them with ||")),
     }
 }
 
@@ -126,7 +127,7 @@ pub(crate) fn condition(name: &str, values: &[String]) -> Parsed<Matches> {
             let hosts: Vec<Option<HostPattern>> =
                 values.iter().map(|value| host_pattern(value)).collect::<Parsed<_>>()?;
             Matches {
-                // A pattern for all names is none.
+                // A pattern that matches every host is no condition.
                 hosts: hosts.into_iter().collect::<Option<_>>().unwrap_or_default(),
                 ..none
             }
@@ -150,16 +151,18 @@ pub(crate) fn condition(name: &str, values: &[String]) -> Parsed<Matches> {
             }
         },
         "query" | "queryregexp" => {
-            return Err("queries choose no route: use a path or a header".to_owned());
+            return Err("routing by query is not supported: use a path or a header".to_owned());
         }
         "pathregexp" | "headerregexp" | "headersregexp" => {
             return Err(
-                "regular expressions choose no route: use PathPrefix, Path or Header".to_owned()
+                "routing by regular expression is not supported: use PathPrefix, Path or Header"
+                    .to_owned(),
             );
         }
         _ => {
             return Err(format!(
-                "unknown condition {name}: expected Host, PathPrefix, Path, Method, Header or ClientIP"
+                "unknown condition {name}: expected Host, PathPrefix, Path, Method, Header or \
+                 ClientIP"
             ));
         }
     })
@@ -193,23 +196,25 @@ fn paths(name: &str, values: &[String]) -> Parsed<Vec<PathPattern>> {
         "path" => PathPattern::Exact,
         _ => PathPattern::Text,
     };
-    let read = |text: &String| match text.contains('{') {
-        true => {
-            Err("expected a path without {...}: regular expressions choose no route".to_owned())
+    let read = |text: &String| {
+        if text.contains('{') {
+            Err("expected a path without {...}: routing by regular expression is not supported"
+                .to_owned())
+        } else {
+            values::path(text).map(kind)
         }
-        false => values::path(text).map(kind),
     };
     values.iter().map(read).collect()
 }
 
-/// Reads a regular expression that is a simple wildcard: `{any:.+}.example.com` in version 2,
-/// `^.+\.example\.com$` in version 3. `None`: all names.
+/// Parses a regular expression that is a simple wildcard: `{any:.+}.example.com` in Traefik 2,
+/// `^.+\.example\.com$` in Traefik 3. Returns `None` if it matches every host.
 pub(crate) fn host_pattern(text: &str) -> Parsed<Option<HostPattern>> {
     const ANYTHING: [&str; 7] =
         [".+", ".*", "[^.]+", "[a-z]+", "[a-z0-9]+", "[a-z0-9-]+", "[a-zA-Z0-9-]+"];
-    let refused = || r"expected a simple wildcard, as in ^.+\.example\.com$".to_owned();
+    let invalid = || r"expected a simple wildcard, as in ^.+\.example\.com$".to_owned();
     let text = text.trim_start_matches('^').trim_end_matches('$');
-    // Version 2 puts expressions into braces, with a name, and the rest is plain.
+    // Traefik 2 puts named expressions in braces; the rest is literal.
     let (text, plain) = match (text.find('{'), text.find('}')) {
         (Some(from), Some(to)) if from < to => {
             let inner = text
@@ -219,7 +224,7 @@ pub(crate) fn host_pattern(text: &str) -> Parsed<Option<HostPattern>> {
                 .map_or(".+", |(_, expression)| expression);
             let around = (text.get(..from), text.get(to + 1..));
             let (Some(before), Some(after)) = around else {
-                return Err(refused());
+                return Err(invalid());
             };
             (format!("{before}{inner}{after}"), true)
         }
@@ -228,10 +233,7 @@ pub(crate) fn host_pattern(text: &str) -> Parsed<Option<HostPattern>> {
     if ANYTHING.contains(&text.as_str()) {
         return Ok(None);
     }
-    let bare = |part: &str| match plain {
-        true => part.to_owned(),
-        false => part.replace("\\.", "."),
-    };
+    let bare = |part: &str| if plain { part.to_owned() } else { part.replace("\\.", ".") };
     let wild = |part: &str| ANYTHING.iter().chain(&["(.+)", "(.*)"]).any(|known| *known == part);
     let dot = if plain { "." } else { "\\." };
     let cut = |from: usize| (text.get(..from), text.get(from + dot.len()..));
@@ -245,10 +247,11 @@ pub(crate) fn host_pattern(text: &str) -> Parsed<Option<HostPattern>> {
             (false, true) => format!("{}.*", bare(before)),
             _ => continue,
         };
-        return values::host(&pattern).map(Some).map_err(|_| refused());
+        return values::host(&pattern).map(Some).map_err(|_| invalid());
     }
-    match text.contains(['*', '+', '[', '(']) {
-        true => Err(refused()),
-        false => values::host(&bare(&text)).map(Some).map_err(|_| refused()),
+    if text.contains(['*', '+', '[', '(']) {
+        Err(invalid())
+    } else {
+        values::host(&bare(&text)).map(Some).map_err(|_| invalid())
     }
 }

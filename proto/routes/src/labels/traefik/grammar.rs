@@ -5,27 +5,27 @@ use std::iter::Peekable;
 use std::str::CharIndices;
 
 /// Longest rule, in bytes.
-const LENGTH: usize = 16 * 1024;
-/// Parentheses and exclamation marks inside each other.
-const DEPTH: usize = 32;
+const MAX_LENGTH: usize = 16 * 1024;
+/// Maximum nesting depth of parentheses and negations.
+const MAX_DEPTH: usize = 32;
 
 /// A rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Rule {
     /// A condition, with its name in lower case.
     Is(String, Vec<String>),
-    /// Its opposite.
+    /// Negation.
     Not(Box<Rule>),
-    /// All must hold.
+    /// Conjunction.
     All(Vec<Rule>),
-    /// One must hold.
+    /// Disjunction.
     Any(Vec<Rule>),
 }
 
 /// Parses a rule.
 pub(crate) fn parse(text: &str) -> Parsed<Rule> {
-    if text.len() > LENGTH {
-        return Err(format!("expected a rule of at most {LENGTH} bytes"));
+    if text.len() > MAX_LENGTH {
+        return Err(format!("expected a rule of at most {MAX_LENGTH} bytes"));
     }
     let mut parser = Parser { text, rest: text.char_indices().peekable() };
     let rule = parser.any(0)?;
@@ -41,7 +41,7 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    /// Skips spaces, and looks at the next character.
+    /// Skips spaces, and peeks at the next character.
     fn peek(&mut self) -> Option<char> {
         while self.rest.next_if(|(_, c)| c.is_whitespace()).is_some() {}
         self.rest.peek().map(|(_, c)| *c)
@@ -52,7 +52,7 @@ impl Parser<'_> {
         self.rest.next().map(|(_, c)| c)
     }
 
-    fn take(&mut self, wanted: char) -> bool {
+    fn eat(&mut self, wanted: char) -> bool {
         let there = self.peek() == Some(wanted);
         if there {
             self.rest.next();
@@ -61,19 +61,20 @@ impl Parser<'_> {
     }
 
     fn expect(&mut self, wanted: char) -> Parsed<()> {
-        match self.take(wanted) {
-            true => Ok(()),
-            false => match self.peek() {
+        if self.eat(wanted) {
+            Ok(())
+        } else {
+            match self.peek() {
                 Some(other) => Err(format!("expected {wanted:?} before {other:?}")),
                 None => Err(format!("expected {wanted:?} at the end")),
-            },
+            }
         }
     }
 
     fn any(&mut self, depth: usize) -> Parsed<Rule> {
         let first = self.all(depth)?;
         let mut rules = vec![first];
-        while self.take('|') {
+        while self.eat('|') {
             self.expect('|')?;
             rules.push(self.all(depth)?);
         }
@@ -83,7 +84,7 @@ impl Parser<'_> {
     fn all(&mut self, depth: usize) -> Parsed<Rule> {
         let first = self.one(depth)?;
         let mut rules = vec![first];
-        while self.take('&') {
+        while self.eat('&') {
             self.expect('&')?;
             rules.push(self.one(depth)?);
         }
@@ -91,13 +92,13 @@ impl Parser<'_> {
     }
 
     fn one(&mut self, depth: usize) -> Parsed<Rule> {
-        if depth > DEPTH {
-            return Err(format!("expected at most {DEPTH} parentheses inside each other"));
+        if depth > MAX_DEPTH {
+            return Err(format!("expected at most {MAX_DEPTH} levels of nested parentheses"));
         }
-        if self.take('!') {
+        if self.eat('!') {
             return Ok(Rule::Not(Box::new(self.one(depth + 1)?)));
         }
-        if self.take('(') {
+        if self.eat('(') {
             let rule = self.any(depth + 1)?;
             self.expect(')')?;
             return Ok(rule);
@@ -112,7 +113,7 @@ impl Parser<'_> {
         }
         self.expect('(')?;
         let mut values = Vec::new();
-        while !self.take(')') {
+        while !self.eat(')') {
             if !values.is_empty() {
                 self.expect(',')?;
             }
@@ -131,9 +132,9 @@ impl Parser<'_> {
         let (end, _) = self
             .rest
             .find(|(_, c)| *c == quote)
-            .ok_or_else(|| format!("expected {quote:?} behind the value"))?;
+            .ok_or_else(|| format!("expected {quote:?} after the value"))?;
         let text = self.text.get(from..end).unwrap_or_default();
-        // Only backticks leave backslashes alone.
+        // Backslashes are literal only inside backticks.
         Ok(match quote {
             '`' => text.to_owned(),
             _ => text.replace("\\\\", "\\"),

@@ -1,10 +1,10 @@
-//! Reads headers that routers change, and those that make browsers careful.
+//! Parses the headers middleware: custom headers and security headers.
 
 use crate::labels::keys::Keys;
 use crate::labels::values;
 use crate::route::{Forward, HeaderChange};
 
-/// Switches and the header that each sets.
+/// Boolean options, and the header that each sets.
 const SWITCHES: &[(&str, &str, &str)] = &[
     ("framedeny", "x-frame-options", "DENY"),
     ("contenttypenosniff", "x-content-type-options", "nosniff"),
@@ -22,11 +22,11 @@ const VALUES: &[(&str, &str)] = &[
     ("featurepolicy", "feature-policy"),
 ];
 
-/// What needs nothing to be done: the router knows whether a request came by HTTPS.
-const NEEDLESS: &[&str] =
+/// Options that need no action: the router knows whether a request used HTTPS.
+const IGNORED: &[&str] =
     &["sslproxyheaders", "isdevelopment", "forcestsheader", "hostsproxyheaders"];
-/// What is read from here, but not one by one.
-const TOGETHER: &[&str] = &[
+/// Options that are parsed as a group rather than individually.
+const GROUPED: &[&str] = &[
     "stsseconds",
     "stsincludesubdomains",
     "stspreload",
@@ -34,7 +34,7 @@ const TOGETHER: &[&str] = &[
     "customresponseheaders",
 ];
 
-/// Reads the labels below `group`.
+/// Parses the labels below `group`.
 pub(crate) fn read(keys: &Keys<'_>, group: &str, forward: &mut Forward) {
     for (key, label) in keys.below(group) {
         let key = key.to_ascii_lowercase();
@@ -57,14 +57,15 @@ pub(crate) fn read(keys: &Keys<'_>, group: &str, forward: &mut Forward) {
             if let Some(value) = keys.read_label(label, values::header_value) {
                 set(forward, name, &value);
             }
-        } else if !NEEDLESS.contains(&key.split('.').next().unwrap_or_default())
-            && !TOGETHER.contains(&key.as_str())
+        } else if !IGNORED.contains(&key.split('.').next().unwrap_or_default())
+            && !GROUPED.contains(&key.as_str())
         {
-            let text = match key.starts_with("ssl") {
-                true => "not supported: redirect with redirectscheme, or weft.http.https-only=true",
-                false => "not supported: let the service do it, or write customresponseheaders",
+            let text = if key.starts_with("ssl") {
+                "not supported: redirect with redirectscheme, or weft.http.https-only=true"
+            } else {
+                "not supported: handle it in the service, or use customresponseheaders"
             };
-            keys.refuse_label(label, text);
+            keys.reject_label(label, text);
         }
     }
     strict(keys, group, forward);
@@ -75,7 +76,7 @@ fn set(forward: &mut Forward, name: &str, value: &str) {
     forward.response_headers.push(change);
 }
 
-/// Tells browsers to use only HTTPS for some time.
+/// Adds the Strict-Transport-Security (HSTS) header.
 fn strict(keys: &Keys<'_>, group: &str, forward: &mut Forward) {
     let seconds = keys.read(&format!("{group}.stsseconds"), values::number::<u64>);
     if let Some(seconds) = seconds.filter(|seconds| *seconds > 0) {

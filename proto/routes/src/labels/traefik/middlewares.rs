@@ -1,9 +1,9 @@
-//! Reads middlewares: what routers do to requests on the way.
+//! Parses middlewares, which transform a router's requests and responses.
 
-use super::draft::Draft;
-use super::redirects::Move;
+use super::redirects::HostRedirect;
 use super::{Definitions, headers, local};
 use crate::labels::keys::{Keys, Label, Report};
+use crate::labels::traefik::route_builder::RouteBuilder;
 use crate::labels::values;
 use crate::labels::values::Parsed;
 use crate::route::{HeaderChange, RateLimit, Rewrite, Scheme, Users};
@@ -41,7 +41,7 @@ const KEYS: &[&str] = &[
     "chain.middlewares",
     "buffering.maxrequestbodybytes",
     "buffering.maxresponsebodybytes",
-    // The router buffers nothing and repeats only what is safe.
+    // The router does not buffer, and retries only when that is safe.
     "buffering.memrequestbodybytes",
     "buffering.memresponsebodybytes",
     "buffering.retryexpression",
@@ -58,40 +58,51 @@ const KEYS: &[&str] = &[
     "plugin.*",
 ];
 
-/// Middlewares that Weft has not, and what to do.
-const MISSING: &[(&str, &str)] = &[
-    ("digestauth", "not supported: use basicauth, and HTTPS"),
-    ("forwardauth", "not supported: let the service ask, or run a proxy before it as a service"),
+/// Unsupported middlewares, and their alternatives.
+const UNSUPPORTED: &[(&str, &str)] = &[
+    ("digestauth", "not supported: use basicauth with HTTPS"),
+    (
+        "forwardauth",
+        "not supported: authenticate in the service, or run a proxy service in front of it",
+    ),
     ("stripprefixregex", "not supported: use stripprefix"),
-    ("circuitbreaker", "not supported: tasks that fail get no requests anyway"),
+    ("circuitbreaker", "not supported: failing tasks already receive no requests"),
     ("inflightreq", "not supported: use ratelimit"),
-    ("errors", "not supported: let the service send its own pages"),
-    ("passtlsclientcert", "not supported: certificates of clients are not checked"),
+    ("errors", "not supported: serve error pages from the service"),
+    ("passtlsclientcert", "not supported: client certificates are not verified"),
     ("grpcweb", "not supported: run a proxy for it as a service"),
-    ("plugin", "not supported: plugins belong to Traefik"),
-    ("basicauth.usersfile", "not supported: write the users here, or a secret in weft.http.users"),
-    ("basicauth.headerfield", "not supported: tasks find the user in the header Authorization"),
-    ("ratelimit.sourcecriterion", "not supported: limits are for each client address"),
-    ("ipallowlist.ipstrategy", "not supported: name the proxies in front with weft cluster update"),
-    ("ipwhitelist.ipstrategy", "not supported: name the proxies in front with weft cluster update"),
-    ("buffering.maxresponsebodybytes", "not supported: only the bodies of requests are limited"),
+    ("plugin", "not supported: plugins require Traefik"),
+    (
+        "basicauth.usersfile",
+        "not supported: list the users here, or name a secret in weft.http.users",
+    ),
+    (
+        "basicauth.headerfield",
+        "not supported: tasks can read the user from the Authorization header",
+    ),
+    ("ratelimit.sourcecriterion", "not supported: limits apply per client address"),
+    ("ipallowlist.ipstrategy", "not supported: set the trusted proxies with weft cluster update"),
+    ("ipwhitelist.ipstrategy", "not supported: set the trusted proxies with weft cluster update"),
+    ("buffering.maxresponsebodybytes", "not supported: only request bodies can be limited"),
 ];
 
-/// Middlewares of one router, those of chains included.
-const STEPS: usize = 100;
+/// Maximum number of middlewares per router, including those in chains.
+const MAX_MIDDLEWARES: usize = 100;
 
-/// Reads a list of middlewares that a label names.
+/// Applies the middlewares that a label lists.
 pub(crate) fn apply(
     list: Label<'_>,
     definitions: &Definitions<'_>,
-    draft: &mut Draft,
+    builder: &mut RouteBuilder,
     report: &Report,
 ) {
     for name in values::list(list.value) {
-        draft.steps += 1;
-        if draft.steps > STEPS {
-            let text = format!("expected at most {STEPS} middlewares, and chains without circles");
-            report.refuse(list.name, text);
+        builder.steps += 1;
+        if builder.steps > MAX_MIDDLEWARES {
+            let text = format!(
+                "expected at most {MAX_MIDDLEWARES} middlewares, and chains without cycles"
+            );
+            report.reject(list.name, text);
             return;
         }
         let part = local(name)
@@ -99,33 +110,33 @@ pub(crate) fn apply(
             .and_then(|name| definitions.middlewares.get_key_value(&name));
         let Some((own, part)) = part else {
             let text = format!(
-                "the middleware {name} is not among the labels of this service: write it here too"
+                "the middleware {name} is not defined in this service's labels: define it here too"
             );
-            report.refuse(list.name, text);
+            report.reject(list.name, text);
             continue;
         };
         let prefix = format!("traefik.http.middlewares.{own}.");
         let keys = Keys::new(prefix, part.iter().copied(), KEYS, report);
-        one(&keys, draft);
+        one(&keys, builder);
         if let Some(chain) = keys.get("chain.middlewares") {
-            apply(chain, definitions, draft, report);
+            apply(chain, definitions, builder, report);
         }
     }
 }
 
-fn one(keys: &Keys<'_>, draft: &mut Draft) {
-    for (key, text) in MISSING {
-        keys.refuse_all(&[key], text);
+fn one(keys: &Keys<'_>, builder: &mut RouteBuilder) {
+    for (key, text) in UNSUPPORTED {
+        keys.reject_all(&[key], text);
         let below: Vec<_> = keys.below(key).collect();
         for (_, label) in below {
-            keys.refuse_label(label, *text);
+            keys.reject_label(label, *text);
         }
     }
-    paths(keys, draft);
-    redirects(keys, draft);
-    let forward = &mut draft.forward;
+    paths(keys, builder);
+    redirects(keys, builder);
+    let forward = &mut builder.forward;
     headers::read(keys, "headers", forward);
-    if let Some(entries) = keys.read_hidden("basicauth.users", users) {
+    if let Some(entries) = keys.read_sensitive("basicauth.users", users) {
         let realm = keys.get("basicauth.realm").map(|label| label.value.to_owned());
         forward.users = Some(Users {
             realm: realm.unwrap_or_else(|| Users::REALM.to_owned()),
@@ -149,28 +160,26 @@ fn one(keys: &Keys<'_>, draft: &mut Draft) {
         let Some(clients) = keys.read(key, values::networks) else {
             continue;
         };
-        if draft.clients.as_ref().is_some_and(|others| *others != clients) {
-            keys.refuse(
-                key,
-                "expected one list of networks for a router: write those that may call",
-            );
+        if builder.clients.as_ref().is_some_and(|others| *others != clients) {
+            keys.reject(key, "expected one list of allowed networks per router: merge them");
         }
-        draft.clients = Some(clients);
+        builder.clients = Some(clients);
     }
 }
 
 /// `name:hash,...` as `htpasswd` writes it.
 pub(crate) fn users(text: &str) -> Parsed<Vec<String>> {
     let entries: Vec<String> = values::list(text).map(str::to_owned).collect();
-    match !entries.is_empty() && entries.iter().all(|entry| entry.contains(':')) {
-        true => Ok(entries),
-        false => Err("expected USER:HASH,... as htpasswd writes it".to_owned()),
+    if !entries.is_empty() && entries.iter().all(|entry| entry.contains(':')) {
+        Ok(entries)
+    } else {
+        Err("expected USER:HASH,... as htpasswd writes it".to_owned())
     }
 }
 
 fn rate_limit(keys: &Keys<'_>) -> Option<RateLimit> {
     let average = keys.read("ratelimit.average", values::number::<u32>);
-    let period = keys.read("ratelimit.period", values::time_limit);
+    let period = keys.read("ratelimit.period", values::timeout_value);
     let burst = keys.read("ratelimit.burst", values::number::<u32>);
     average.filter(|average| *average > 0).map(|average| RateLimit {
         average,
@@ -179,24 +188,26 @@ fn rate_limit(keys: &Keys<'_>) -> Option<RateLimit> {
     })
 }
 
-fn paths(keys: &Keys<'_>, draft: &mut Draft) {
+fn paths(keys: &Keys<'_>, builder: &mut RouteBuilder) {
     let prefixes = |text: &str| values::list(text).map(values::path).collect::<Parsed<Vec<_>>>();
     let strip = keys.read("stripprefix.prefixes", prefixes);
     let add = keys.read("addprefix.prefix", values::path);
     let replace = keys.read("replacepath.path", values::path);
     let to = keys.get("replacepathregex.replacement").map(|label| label.value);
     let regex = keys.read("replacepathregex.regex", |text| replaced(text, to.unwrap_or_default()));
-    let rewrites = &mut draft.forward.rewrites;
+    let rewrites = &mut builder.forward.rewrites;
     rewrites.extend(strip.map(Rewrite::StripPrefix));
     rewrites.extend(add.map(|path| Rewrite::AddPrefix(path.trim_end_matches('/').to_owned())));
     rewrites.extend(replace.map(Rewrite::Replace));
     rewrites.extend(regex.into_iter().flatten());
 }
 
-/// Reads an expression that only exchanges a prefix: `^/app/?(.*)` with `/${1}`.
+/// Parses an expression that only replaces a prefix: `^/app/?(.*)` with `/${1}`.
 fn replaced(regex: &str, replacement: &str) -> Parsed<Vec<Rewrite>> {
     let expected = || {
-        "expected an expression that only exchanges a prefix, as in ^/app/(.*) with /$1; use stripprefix".to_owned()
+        "expected an expression that only replaces a prefix, as in ^/app/(.*) with /$1; use \
+         stripprefix"
+            .to_owned()
     };
     let regex = regex.strip_prefix('^').map(|text| text.trim_end_matches('$'));
     let from = ["/?(.*)", "/(.*)", "/(.+)"]
@@ -219,30 +230,30 @@ fn replaced(regex: &str, replacement: &str) -> Parsed<Vec<Rewrite>> {
     Ok([strip].into_iter().chain(add).collect())
 }
 
-/// Status that keeps the method, as Traefik has it for all but GET.
+/// Returns the redirect status that preserves the method, which Traefik uses for all but GET.
 pub(crate) fn status(permanent: bool) -> u16 {
     if permanent { 308 } else { 307 }
 }
 
-fn redirects(keys: &Keys<'_>, draft: &mut Draft) {
+fn redirects(keys: &Keys<'_>, builder: &mut RouteBuilder) {
     let scheme = keys.read("redirectscheme.scheme", |text| match text {
         "https" => Ok(Scheme::Https),
         "http" => Ok(Scheme::Http),
         _ => Err("expected http or https".to_owned()),
     });
     if let Some(scheme) = scheme {
-        draft.scheme = Some((scheme, status(keys.flag("redirectscheme.permanent"))));
+        builder.scheme = Some((scheme, status(keys.flag("redirectscheme.permanent"))));
     }
     if keys.get("redirectscheme.port").is_some_and(|label| !["80", "443"].contains(&label.value)) {
-        keys.refuse(
+        keys.reject(
             "redirectscheme.port",
             "expected 80 or 443: redirects go to the router's own ports",
         );
     }
     let to = keys.get("redirectregex.replacement").map(|label| label.value);
     let status = status(keys.flag("redirectregex.permanent"));
-    let parse = |text: &str| Move::parse(text, to.unwrap_or_default(), status);
+    let parse = |text: &str| HostRedirect::parse(text, to.unwrap_or_default(), status);
     if let Some(step) = keys.read("redirectregex.regex", parse) {
-        draft.add_move(step, status);
+        builder.add_host_redirect(step, status);
     }
 }

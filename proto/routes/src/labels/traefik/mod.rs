@@ -1,11 +1,11 @@
-//! Reads the labels of Traefik, `traefik.*`.
+//! Parses the labels of Traefik, `traefik.*`.
 
 mod conditions;
-mod draft;
 mod grammar;
 mod headers;
 mod middlewares;
 mod redirects;
+mod route_builder;
 mod routers;
 mod services;
 mod tcp;
@@ -18,15 +18,15 @@ use std::collections::BTreeMap;
 
 pub(crate) const PREFIX: &str = "traefik.";
 
-/// Keys that tell Traefik which services it sees, and how it reaches them.
-const OF_PROVIDERS: &[&str] = &["enable", "docker", "swarm", "constraint-label", "tags"];
-/// First parts of keys since version 2.
+/// Provider keys, which tell Traefik which services to expose and how to reach them.
+const PROVIDER_KEYS: &[&str] = &["enable", "docker", "swarm", "constraint-label", "tags"];
+/// Top-level keys since Traefik 2.
 const PARTS: &[&str] = &["http", "tcp", "udp"];
 
-/// Labels of one router, service or middleware, by the rest of their keys.
+/// The labels of one router, service or middleware, by key suffix.
 type Part<'a> = Vec<(&'a str, Label<'a>)>;
 
-/// All that the labels of a service define, in lower case.
+/// Everything that a service's labels define, by lowercase name.
 #[derive(Debug, Default)]
 struct Definitions<'a> {
     routers: BTreeMap<String, Part<'a>>,
@@ -45,7 +45,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
         .iter()
         .find(|(key, _)| key.eq_ignore_ascii_case("enable"))
         .map(|(_, label)| values::flag(label.value.trim()));
-    // Other values than these are false for Traefik too.
+    // Traefik also treats any other value as false.
     if own.is_empty() || enabled.is_some_and(|enabled| enabled != Ok(true)) {
         return;
     }
@@ -59,7 +59,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
     tcp::read(&definitions(&own, "tcp.", reading), ports, reading);
     if let Some((_, label)) = own.iter().find(|(key, _)| first(key) == "udp") {
         let report = Report::new(Dialect::Traefik);
-        report.refuse(label.name, "HTTP is routed here: publish UDP ports instead");
+        report.reject(label.name, "not supported: publish UDP ports instead");
         report.finish(Vec::new(), reading);
     }
 }
@@ -68,7 +68,7 @@ fn first(key: &str) -> String {
     key.split('.').next().unwrap_or_default().to_ascii_lowercase()
 }
 
-/// Sorts labels like `http.routers.NAME.KEY`. Unknown ones are told of, and take nothing away.
+/// Groups labels like `http.routers.NAME.KEY`. Unknown ones are reported, but disable no route.
 fn definitions<'a>(
     own: &[(&'a str, Label<'a>)],
     family: &str,
@@ -81,12 +81,12 @@ fn definitions<'a>(
         if lower == "docker.lbswarm" || lower == "swarm.lbswarm" {
             found.per_service = values::flag(label.value.trim()) == Ok(true);
         }
-        let known = OF_PROVIDERS.iter().chain(PARTS);
+        let known = PROVIDER_KEYS.iter().chain(PARTS);
         if !known.clone().any(|known| *known == first(key)) {
             let known: Vec<&str> = known.copied().collect();
             let near =
                 nearest(&first(key), &known).map(|near| format!(": did you mean {PREFIX}{near}?"));
-            report.refuse(label.name, format!("unknown label{}", near.unwrap_or_default()));
+            report.reject(label.name, format!("unknown label{}", near.unwrap_or_default()));
         }
         let Some(rest) = lower.strip_prefix(family) else {
             continue;
@@ -101,11 +101,11 @@ fn definitions<'a>(
                 let text = format!(
                     "unknown label: expected {PREFIX}{family}routers, services or middlewares"
                 );
-                report.refuse(label.name, text);
+                report.reject(label.name, text);
                 continue;
             }
         };
-        // The rest as it was written: header names and the like.
+        // Keep the original case of the rest, which may be a header name.
         let from = key.len() - tail.map_or(0, str::len);
         let tail = key.get(from..).unwrap_or_default();
         let part = group.entry(name.unwrap_or_default().to_owned()).or_default();
@@ -115,7 +115,7 @@ fn definitions<'a>(
     found
 }
 
-/// Removes the provider from a name: `auth@docker` is the `auth` of a service's labels.
+/// Strips the provider from a name: `auth@docker` is the `auth` defined in the service's labels.
 fn local(name: &str) -> Option<&str> {
     match name.split_once('@') {
         None => Some(name),

@@ -1,8 +1,8 @@
-//! Reads routers: which requests go where.
+//! Parses HTTP routers, which connect rules to services.
 
-use super::draft::Draft;
 use super::{Definitions, conditions, middlewares, services};
 use crate::labels::keys::{Keys, Report};
+use crate::labels::traefik::route_builder::RouteBuilder;
 use crate::labels::values::Parsed;
 use crate::labels::{Reading, values};
 use crate::route::{
@@ -29,9 +29,9 @@ pub(crate) fn read(definitions: &Definitions<'_>, ports: &[u16], reading: &mut R
     {
         let report = Report::new(Dialect::Traefik);
         let label = part.first().map_or("traefik.http", |(_, label)| label.name);
-        let text = "no router: host names are not made up from service names, so write \
-                    traefik.http.routers.NAME.rule=Host(`app.example.com`)";
-        report.refuse(label, text);
+        let text = "no router: host names are not derived from service names, so set \
+             traefik.http.routers.NAME.rule=Host(`app.example.com`)";
+        report.reject(label, text);
         report.finish(Vec::new(), reading);
     }
     for (name, part) in &definitions.routers {
@@ -51,31 +51,31 @@ fn router(
     report: &Report,
 ) -> Vec<Route> {
     if !keys.has("rule") {
-        keys.refuse("rule", "missing: write a rule, as in Host(`app.example.com`)");
+        keys.reject("rule", "missing: set a rule, as in Host(`app.example.com`)");
     }
     let alternatives = keys.read("rule", conditions::read).unwrap_or_default();
     let first = alternatives.first().cloned().unwrap_or_default();
     let nowhere = keys.get("service").is_some_and(|label| label.value == "noop@internal");
-    let forward = match nowhere {
-        true => Forward::to(0),
-        false => {
-            let service = services::find(keys, definitions, "http", report);
-            services::forward(&service, ports, &first)
-        }
+    let forward = if nowhere {
+        Forward::to(0)
+    } else {
+        let service = services::find(keys, definitions, "http", report);
+        services::forward(&service, ports, &first)
     };
-    let mut draft = Draft::new(Forward { per_service: definitions.per_service, ..forward });
+    let mut builder =
+        RouteBuilder::new(Forward { per_service: definitions.per_service, ..forward });
     if let Some(list) = keys.get("middlewares") {
-        middlewares::apply(list, definitions, &mut draft, report);
+        middlewares::apply(list, definitions, &mut builder, report);
     }
     let scheme = keys.read("entrypoints", entry_points).flatten();
     let routes: Vec<Route> = alternatives
         .into_iter()
         .flat_map(|mut matches| {
-            check(keys, &matches, &draft);
+            check(keys, &matches, &builder);
             matches.priority = priority(keys);
             let (tls, scheme) = tls(keys, &matches, scheme);
             matches.scheme = scheme;
-            draft.routes(Route {
+            builder.routes(Route {
                 name: name.to_owned(),
                 dialect: Dialect::Traefik,
                 service_cluster: None,
@@ -87,24 +87,24 @@ fn router(
         .collect();
     let forwards = |route: &Route| matches!(route.action, Action::Forward(_));
     if nowhere && routes.iter().any(forwards) {
-        keys.refuse("service", "noop@internal answers nothing: add a middleware that redirects");
+        keys.reject("service", "noop@internal serves nothing: add a middleware that redirects");
     }
     routes
 }
 
-/// Refuses what two parts of a router say in ways that do not go together.
-pub(crate) fn check(keys: &Keys<'_>, matches: &Matches, draft: &Draft) {
-    if draft.clients.is_some() && !matches.clients.is_empty() {
-        keys.refuse("rule", "expected ClientIP or a list of allowed networks, not both");
+/// Rejects incompatible combinations of a router's rule and middlewares.
+pub(crate) fn check(keys: &Keys<'_>, matches: &Matches, builder: &RouteBuilder) {
+    if builder.clients.is_some() && !matches.clients.is_empty() {
+        keys.reject("rule", "expected ClientIP or a list of allowed networks, not both");
     }
     let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
-    if !draft.moves.is_empty() && !matches.hosts.iter().all(named) {
-        keys.refuse("rule", "expected full host names where a redirect changes them");
+    if !builder.host_redirects.is_empty() && !matches.hosts.iter().all(named) {
+        keys.reject("rule", "expected full host names where a redirect changes them");
     }
 }
 
-/// Traefik's priorities are those of all routers, which have the length of their rule by default. Here
-/// the longest path decides by default, so a priority says how far it is above or below that length.
+/// In Traefik a router's priority defaults to the length of its rule. Here the longest path wins by
+/// default, so an explicit priority is converted to its offset from that length.
 fn priority(keys: &Keys<'_>) -> i32 {
     let Some(given) =
         keys.read("priority", values::number::<i64>).filter(|priority| *priority != 0)
@@ -117,7 +117,7 @@ fn priority(keys: &Keys<'_>) -> i32 {
     i32::try_from(above.clamp(-limit, limit)).unwrap_or_default()
 }
 
-/// The port that entry points stand for, by the names that people give them; `None`: both.
+/// Maps entry points to a scheme by their conventional names; `None`: both.
 pub(crate) fn entry_points(text: &str) -> Parsed<Option<Scheme>> {
     let one = |name: &str| {
         let name = name.to_ascii_lowercase();
@@ -136,35 +136,34 @@ pub(crate) fn entry_points(text: &str) -> Parsed<Option<Scheme>> {
     Ok(first.filter(|first| schemes.iter().all(|scheme| scheme == first)))
 }
 
-/// A router with TLS takes only HTTPS, and one without only plain HTTP, unless its entry points say more.
+/// A router with TLS matches only HTTPS, and one without only HTTP, unless its entry points include
+/// more.
 fn tls(
     keys: &Keys<'_>,
     matches: &Matches,
     scheme: Option<Scheme>,
 ) -> (Option<Tls>, Option<Scheme>) {
-    keys.refuse_all(
+    keys.reject_all(
         &["tls.options"],
-        "its settings are not among the labels: if clients need certificates, let the tasks check them",
+        "TLS options cannot be read from labels: if clients need certificates, verify them in the \
+         tasks",
     );
     let on = keys.read("tls", values::flag);
     let resolver = keys.has("tls.certresolver");
     let below = keys.below("tls").next().is_some();
     if on == Some(true) || (on.is_none() && below) {
         if scheme == Some(Scheme::Http) {
-            keys.refuse("entrypoints", "expected websecure: there is no TLS on port 80");
+            keys.reject("entrypoints", "expected websecure: there is no TLS on port 80");
         }
         let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
         let ordered = resolver && !matches.hosts.is_empty() && matches.hosts.iter().all(named);
-        let certificate = match ordered {
-            true => Certificate::Automatic,
-            false => Certificate::OfHost,
-        };
+        let certificate = if ordered { Certificate::Automatic } else { Certificate::OfHost };
         let tls = Tls { certificate, redirect: None };
         return (Some(tls), Some(Scheme::Https));
     }
     match scheme {
         Some(Scheme::Https) => (Some(Tls::of_host()), scheme),
-        // Both were named.
+        // Both entry points are listed.
         None if keys.has("entrypoints") => (Some(Tls::of_host()), None),
         None | Some(Scheme::Http) => (None, scheme),
     }

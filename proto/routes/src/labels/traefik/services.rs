@@ -1,4 +1,4 @@
-//! Reads services: how routers reach the tasks.
+//! Parses Traefik services, which define how routers reach the tasks.
 
 use super::{Definitions, local};
 use crate::labels::keys::{Keys, Label, Report};
@@ -18,7 +18,7 @@ pub(crate) const KEYS: &[&str] = &[
     "loadbalancer.strategy",
     "loadbalancer.serverstransport",
     "loadbalancer.proxyprotocol.version",
-    // Tasks have health checks of their own, and answers are passed on at once.
+    // Tasks have their own health checks, and responses are never buffered.
     "loadbalancer.healthcheck.*",
     "loadbalancer.responseforwarding.*",
     "loadbalancer.terminationdelay",
@@ -27,7 +27,7 @@ pub(crate) const KEYS: &[&str] = &[
     "failover.*",
 ];
 
-/// Finds the service of a router: the one that it names, or the only one.
+/// Finds a router's service: the one it names, or the only one.
 pub(crate) fn find<'a>(
     router: &Keys<'_>,
     definitions: &'a Definitions<'_>,
@@ -42,15 +42,16 @@ pub(crate) fn find<'a>(
     let name = name.unwrap_or_default();
     let part = definitions.services.get(&name);
     if let Some(named) = named.filter(|_| part.is_none()) {
-        let text = match named.ends_with("@internal") {
-            true => format!("{named} is a part of Traefik itself"),
-            false => format!("the service {named} is not among the labels of this service"),
+        let text = if named.ends_with("@internal") {
+            format!("{named} is internal to Traefik")
+        } else {
+            format!("the service {named} is not defined in this service's labels")
         };
-        router.refuse("service", text);
+        router.reject("service", text);
     }
     if named.is_none() && definitions.services.len() > 1 {
-        let text = "missing: the labels describe several services, so say which one";
-        router.refuse("service", text);
+        let text = "missing: the labels define several services, so name one";
+        router.reject("service", text);
     }
     let prefix =
         format!("traefik.{family}.services.{}.", if name.is_empty() { "NAME" } else { &name });
@@ -58,25 +59,25 @@ pub(crate) fn find<'a>(
     Keys::new(prefix, labels, KEYS, report)
 }
 
-/// Reads how requests reach the tasks.
+/// Parses the forwarding settings.
 pub(crate) fn forward(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Forward {
     let missing = [
-        ("weighted", "not supported: write weft.http.weight"),
+        ("weighted", "not supported: use weft.http.weight"),
         ("mirroring", "not supported: each request goes to one task"),
-        ("failover", "not supported: tasks that fail get no requests anyway"),
+        ("failover", "not supported: failing tasks already receive no requests"),
     ];
     for (key, text) in missing {
         for (_, label) in keys.below(key) {
-            keys.refuse_label(label, text);
+            keys.reject_label(label, text);
         }
     }
-    let transport = "its settings are not among the labels: write weft.http.protocol=https-insecure \
-                     where the tasks' certificates cannot be checked";
-    keys.refuse_all(&["loadbalancer.serverstransport"], transport);
+    let transport = "transport settings cannot be read from labels: set weft.http.protocol=https-insecure if \
+         the tasks' certificates cannot be verified";
+    keys.reject_all(&["loadbalancer.serverstransport"], transport);
     if keys.read("loadbalancer.passhostheader", values::flag) == Some(false) {
-        let text = "not supported: write the host name that the tasks expect, with a headers middleware \
-                    (customrequestheaders.Host)";
-        keys.refuse("loadbalancer.passhostheader", text);
+        let text = "not supported: set the host name that the tasks expect with a headers middleware \
+             (customrequestheaders.Host)";
+        keys.reject("loadbalancer.passhostheader", text);
     }
     let protocol = keys.read("loadbalancer.server.scheme", protocol);
     Forward {
@@ -129,7 +130,7 @@ fn sticky(keys: &Keys<'_>, matches: &Matches) -> Option<Balance> {
     Some(Balance::RouterCookie(sticky))
 }
 
-/// Reads the version of the PROXY protocol that whole connections begin with.
+/// Parses the version of the PROXY protocol header that starts each connection.
 pub(crate) fn proxy_protocol(keys: &Keys<'_>) -> Option<ProxyVersion> {
     keys.read("loadbalancer.proxyprotocol.version", |text| match text {
         "1" => Ok(ProxyVersion::V1),

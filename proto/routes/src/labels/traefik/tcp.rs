@@ -1,4 +1,4 @@
-//! Reads routers of whole TLS connections, `traefik.tcp.*`.
+//! Parses TLS passthrough routers, `traefik.tcp.*`.
 
 use super::routers::entry_points;
 use super::{Definitions, conditions, services};
@@ -36,19 +36,19 @@ fn router(
     report: &Report,
 ) -> Vec<Route> {
     if !keys.flag("tls.passthrough") {
-        let text = "expected tls.passthrough=true: the tasks end TLS themselves; publish the port of other \
-                    protocols instead";
-        keys.refuse("tls.passthrough", text);
+        let text = "expected tls.passthrough=true, so that the tasks terminate TLS; publish the port of \
+             other protocols instead";
+        keys.reject("tls.passthrough", text);
     }
-    keys.refuse_all(&["middlewares"], "not supported for whole connections: let the tasks do it");
+    keys.reject_all(&["middlewares"], "not supported with TLS passthrough: handle it in the tasks");
     if keys.read("entrypoints", entry_points) == Some(Some(Scheme::Http)) {
-        keys.refuse("entrypoints", "expected websecure: there is no TLS on port 80");
+        keys.reject("entrypoints", "expected websecure: there is no TLS on port 80");
     }
     if !keys.has("rule") {
-        keys.refuse("rule", "missing: write a rule, as in HostSNI(`app.example.com`)");
+        keys.reject("rule", "missing: set a rule, as in HostSNI(`app.example.com`)");
     }
     let rule = |text: &str| {
-        // All names are written as a star here.
+        // Here `*` matches every host.
         let all = text.replace(['`', '"', '\'', ' '], "");
         if all.eq_ignore_ascii_case("HostSNI(*)") {
             return Ok(vec![Matches::default()]);
@@ -58,9 +58,10 @@ fn router(
             let only = Matches { hosts: matches.hosts.clone(), ..Matches::default() };
             *matches == only && !matches.hosts.is_empty()
         };
-        match alternatives.iter().all(names) {
-            true => Ok(alternatives),
-            false => Err("expected HostSNI alone: the router sees nothing else".to_owned()),
+        if alternatives.iter().all(names) {
+            Ok(alternatives)
+        } else {
+            Err("expected HostSNI alone: the router sees nothing else".to_owned())
         }
     };
     let alternatives = keys.read("rule", rule).unwrap_or_default();

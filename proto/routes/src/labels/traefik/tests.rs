@@ -7,12 +7,12 @@ use std::time::Duration;
 const HOST: (&str, &str) = ("traefik.http.routers.app.rule", "Host(`a.example`)");
 const PORT: (&str, &str) = ("traefik.http.services.app.loadbalancer.server.port", "80");
 
-/// Lines for a router with this rule.
+/// Returns the route descriptions for a router with this rule.
 fn ruled(rule: &str) -> Vec<String> {
     lines(&[("traefik.http.routers.app.rule", rule), PORT])
 }
 
-/// How requests are sent with a middleware.
+/// Returns the forwarding settings with one middleware.
 fn through(key: &str, value: &str) -> Forward {
     forward(&[
         HOST,
@@ -54,7 +54,7 @@ fn rules_become_conditions() {
 }
 
 #[test]
-fn rules_that_cannot_be_honoured_say_what_to_write() {
+fn unsupported_rules_suggest_an_alternative() {
     let deep = format!("{}Host(`a`){}", "(".repeat(100), ")".repeat(100));
     let wide: Vec<String> =
         (0..20).map(|n| format!("(Path(`/a`) || Header(`X-{n}`, `1`))")).collect();
@@ -67,20 +67,20 @@ fn rules_that_cannot_be_honoured_say_what_to_write() {
         ("Host(`a`) & Path(`/b`)", "expected '&'"),
         ("Host()", "expected a value"),
         ("Hots(`a`)", "unknown condition hots"),
-        ("Host(`a`) && Host(`b`)", "expected one Host"),
+        ("Host(`a`) && Host(`b`)", "expected at most one Host"),
         ("Host(`*.a.example`)", "HostRegexp"),
         ("HostRegexp(`a|b`)", "simple wildcard"),
         ("HostRegexp(\"rabbitmq{any:.*}\")", "simple wildcard"),
-        ("PathRegexp(`^/a`)", "regular expressions choose no route"),
-        ("Path(`/a/{id:[0-9]+}`)", "regular expressions choose no route"),
-        ("Query(`a`, `b`)", "queries choose no route"),
+        ("PathRegexp(`^/a`)", "routing by regular expression"),
+        ("Path(`/a/{id:[0-9]+}`)", "routing by regular expression"),
+        ("Query(`a`, `b`)", "routing by query"),
         ("!Host(`a`)", "only before Path"),
-        ("Method(`GET`) && Method(`PUT`)", "never holds"),
+        ("Method(`GET`) && Method(`PUT`)", "can never match"),
         (&deep, "parentheses"),
         (&wide, "fewer alternatives"),
     ];
     for (rule, text) in cases {
-        refused(
+        assert_rejected(
             &[("traefik.http.routers.app.rule", rule), PORT],
             "traefik.http.routers.app.rule",
             text,
@@ -109,10 +109,10 @@ fn entry_points_and_tls_choose_the_port() {
     assert_eq!(ordered.tls.unwrap().certificate, Certificate::Automatic);
     let off = route(&[("traefik.http.routers.app.tls", "false")]);
     assert_eq!(off.tls, None);
-    refused(&[HOST, PORT, (points, "metrics")], points, "publish other ports");
-    refused(&[HOST, PORT, (points, "web"), tls], points, "no TLS on port 80");
+    assert_rejected(&[HOST, PORT, (points, "metrics")], points, "publish other ports");
+    assert_rejected(&[HOST, PORT, (points, "web"), tls], points, "no TLS on port 80");
     let mutual = "traefik.http.routers.app.tls.options";
-    refused(&[HOST, PORT, (mutual, "mtls@file")], mutual, "let the tasks check them");
+    assert_rejected(&[HOST, PORT, (mutual, "mtls@file")], mutual, "verify them in the tasks");
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn priorities_count_from_the_length_of_the_rule() {
 }
 
 #[test]
-fn services_say_how_tasks_are_called() {
+fn services_configure_forwarding() {
     let service = "traefik.http.services.app.loadbalancer";
     let with = |key: &str, value| forward(&[HOST, PORT, (&format!("{service}.{key}"), value)]);
     assert_eq!(with("server.scheme", "h2c").protocol, Protocol::Http2);
@@ -139,7 +139,7 @@ fn services_say_how_tasks_are_called() {
     };
     assert_eq!((cookie.name.as_str(), cookie.secure, cookie.http_only), ("lb", false, false));
     let off = format!("{service}.passhostheader");
-    refused(&[HOST, PORT, (&off, "false")], &off, "customrequestheaders.Host");
+    assert_rejected(&[HOST, PORT, (&off, "false")], &off, "customrequestheaders.Host");
     let vip = [HOST, PORT, ("traefik.swarm.lbswarm", "true")];
     assert!(forward(&vip).per_service);
     // Without a port, the published one.
@@ -151,10 +151,10 @@ fn routers_find_their_service() {
     let other = ("traefik.http.services.admin.loadbalancer.server.port", "9000");
     let key = "traefik.http.routers.app.service";
     assert_eq!(forward(&[HOST, PORT, other, (key, "admin")]).port, 9000);
-    refused(&[HOST, PORT, other], key, "say which one");
-    refused(&[HOST, PORT, (key, "api@internal")], key, "part of Traefik itself");
-    refused(&[HOST, PORT, (key, "missing")], key, "not among the labels");
-    refused(&[PORT], PORT.0, "write traefik.http.routers.NAME.rule");
+    assert_rejected(&[HOST, PORT, other], key, "so name one");
+    assert_rejected(&[HOST, PORT, (key, "api@internal")], key, "internal to Traefik");
+    assert_rejected(&[HOST, PORT, (key, "missing")], key, "not defined in this service's labels");
+    assert_rejected(&[PORT], PORT.0, "set traefik.http.routers.NAME.rule");
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn middlewares_redirect() {
         (from, "^/a/([0-9]+)"),
         (to, "/$1"),
     ];
-    refused(&labels, from, "only changes the scheme or the host");
+    assert_rejected(&labels, from, "only changes the scheme or the host");
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn only_allowed_networks_reach_the_tasks() {
             (&key, "10.0.0.0/8"),
         ]);
         let expected = [
-            "http://a.example -> refused with status 403",
+            "http://a.example -> denied with status 403",
             "http://a.example, from 10.0.0.0/8 -> web:80",
         ];
         assert_eq!(found, expected);
@@ -246,8 +246,12 @@ fn chains_join_middlewares_and_missing_ones_close_the_route() {
     let users = ("traefik.http.middlewares.Auth.basicauth.users", "a:b");
     let joined = forward(&[HOST, PORT, (used, "all"), (chain, "auth,s@swarm"), strip, users]);
     assert!(joined.users.is_some() && joined.rewrites.len() == 1);
-    refused(&[HOST, PORT, (used, "all"), (chain, "all")], chain, "without circles");
-    refused(&[HOST, PORT, (used, "auth@file")], used, "auth@file is not among the labels");
+    assert_rejected(&[HOST, PORT, (used, "all"), (chain, "all")], chain, "without cycles");
+    assert_rejected(
+        &[HOST, PORT, (used, "auth@file")],
+        used,
+        "auth@file is not defined in this service's labels",
+    );
     let missing = [
         "forwardauth.address",
         "digestauth.users",
@@ -257,12 +261,12 @@ fn chains_join_middlewares_and_missing_ones_close_the_route() {
     ];
     for key in missing {
         let label = format!("traefik.http.middlewares.m.{key}");
-        refused(&[HOST, PORT, (used, "m"), (&label, "x")], &label, "not supported");
+        assert_rejected(&[HOST, PORT, (used, "m"), (&label, "x")], &label, "not supported");
     }
 }
 
 #[test]
-fn labels_count_unless_traefik_is_switched_off() {
+fn labels_apply_unless_traefik_is_disabled() {
     assert_eq!(routes(&[HOST, PORT, ("traefik.enable", "false")]), []);
     assert_eq!(routes(&[("traefik.enable", "true")]), []);
     assert_eq!(routes(&[HOST, PORT, ("traefik.enable", "true")]).len(), 1);
@@ -271,7 +275,7 @@ fn labels_count_unless_traefik_is_switched_off() {
     let reading = read(&[HOST, PORT, ("traefik.htpt.routers.a.rule", "x")]);
     assert_eq!(reading.routes.len(), 1);
     assert!(reading.problems[0].message.contains("did you mean traefik.http?"));
-    refused(
+    assert_rejected(
         &[("traefik.udp.routers.a.service", "x")],
         "traefik.udp.routers.a.service",
         "publish UDP",
@@ -279,22 +283,22 @@ fn labels_count_unless_traefik_is_switched_off() {
 }
 
 #[test]
-fn tls_connections_pass_through_whole() {
+fn tcp_routers_pass_tls_through() {
     let rule = ("traefik.tcp.routers.db.rule", "HostSNI(`db.example`)");
-    let whole = ("traefik.tcp.routers.db.tls.passthrough", "true");
+    let passthrough = ("traefik.tcp.routers.db.tls.passthrough", "true");
     let port = ("traefik.tcp.services.db.loadbalancer.server.port", "5432");
     let proxy = ("traefik.tcp.services.db.loadbalancer.proxyprotocol.version", "2");
     let line = "https://db.example -> web:5432, TLS passed through";
-    assert_eq!(lines(&[rule, whole, port]), [line]);
-    let Action::Passthrough(found) = only(&[rule, whole, port, proxy]).action else {
+    assert_eq!(lines(&[rule, passthrough, port]), [line]);
+    let Action::Passthrough(found) = only(&[rule, passthrough, port, proxy]).action else {
         panic!("no passthrough");
     };
     assert_eq!(found.proxy_protocol, Some(ProxyVersion::V2));
     let all = ("traefik.tcp.routers.db.rule", "HostSNI(`*`)");
-    assert_eq!(lines(&[all, whole, port]), ["https://* -> web:5432, TLS passed through"]);
-    refused(&[rule, port], whole.0, "publish the port of other protocols");
+    assert_eq!(lines(&[all, passthrough, port]), ["https://* -> web:5432, TLS passed through"]);
+    assert_rejected(&[rule, port], passthrough.0, "publish the port of other protocols");
     let client = ("traefik.tcp.routers.db.rule", "HostSNI(`a`) && ClientIP(`10.0.0.1`)");
-    refused(&[client, whole, port], client.0, "expected HostSNI alone");
+    assert_rejected(&[client, passthrough, port], client.0, "expected HostSNI alone");
 }
 
 #[test]
@@ -325,9 +329,9 @@ fn version_1_has_frontends() {
         ("traefik.frontend.whiteList.sourceRange", "10.0.0.0/8"),
     ];
     assert_eq!(routes(&listed).len(), 2);
-    refused(&[port], "traefik.frontend.rule", "missing");
+    assert_rejected(&[port], "traefik.frontend.rule", "missing");
     let limited = "traefik.frontend.rateLimit.rateSet.a.average";
-    refused(
+    assert_rejected(
         &[port, ("traefik.frontend.rule", "Host:a"), (limited, "5")],
         limited,
         "weft.http.rate-limit",
@@ -361,6 +365,6 @@ proptest! {
             prop_assert!(!alternatives.is_empty());
         }
         let _ = conditions::host_pattern(&rule);
-        let _ = redirects::Move::parse(&rule, &rule, 301);
+        let _ = redirects::HostRedirect::parse(&rule, &rule, 301);
     }
 }

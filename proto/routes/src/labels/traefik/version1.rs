@@ -1,12 +1,12 @@
-//! Reads the labels of Traefik 1, like `traefik.frontend.rule`.
+//! Parses the labels of Traefik 1, like `traefik.frontend.rule`.
 
-use super::draft::Draft;
 use super::middlewares::{status, users};
-use super::redirects::Move;
+use super::redirects::HostRedirect;
 use super::routers::{check, entry_points};
 use super::services::protocol;
 use super::{Part, conditions, headers};
 use crate::labels::keys::{Keys, Label, Report};
+use crate::labels::traefik::route_builder::RouteBuilder;
 use crate::labels::values::Parsed;
 use crate::labels::{Reading, values};
 use crate::route::{
@@ -63,32 +63,35 @@ const KEYS: &[&str] = &[
     "domain",
 ];
 
-/// What Weft has not, and what to do.
-const MISSING: &[(&str, &str)] = &[
+/// Unsupported labels, and their alternatives.
+const UNSUPPORTED: &[(&str, &str)] = &[
     (
         "frontend.auth.forward",
-        "not supported: let the service ask, or run a proxy before it as a service",
+        "not supported: authenticate in the service, or run a proxy service in front of it",
     ),
-    ("frontend.auth.digest", "not supported: use frontend.auth.basic.users, and HTTPS"),
-    ("frontend.auth.headerfield", "not supported: tasks find the user in the header Authorization"),
+    ("frontend.auth.digest", "not supported: use frontend.auth.basic.users with HTTPS"),
+    (
+        "frontend.auth.headerfield",
+        "not supported: tasks can read the user from the Authorization header",
+    ),
     (
         "frontend.auth.basic.usersfile",
-        "not supported: write the users here, or a secret in weft.http.users",
+        "not supported: list the users here, or name a secret in weft.http.users",
     ),
     (
         "frontend.whitelist.usexforwardedfor",
-        "not supported: name the proxies in front with weft cluster update",
+        "not supported: set the trusted proxies with weft cluster update",
     ),
     (
         "frontend.whitelist.ipstrategy",
-        "not supported: name the proxies in front with weft cluster update",
+        "not supported: set the trusted proxies with weft cluster update",
     ),
-    ("frontend.ratelimit", "not supported: write weft.http.rate-limit"),
-    ("frontend.errors", "not supported: let the service send its own pages"),
-    ("frontend.passtlscert", "not supported: certificates of clients are not checked"),
-    ("frontend.passtlsclientcert", "not supported: certificates of clients are not checked"),
-    ("backend.maxconn", "not supported: write weft.http.rate-limit"),
-    ("backend.circuitbreaker", "not supported: tasks that fail get no requests anyway"),
+    ("frontend.ratelimit", "not supported: use weft.http.rate-limit"),
+    ("frontend.errors", "not supported: serve error pages from the service"),
+    ("frontend.passtlscert", "not supported: client certificates are not verified"),
+    ("frontend.passtlsclientcert", "not supported: client certificates are not verified"),
+    ("backend.maxconn", "not supported: use weft.http.rate-limit"),
+    ("backend.circuitbreaker", "not supported: failing tasks already receive no requests"),
 ];
 
 pub(crate) fn read<'a>(own: &[(&'a str, Label<'a>)], ports: &[u16], reading: &mut Reading) {
@@ -109,8 +112,8 @@ pub(crate) fn read<'a>(own: &[(&'a str, Label<'a>)], ports: &[u16], reading: &mu
     }
 }
 
-/// Sorts labels by segment: `traefik.NAME.frontend.rule`. Labels without one count for all segments, or
-/// are the only route.
+/// Groups labels by segment: `traefik.NAME.frontend.rule`. Labels without a segment apply to all
+/// segments, or define the only route.
 fn segments<'a>(own: &[(&'a str, Label<'a>)]) -> BTreeMap<String, Part<'a>> {
     let first = |key: &str| key.split('.').next().unwrap_or_default().to_ascii_lowercase();
     let known = |key: &str| KEYS.iter().any(|known| first(known) == first(key));
@@ -138,34 +141,34 @@ fn segments<'a>(own: &[(&'a str, Label<'a>)]) -> BTreeMap<String, Part<'a>> {
 }
 
 fn segment(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
-    for (key, text) in MISSING {
-        keys.refuse_all(&[key], text);
+    for (key, text) in UNSUPPORTED {
+        keys.reject_all(&[key], text);
         for (_, label) in keys.below(key) {
-            keys.refuse_label(label, *text);
+            keys.reject_label(label, *text);
         }
     }
     if !keys.has("frontend.rule") {
-        let text = "missing: host names are not made up from service names, so write \
-                    traefik.frontend.rule=Host:app.example.com";
-        keys.refuse("frontend.rule", text);
+        let text = "missing: host names are not derived from service names, so set \
+             traefik.frontend.rule=Host:app.example.com";
+        keys.reject("frontend.rule", text);
     }
     let (mut matches, rewrites) = keys.read("frontend.rule", rule).unwrap_or_default();
-    let mut draft = draft(keys, ports, &matches);
-    // The strips of the rule come before all else.
-    draft.forward.rewrites = rewrites;
-    check(keys, &matches, &draft);
+    let mut builder = builder(keys, ports, &matches);
+    // Prefixes that the rule strips are removed before any other rewrite.
+    builder.forward.rewrites = rewrites;
+    check(keys, &matches, &builder);
     matches.scheme = keys.read("frontend.entrypoints", entry_points).flatten();
     let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
     let ordered = !matches.hosts.is_empty() && matches.hosts.iter().all(named);
     let tls = match matches.scheme {
         Some(Scheme::Http) => None,
-        // Its own way was to order certificates for all host names of rules.
+        // Traefik 1 typically requested certificates for all host names in its rules.
         Some(Scheme::Https) if ordered => {
             Some(Tls { certificate: Certificate::Automatic, redirect: None })
         }
         Some(Scheme::Https) | None => Some(Tls::of_host()),
     };
-    draft.routes(Route {
+    builder.routes(Route {
         name: name.to_owned(),
         dialect: Dialect::Traefik,
         service_cluster: None,
@@ -175,7 +178,7 @@ fn segment(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
     })
 }
 
-fn draft(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Draft {
+fn builder(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> RouteBuilder {
     let protocol = keys.read("protocol", protocol).unwrap_or(Protocol::Http);
     let mut forward = Forward {
         protocol,
@@ -185,13 +188,13 @@ fn draft(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Draft {
         ..Forward::to(keys.port("port", ports))
     };
     if keys.read("frontend.passhostheader", values::flag) == Some(false) {
-        keys.refuse(
+        keys.reject(
             "frontend.passhostheader",
-            "not supported: write weft.http.set-header=Host: NAME",
+            "not supported: use weft.http.set-header=Host: NAME",
         );
     }
     for key in ["frontend.auth.basic", "frontend.auth.basic.users"] {
-        if let Some(entries) = keys.read_hidden(key, users) {
+        if let Some(entries) = keys.read_sensitive(key, users) {
             forward.users =
                 Some(Users { realm: Users::REALM.to_owned(), entries, secret: None, plain: false });
         }
@@ -204,25 +207,26 @@ fn draft(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Draft {
     forward.max_body = size.filter(|size| *size > 0);
     for (key, response) in [("customrequestheaders", false), ("customresponseheaders", true)] {
         let changes = keys.read(&format!("frontend.headers.{key}"), custom_headers);
-        match response {
-            true => forward.response_headers.extend(changes.unwrap_or_default()),
-            false => forward.request_headers.extend(changes.unwrap_or_default()),
+        if response {
+            forward.response_headers.extend(changes.unwrap_or_default())
+        } else {
+            forward.request_headers.extend(changes.unwrap_or_default())
         }
     }
     headers::read(keys, "frontend.headers", &mut forward);
-    let mut draft = Draft::new(forward);
+    let mut builder = RouteBuilder::new(forward);
     for key in ["frontend.whitelist.sourcerange", "frontend.whitelistsourcerange"] {
-        draft.clients = draft.clients.or(keys.read(key, values::networks));
+        builder.clients = builder.clients.or(keys.read(key, values::networks));
     }
     let status = status(keys.flag("frontend.redirect.permanent"));
     let to = keys.read("frontend.redirect.entrypoint", entry_points).flatten();
-    draft.scheme = to.map(|scheme| (scheme, status));
+    builder.scheme = to.map(|scheme| (scheme, status));
     let replacement = keys.get("frontend.redirect.replacement").map(|label| label.value);
-    let parse = |text: &str| Move::parse(text, replacement.unwrap_or_default(), status);
+    let parse = |text: &str| HostRedirect::parse(text, replacement.unwrap_or_default(), status);
     if let Some(step) = keys.read("frontend.redirect.regex", parse) {
-        draft.add_move(step, status);
+        builder.add_host_redirect(step, status);
     }
-    draft
+    builder
 }
 
 fn balance(keys: &Keys<'_>, matches: &Matches) -> Balance {
@@ -248,7 +252,7 @@ fn custom_headers(text: &str) -> Parsed<Vec<HeaderChange>> {
     pairs.map(read).collect()
 }
 
-/// `Host:a.example.com,b.example.com;PathPrefixStrip:/app`: all must hold.
+/// Parses `Host:a.example.com,b.example.com;PathPrefixStrip:/app`. All parts must match.
 fn rule(text: &str) -> Parsed<(Matches, Vec<Rewrite>)> {
     let mut all = Matches::default();
     let mut rewrites = Vec::new();

@@ -1,4 +1,4 @@
-//! Reads how requests reach the tasks.
+//! Parses the forwarding settings of a route.
 
 use crate::labels::keys::Keys;
 use crate::labels::values;
@@ -32,7 +32,7 @@ pub(crate) fn read(
             "response-add-header",
             "response-remove-header",
         ),
-        users: keys.read_hidden("users", users),
+        users: keys.read_sensitive("users", users),
         rate_limit: keys.read("rate-limit", values::rate),
         compress: keys.flag("compress"),
         max_body: keys.read("max-body", values::size),
@@ -43,11 +43,11 @@ pub(crate) fn read(
 
 fn timeouts(keys: &Keys<'_>) -> Timeouts {
     let default = Timeouts::default();
-    let response = keys.read("timeout", values::time_limit);
+    let response = keys.read("timeout", values::timeout_value);
     Timeouts { response: response.unwrap_or(default.response), ..default }
 }
 
-/// The host header says where the request goes, so it is no header like others.
+/// Extracts the Host header, which is the request's destination and is handled separately.
 fn take_host(changes: &mut Vec<HeaderChange>) -> Option<String> {
     let mut host = None;
     changes.retain(|change| match change {
@@ -70,7 +70,7 @@ fn protocol(text: &str) -> Parsed<Protocol> {
     }
 }
 
-/// Reads `balance`.
+/// Parses `balance`.
 pub(crate) fn balance(keys: &Keys<'_>) -> Balance {
     let parse = |text: &str| match text.to_ascii_lowercase().replace('_', "-").as_str() {
         "least-requests" | "least-connections" | "least-conn" | "leastconn" => {
@@ -83,7 +83,7 @@ pub(crate) fn balance(keys: &Keys<'_>) -> Balance {
     keys.read("balance", parse).unwrap_or(Balance::LeastRequests)
 }
 
-/// Reads `sticky`: `true` for a cookie of the router, or the name of the application's.
+/// Parses `sticky`: `true` for a cookie set by the router, or the name of the application's cookie.
 fn sticky(keys: &Keys<'_>, matches: &Matches, tls: Option<&Tls>) -> Option<Balance> {
     let secure = tls.is_some_and(|tls| tls.redirect.is_some());
     let parse = |text: &str| match values::flag(text) {
@@ -92,11 +92,11 @@ fn sticky(keys: &Keys<'_>, matches: &Matches, tls: Option<&Tls>) -> Option<Balan
         Err(_) => Ok(Some(Balance::ApplicationCookie(values::cookie_name(text)?))),
     };
     let sticky = keys.read("sticky", parse).flatten()?;
-    keys.refuse_all(&["balance"], "does not go with sticky: the cookie chooses the task");
+    keys.reject_all(&["balance"], "conflicts with sticky: the cookie selects the task");
     Some(sticky)
 }
 
-/// Reads `websocket`: `true`, `false`, or the paths.
+/// Parses `websocket`: `true`, `false`, or a list of paths.
 fn upgrades(text: &str) -> Parsed<Option<Vec<PathPattern>>> {
     match values::flag(text) {
         Ok(true) => Ok(None),
@@ -106,7 +106,7 @@ fn upgrades(text: &str) -> Parsed<Option<Vec<PathPattern>>> {
     }
 }
 
-/// Reads `strip-prefix` and `rewrite`.
+/// Parses `strip-prefix` and `rewrite`.
 fn rewrites(keys: &Keys<'_>, matches: &Matches) -> Vec<Rewrite> {
     let own = prefixes(&matches.paths);
     let strip = keys.read("strip-prefix", |text| match values::flag(text) {
@@ -119,9 +119,9 @@ fn rewrites(keys: &Keys<'_>, matches: &Matches) -> Vec<Rewrite> {
     });
     let rewrite = keys.read("rewrite", values::path);
     if rewrite.is_some() && strip.is_some() {
-        keys.refuse(
+        keys.reject(
             "strip-prefix",
-            "does not go with rewrite: it replaces the route's path anyway",
+            "conflicts with rewrite, which already replaces the route's path",
         );
     }
     let strip = match rewrite {
@@ -135,7 +135,7 @@ fn rewrites(keys: &Keys<'_>, matches: &Matches) -> Vec<Rewrite> {
     strip.map(Rewrite::StripPrefix).into_iter().chain(add).collect()
 }
 
-/// The texts of paths without the root, the longest first.
+/// Returns the paths other than the root as strings, longest first.
 pub(crate) fn prefixes(paths: &[PathPattern]) -> Vec<String> {
     let mut texts: Vec<String> = paths
         .iter()
@@ -147,8 +147,8 @@ pub(crate) fn prefixes(paths: &[PathPattern]) -> Vec<String> {
     texts
 }
 
-/// Reads headers to set and add, as `KEY.NAME=VALUE` or `KEY=NAME: VALUE` (one a line), and to remove, as
-/// a list of names.
+/// Parses headers to set or add, as `KEY.NAME=VALUE` or `KEY=NAME: VALUE` (one per line), and a
+/// list of headers to remove.
 fn changes(keys: &Keys<'_>, set: &str, add: &str, remove: &str) -> Vec<HeaderChange> {
     type Kind = fn(String, String) -> HeaderChange;
     let mut changes = Vec::new();
@@ -180,10 +180,10 @@ fn changes(keys: &Keys<'_>, set: &str, add: &str, remove: &str) -> Vec<HeaderCha
     changes
 }
 
-/// The name of a secret. Whoever writes the users themselves is told where they belong.
+/// Parses the name of a secret. For inline credentials, the error explains where they belong.
 fn users(text: &str) -> Parsed<Users> {
     let secret = values::secret(text).map_err(|_| {
-        "expected the name of a secret with a line name:hash for each user, as htpasswd writes them"
+        "expected the name of a secret with one name:hash line per user, as htpasswd writes them"
     })?;
     Ok(Users {
         realm: Users::REALM.to_owned(),
@@ -193,7 +193,7 @@ fn users(text: &str) -> Parsed<Users> {
     })
 }
 
-/// Reads `proxy-protocol`.
+/// Parses `proxy-protocol`.
 pub(crate) fn proxy_protocol(keys: &Keys<'_>) -> Option<ProxyVersion> {
     let parse = |text: &str| match text.to_ascii_lowercase().as_str() {
         "v1" | "1" | "true" => Ok(Some(ProxyVersion::V1)),

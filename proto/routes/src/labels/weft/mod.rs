@@ -1,4 +1,4 @@
-//! Reads Weft's own labels, `weft.http.*`.
+//! Parses Weft's own labels, `weft.http.*`.
 
 mod forward;
 mod tls;
@@ -52,8 +52,8 @@ const KEYS: &[&str] = &[
     "proxy-protocol",
 ];
 
-/// Keys that whole connections have no use for.
-const OF_REQUESTS: &[&str] = &[
+/// Keys that apply to requests, and so not to TLS passthrough.
+const REQUEST_KEYS: &[&str] = &[
     "path",
     "method",
     "header",
@@ -81,8 +81,8 @@ const OF_REQUESTS: &[&str] = &[
     "timeout",
 ];
 
-/// Keys that say how tasks are called.
-const OF_TASKS: &[&str] = &[
+/// Keys that configure forwarding to tasks.
+const FORWARDING_KEYS: &[&str] = &[
     "port",
     "strip-prefix",
     "rewrite",
@@ -105,7 +105,7 @@ const OF_TASKS: &[&str] = &[
     "proxy-protocol",
 ];
 
-/// Reads the routes: `weft.http.KEY` for the only one, `weft.http.NAME.KEY` for several.
+/// Parses the routes: `weft.http.KEY` for a single one, `weft.http.NAME.KEY` for several.
 pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
     let mut routes: BTreeMap<&str, Vec<(&str, Label<'_>)>> = BTreeMap::new();
     for (name, value) in labels {
@@ -113,7 +113,7 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
             continue;
         };
         let (route, key) = match rest.split_once('.') {
-            Some((first, _)) if takes_names(first) => ("", rest),
+            Some((first, _)) if has_header_suffix(first) => ("", rest),
             Some(parts) => parts,
             None => ("", rest),
         };
@@ -123,22 +123,19 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
     for (name, labels) in routes {
         let report = Report::new(Dialect::Weft);
         if let Some((key, label)) = labels.first().filter(|_| KEYS.contains(&name)) {
-            let text = format!("the name of the route comes first: write {PREFIX}{key}.{name}");
-            report.refuse(label.name, text);
+            let text = format!("the name of the route comes first: use {PREFIX}{key}.{name}");
+            report.reject(label.name, text);
             report.finish(Vec::new(), reading);
             continue;
         }
-        let prefix = match name.is_empty() {
-            true => PREFIX.to_owned(),
-            false => format!("{PREFIX}{name}."),
-        };
+        let prefix = if name.is_empty() { PREFIX.to_owned() } else { format!("{PREFIX}{name}.") };
         let routes = routes_of(name, &Keys::new(prefix, labels, KEYS, &report), ports);
         report.finish(routes, reading);
     }
 }
 
-/// Keys that go on with the name of a header: `set-header.X-Version`.
-fn takes_names(key: &str) -> bool {
+/// Whether the key is followed by a header name, as in `set-header.X-Version`.
+fn has_header_suffix(key: &str) -> bool {
     let below = |known: &&str| known.strip_suffix(".*") == Some(key);
     KEYS.iter().any(below)
 }
@@ -151,17 +148,21 @@ fn routes_of(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
         let host = keys.name("host");
         let default = keys.name("default");
         let text = format!(
-            "missing: write {host}=app.example.com, or {default}=true for all names without a route"
+            "missing: set {host}=app.example.com, or {default}=true for all hosts without a route"
         );
-        keys.refuse("host", text);
+        keys.reject("host", text);
     }
     let passthrough = keys.flag("passthrough");
     let (tls, action) = if passthrough {
-        let text = "does not go with passthrough: the router sees nothing but the host name then";
-        refuse_with_names(keys, OF_REQUESTS, text);
-        (None, Action::Passthrough(whole_connections(keys, ports)))
+        let text = "conflicts with passthrough: the router sees only the host name";
+        reject_with_subkeys(keys, REQUEST_KEYS, text);
+        (None, Action::Passthrough(passthrough_settings(keys, ports)))
     } else if let Some(redirect) = keys.read("redirect", redirect) {
-        refuse_with_names(keys, OF_TASKS, "does not go with redirect: no task is called then");
+        reject_with_subkeys(
+            keys,
+            FORWARDING_KEYS,
+            "conflicts with redirect: requests do not reach the tasks",
+        );
         (tls::read(keys, &matches), Action::Redirect(redirect))
     } else {
         let tls = tls::read(keys, &matches);
@@ -176,17 +177,14 @@ fn routes_of(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
         tls,
         action,
     };
-    match default {
-        true => route.with_default(),
-        false => vec![route],
-    }
+    if default { route.with_default() } else { vec![route] }
 }
 
-/// Refuses keys, and those below them.
-fn refuse_with_names(keys: &Keys<'_>, unfit: &[&str], text: &str) {
-    keys.refuse_all(unfit, text);
+/// Rejects these keys, and all keys below them.
+fn reject_with_subkeys(keys: &Keys<'_>, unfit: &[&str], text: &str) {
+    keys.reject_all(unfit, text);
     for (_, label) in unfit.iter().flat_map(|key| keys.below(key)) {
-        keys.refuse_label(label, text);
+        keys.reject_label(label, text);
     }
 }
 
@@ -222,8 +220,8 @@ fn cookies(text: &str) -> Parsed<Vec<(String, String)>> {
     values::list(text).map(read).collect()
 }
 
-/// `https://new.example.com`, or with a status before it: `301 https://new.example.com`. Temporary by
-/// default: browsers never forget a permanent one.
+/// Parses `https://new.example.com`, optionally after a status: `301 https://new.example.com`.
+/// Temporary by default, because browsers cache permanent redirects indefinitely.
 fn redirect(text: &str) -> Parsed<Redirect> {
     let (status, address) = match text.split_once(' ') {
         Some((status, address)) => (values::status(status)?, address.trim()),
@@ -232,7 +230,7 @@ fn redirect(text: &str) -> Parsed<Redirect> {
     Ok(Address::parse(address)?.redirect(status))
 }
 
-fn whole_connections(keys: &Keys<'_>, ports: &[u16]) -> Passthrough {
+fn passthrough_settings(keys: &Keys<'_>, ports: &[u16]) -> Passthrough {
     Passthrough {
         port: keys.port("port", ports),
         balance: forward::balance(keys),

@@ -39,7 +39,7 @@ fn several_routes_have_names() {
 }
 
 #[test]
-fn requests_are_chosen_by_what_the_labels_say() {
+fn labels_define_the_match_conditions() {
     let hosts = matches_of("host", "A.example.com, *.b.example,c.*").hosts;
     assert_eq!(hosts, [host("a.example.com"), host("*.b.example"), host("c.*")]);
     let paths = matches_of("path", "/app,=/x,/api/*,/%61").paths;
@@ -66,7 +66,7 @@ fn requests_are_chosen_by_what_the_labels_say() {
 }
 
 #[test]
-fn the_default_takes_names_without_a_route() {
+fn the_default_route_matches_unknown_hosts() {
     assert!(matches_of("default", "true").hosts.is_empty());
     let both = lines(&[HOST, ("weft.http.default", "true")]);
     assert_eq!(both, ["http://app.example.com -> web:8080", "http://* -> web:8080"]);
@@ -79,7 +79,7 @@ fn a_route_belongs_to_a_service_cluster() {
 }
 
 #[test]
-fn certificates_are_ordered_or_in_secrets() {
+fn certificates_come_from_acme_or_secrets() {
     let tls = |value| only(&[HOST, ("weft.http.tls", value)]).tls;
     let certificate = |value| tls(value).unwrap().certificate;
     assert_eq!(certificate("auto"), Certificate::Automatic);
@@ -93,7 +93,7 @@ fn certificates_are_ordered_or_in_secrets() {
 }
 
 #[test]
-fn tls_connections_pass_through_whole() {
+fn passthrough_forwards_tls_connections() {
     let route = only(&[
         HOST,
         ("weft.http.passthrough", "true"),
@@ -163,7 +163,7 @@ fn clients_stay_with_a_task() {
 }
 
 #[test]
-fn tasks_are_called_as_the_labels_say() {
+fn labels_configure_forwarding() {
     assert_eq!(with("port", "9000").port, 9000);
     assert_eq!(with("protocol", "h2c").protocol, Protocol::Http2);
     assert_eq!(with("protocol", "grpc").protocol, Protocol::Http2);
@@ -231,7 +231,7 @@ fn every_key_has_an_effect() {
     for key in KEYS {
         let label = format!("{PREFIX}{}", key.replace('*', "x-name"));
         let reading = read(&[("weft.http.a.host", "b.example"), (&label, sample(key))]);
-        // In a route of its own, beside one that stays the same.
+        // In a separate route, next to one that does not change.
         let alone = read(&[("weft.http.a.host", "b.example"), HOST, (&label, sample(key))]);
         let base = read(&[("weft.http.a.host", "b.example"), HOST]);
         assert!(alone.routes != base.routes, "{key} does nothing: {reading:?}");
@@ -239,21 +239,21 @@ fn every_key_has_an_effect() {
     }
 }
 
-/// Labels, the key of the one that is refused, and a part of the message.
-type Refused<'a> = (&'a [(&'a str, &'a str)], &'a str, &'a str);
+/// Labels, the key that is rejected, and a part of the message.
+type Rejected<'a> = (&'a [(&'a str, &'a str)], &'a str, &'a str);
 
 #[test]
-fn what_cannot_be_honoured_is_refused_with_a_remedy() {
-    let cases: &[Refused<'_>] = &[
-        (&[("weft.http.port", "80")], "host", "missing: write weft.http.host=app.example.com"),
+fn unsupported_labels_are_rejected_with_a_fix() {
+    let cases: &[Rejected<'_>] = &[
+        (&[("weft.http.port", "80")], "host", "missing: set weft.http.host=app.example.com"),
         (&[HOST, ("weft.http.hots", "a")], "hots", "did you mean weft.http.host?"),
-        (&[("weft.http.host.web", "a")], "host.web", "write weft.http.web.host"),
+        (&[("weft.http.host.web", "a")], "host.web", "use weft.http.web.host"),
         (&[("weft.http.x.y.z", "a")], "x.y.z", "unknown label"),
         (&[("weft.http.host", "https://a.example/x")], "host", "without http:// and path"),
         (&[("weft.http.host", "a.example:80")], "host", "without a port"),
         (&[("weft.http.host", "müller.example")], "host", "xn--"),
         (&[("weft.http.host", "")], "host", "expected host names"),
-        (&[("weft.http.path", "app")], "path", "begins with /"),
+        (&[("weft.http.path", "app")], "path", "starts with /"),
         (&[("weft.http.path", "/a%2fb")], "path", "without ; and encoded slashes"),
         (&[("weft.http.path", "/a*")], "path", "without *"),
         (
@@ -278,7 +278,7 @@ fn what_cannot_be_honoured_is_refused_with_a_remedy() {
             "with passthrough",
         ),
         (&[HOST, ("weft.http.redirect", "/b"), ("weft.http.port", "80")], "port", "with redirect"),
-        (&[HOST, ("weft.http.redirect", "ftp://b")], "redirect", "expected an address"),
+        (&[HOST, ("weft.http.redirect", "ftp://b")], "redirect", "expected a URL"),
         (&[HOST, ("weft.http.strip-prefix", "true")], "strip-prefix", "the route has none"),
         (
             &[HOST, ("weft.http.sticky", "true"), ("weft.http.balance", "rr")],
@@ -295,10 +295,10 @@ fn what_cannot_be_honoured_is_refused_with_a_remedy() {
         (&[HOST, ("weft.http.rate-limit", "fast")], "rate-limit", "100/s"),
         (&[HOST, ("weft.http.max-body", "0")], "max-body", "10M"),
         (&[HOST, ("weft.http.timeout", "0")], "timeout", "from 1ms to 24h"),
-        (&[HOST, ("weft.http.Host", "b")], "host", "says the same as weft.http.Host"),
+        (&[HOST, ("weft.http.Host", "b")], "host", "duplicates weft.http.Host"),
     ];
     for (labels, key, text) in cases {
-        refused(labels, &format!("weft.http.{key}"), text);
+        assert_rejected(labels, &format!("weft.http.{key}"), text);
     }
 }
 
@@ -311,7 +311,7 @@ fn passwords_are_not_repeated_in_problems() {
 }
 
 #[test]
-fn the_port_is_asked_for_where_none_or_several_are_published() {
+fn the_port_is_required_unless_exactly_one_is_published() {
     for (ports, text) in [
         (&[][..], "weft.http.port=8080"),
         (&[80, 443], "choose one of the published ports 80, 443"),

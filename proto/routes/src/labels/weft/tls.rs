@@ -1,14 +1,14 @@
-//! Reads where the certificate of a route comes from.
+//! Parses the TLS settings of a route.
 
 use crate::labels::keys::Keys;
 use crate::labels::values;
 use crate::labels::values::Parsed;
 use crate::route::{Certificate, HostPattern, Matches, Tls};
 
-/// Keeps method and body, as clients of an API need it.
+/// Preserves the method and body, which API clients need.
 const PERMANENT: u16 = 308;
 
-/// Reads `tls` and `https-only`. Without them the route takes part in HTTPS if another route of its host
+/// Parses `tls` and `https-only`. Without them, the route serves HTTPS if another route of its host
 /// has a certificate.
 pub(crate) fn read(keys: &Keys<'_>, matches: &Matches) -> Option<Tls> {
     let certificate = match keys.read("tls", certificate) {
@@ -17,17 +17,14 @@ pub(crate) fn read(keys: &Keys<'_>, matches: &Matches) -> Option<Tls> {
     };
     let redirect = keys.read("https-only", redirect).flatten();
     if redirect.is_some() && certificate.is_none() {
-        keys.refuse(
-            "https-only",
-            "does not go with tls=off: write tls=auto, or the name of a secret",
-        );
+        keys.reject("https-only", "conflicts with tls=off: set tls=auto, or the name of a secret");
     }
     let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
     let all_named = !matches.hosts.is_empty() && matches.hosts.iter().all(named);
     if certificate == Some(Certificate::Automatic) && !all_named {
-        let text = "no certificate can be ordered without a full host name: write the name of a secret \
-                    with one";
-        keys.refuse("tls", text);
+        let text = "an automatic certificate requires a full host name: name a secret that holds a \
+             certificate instead";
+        keys.reject("tls", text);
     }
     certificate.map(|certificate| Tls { certificate, redirect })
 }

@@ -1,9 +1,9 @@
-//! Makes parts of routes that several dialects have.
+//! Builds parts of routes that are common to several dialects.
 
 use crate::route::{Action, Certificate, HostPattern, Matches, Route, StickyCookie, Tls, Users};
 
 impl Route {
-    /// Returns the route and, if it names hosts, another one for all names without a route.
+    /// Returns the route and, if it names hosts, a copy of it as the default backend.
     pub(crate) fn with_default(self) -> Vec<Self> {
         if self.matches.hosts.is_empty() {
             return vec![self];
@@ -18,7 +18,7 @@ impl Route {
         vec![self, default]
     }
 
-    /// Returns a route that takes the same requests and does something else with them, on both ports.
+    /// Returns a route with the same conditions but another action, for both HTTP and HTTPS.
     pub(crate) fn instead(&self, action: Action) -> Self {
         let mut route = Self { action, ..self.clone() };
         if let Some(tls) = &mut route.tls {
@@ -29,20 +29,20 @@ impl Route {
 }
 
 impl Tls {
-    /// Takes part in HTTPS if another route of the host has a certificate.
+    /// Serves HTTPS if another route of the host has a certificate.
     pub(crate) fn of_host() -> Self {
         Self { certificate: Certificate::OfHost, redirect: None }
     }
 }
 
 impl Users {
-    /// What browsers show when they ask for a password.
+    /// The realm that browsers show when they prompt for a password.
     pub(crate) const REALM: &str = "Restricted";
 }
 
 impl StickyCookie {
-    /// A cookie for a route. Its name depends on what the route takes, so that routes of one host keep
-    /// theirs apart, and services that share a route share its cookie.
+    /// Returns the cookie for a route. Its name is derived from the match conditions, so routes of
+    /// one host get different cookies, while services that share a route share its cookie.
     pub(crate) fn of(matches: &Matches, secure: bool) -> Self {
         let hosts = matches.hosts.iter().map(HostPattern::text);
         let paths = matches.paths.iter().map(|path| path.text());
@@ -58,7 +58,7 @@ impl StickyCookie {
     }
 }
 
-/// FNV-1a. All nodes must come to the same name, also those of another version.
+/// FNV-1a. All nodes must compute the same name, across releases too.
 fn hash<'a>(texts: impl Iterator<Item = &'a str>) -> u32 {
     texts
         .flat_map(|text| text.bytes().chain([0]))

@@ -1,34 +1,34 @@
-//! Collects what middlewares do to the requests of a router, and makes its routes.
+//! Accumulates the effects of a router's middlewares, and builds its routes.
 
-use super::redirects::Move;
+use super::redirects::HostRedirect;
 use crate::route::{Action, Forward, HostPattern, Redirect, Route, Scheme};
 use ipnet::IpNet;
 
-/// What happens to requests.
+/// The effects of the middlewares so far.
 #[derive(Clone, Debug)]
-pub(crate) struct Draft {
-    /// Requests to tasks.
+pub(crate) struct RouteBuilder {
+    /// Forwarding settings.
     pub(crate) forward: Forward,
-    /// Clients who may call; `None`: all.
+    /// Allowed client networks; `None`: all.
     pub(crate) clients: Option<Vec<IpNet>>,
-    /// All requests are sent to this port, with this status.
+    /// Redirects all requests to this scheme, with this status.
     pub(crate) scheme: Option<(Scheme, u16)>,
-    /// Some host names are sent to others.
-    pub(crate) moves: Vec<Move>,
-    /// Middlewares that were read.
+    /// Redirects from some host names to others.
+    pub(crate) host_redirects: Vec<HostRedirect>,
+    /// Number of middlewares applied so far.
     pub(crate) steps: usize,
 }
 
-impl Draft {
+impl RouteBuilder {
     pub(crate) fn new(forward: Forward) -> Self {
-        Self { forward, clients: None, scheme: None, moves: Vec::new(), steps: 0 }
+        Self { forward, clients: None, scheme: None, host_redirects: Vec::new(), steps: 0 }
     }
 
-    /// Makes the routes of a router from one that says which requests they take.
+    /// Builds a router's routes from `route`, which has its match conditions.
     pub(crate) fn routes(&self, mut route: Route) -> Vec<Route> {
         route.action = Action::Forward(Box::new(self.forward.clone()));
         let mut routes = Vec::new();
-        for step in &self.moves {
+        for step in &self.host_redirects {
             for host in route.matches.hosts.clone() {
                 let HostPattern::Exact(name) = &host else {
                     continue;
@@ -40,7 +40,7 @@ impl Draft {
                 moved.matches.hosts = vec![host.clone()];
                 moved.matches.scheme = moved.matches.scheme.or(step.from);
                 routes.push(moved);
-                // What the expression takes from both ports never comes to the tasks.
+                // A host that is redirected on both schemes never reaches the tasks.
                 if step.from.is_none() {
                     route.matches.hosts.retain(|other| *other != host);
                     if route.matches.hosts.is_empty() {
@@ -67,7 +67,7 @@ impl Draft {
             }
         }
         if let Some(clients) = &self.clients {
-            // The route itself has one condition more, so this takes what it leaves.
+            // The route itself has one more condition, so this one matches the remaining clients.
             routes.push(route.instead(Action::Deny(403)));
             route.matches.clients.clone_from(clients);
         }
@@ -76,12 +76,12 @@ impl Draft {
     }
 }
 
-impl Draft {
-    /// Adds a step that changes host names, or only the port.
-    pub(crate) fn add_move(&mut self, step: Move, status: u16) {
+impl RouteBuilder {
+    /// Adds a redirect that changes the host name, or only the scheme.
+    pub(crate) fn add_host_redirect(&mut self, step: HostRedirect, status: u16) {
         match step.scheme_only() {
             Some(scheme) => self.scheme = Some((scheme, status)),
-            None => self.moves.push(step),
+            None => self.host_redirects.push(step),
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Finds host names that belong to somebody else already.
+//! Finds host names that other services already use.
 
 use crate::route::Route;
 use std::collections::HashSet;
 
-/// Returns the first host name of `routes` that `others` have too, on the same nodes: `*` for routes
-/// without one. Wildcards and the names below them are different: the owner of `*.example.com` leaves
-/// `shop.example.com` to whoever takes it.
+/// Returns the first host name of `routes` that `others` also use in the same service cluster; `*`
+/// stands for routes without a host. A wildcard does not own the names below it: anyone may use
+/// `shop.example.com` next to another service's `*.example.com`.
 pub fn foreign_host<'o>(
     routes: &[Route],
     others: impl IntoIterator<Item = &'o Route>,
@@ -19,7 +19,7 @@ pub fn foreign_host<'o>(
 /// The service cluster and the text of each host pattern.
 fn hosts(route: &Route) -> impl Iterator<Item = (Option<&str>, String)> {
     let any = route.matches.hosts.is_empty().then(|| "*".to_owned());
-    let hosts = route.matches.hosts.iter().map(crate::line::host);
+    let hosts = route.matches.hosts.iter().map(crate::describe::host);
     let cluster = route.service_cluster.as_deref();
     hosts.chain(any).map(move |host| (cluster, host))
 }

@@ -1,13 +1,13 @@
-//! Decides where a copy goes, as `docker cp` does.
+//! Resolves the destination of a copy, as `docker cp` does.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use weft_proto::access::{CopySource, SourceKind};
 
-/// What is at the destination before.
+/// What exists at the destination before the copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Existing {
-    /// Nothing.
+    /// The path does not exist.
     Nothing,
     /// A file.
     File,
@@ -15,16 +15,16 @@ pub enum Existing {
     Directory,
 }
 
-/// Where a copy goes.
+/// The resolved destination of a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Placement {
-    /// It becomes this file.
+    /// The source is written to this file.
     File(PathBuf),
-    /// Its contents go into this directory, which is created if it does not exist.
+    /// The source's contents go into this directory, which is created if needed.
     Directory(PathBuf),
 }
 
-/// A destination that the source does not fit.
+/// A destination that is incompatible with the source.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadDestination {
     /// A directory cannot replace a file.
@@ -35,7 +35,8 @@ pub enum BadDestination {
     NoDirectory(String),
 }
 
-/// Looks at the destination. What cannot be seen counts as nothing; writing there fails with the reason.
+/// Inspects the destination. An inaccessible path counts as missing; writing to it then reports the
+/// real error.
 pub fn existing(path: &Path) -> Existing {
     match fs::metadata(path) {
         Ok(found) if found.is_dir() => Existing::Directory,
@@ -45,10 +46,10 @@ pub fn existing(path: &Path) -> Existing {
     }
 }
 
-/// Decides where a source goes. Pure.
+/// Resolves the destination for a source, without I/O.
 ///
 /// # Errors
-/// It cannot be there.
+/// The destination is incompatible with the source.
 pub fn place(
     destination: &str,
     existing: Existing,
@@ -91,12 +92,12 @@ mod tests {
         assert_eq!(to(SourceKind::File, "/d", Directory), file("/d/a"));
         assert_eq!(to(SourceKind::File, "/d", Nothing), file("/d"));
         assert_eq!(to(SourceKind::File, "/d", File), file("/d"));
-        let refused = to(SourceKind::File, "/d/", Nothing).unwrap_err();
-        assert!(refused.contains("no directory /d/"), "{refused}");
+        let result = to(SourceKind::File, "/d/", Nothing).unwrap_err();
+        assert!(result.contains("no directory /d/"), "{result}");
         assert_eq!(to(SourceKind::Directory, "/d", Directory), dir("/d/a"));
         assert_eq!(to(SourceKind::Directory, "/d", Nothing), dir("/d"));
-        let refused = to(SourceKind::Directory, "/d", File).unwrap_err();
-        assert!(refused.contains("/d is a file"), "{refused}");
+        let result = to(SourceKind::Directory, "/d", File).unwrap_err();
+        assert!(result.contains("/d is a file"), "{result}");
         assert_eq!(to(SourceKind::Contents, "/d", Directory), dir("/d"));
         assert_eq!(to(SourceKind::Contents, "/d", Nothing), dir("/d"));
         assert!(to(SourceKind::Contents, "/d", File).is_err());

@@ -1,4 +1,4 @@
-//! Finds routes that claim the same requests or connections.
+//! Finds routes that match the same requests or connections.
 
 use crate::route::{Action, Route};
 use crate::rule::{HostRule, Rule};
@@ -7,37 +7,37 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Name of a service cluster.
 type Cluster<'a> = Option<&'a str>;
 
-/// What routes claim, for quick look-ups.
+/// An index of what routes match, for fast lookups.
 #[derive(Debug, Default)]
-pub(crate) struct Claims<'a> {
-    /// Texts of the host patterns, to pass over most routes at once.
+pub(crate) struct ConflictIndex<'a> {
+    /// The host patterns as strings, to skip most routes quickly.
     hosts: BTreeSet<&'a str>,
     requests: BTreeMap<(Cluster<'a>, Rule), &'a Route>,
-    /// Whole TLS connections.
+    /// TLS passthrough routes.
     connections: BTreeMap<(Cluster<'a>, HostRule), &'a Route>,
-    /// TLS connections that the router ends.
+    /// Routes for which the router terminates TLS.
     certificates: BTreeMap<(Cluster<'a>, HostRule), &'a Route>,
 }
 
-/// Two routes that claim the same.
+/// Two routes that match the same traffic.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clash<'a, 'b> {
-    /// The route among the claims.
+    /// The indexed route.
     pub(crate) first: &'a Route,
-    /// The other one.
+    /// The route that was checked against the index.
     pub(crate) second: &'b Route,
-    /// One passes TLS connections through that the other one wants to end.
+    /// One route passes through TLS connections that the other would terminate.
     pub(crate) tls: bool,
 }
 
-impl<'a> Claims<'a> {
-    /// Adds what a route claims. The first claim to something counts.
+impl<'a> ConflictIndex<'a> {
+    /// Indexes a route. If several match the same traffic, the first one is kept.
     pub(crate) fn add(&mut self, route: &'a Route) {
         let cluster = route.service_cluster.as_deref();
         self.hosts.extend(texts(route));
         for rule in Rule::of(route) {
             let host = (cluster, rule.host.clone());
-            if is_whole(route) {
+            if is_passthrough(route) {
                 self.connections.entry(host).or_insert(route);
                 continue;
             }
@@ -48,7 +48,7 @@ impl<'a> Claims<'a> {
         }
     }
 
-    /// Returns whether a route claims something that is taken.
+    /// Returns the conflict between `route` and an indexed route, if any.
     pub(crate) fn clash<'b>(&self, route: &'b Route) -> Option<Clash<'a, 'b>> {
         if !texts(route).any(|text| self.hosts.contains(text)) {
             return None;
@@ -57,7 +57,7 @@ impl<'a> Claims<'a> {
         let clash = |first: &&'a Route, tls| Clash { first, second: route, tls };
         Rule::of(route).into_iter().find_map(|rule| {
             let host = (cluster, rule.host.clone());
-            if is_whole(route) {
+            if is_passthrough(route) {
                 let other = self.connections.get(&host).map(|other| clash(other, false));
                 return other.or_else(|| Some(clash(self.certificates.get(&host)?, true)));
             }
@@ -74,7 +74,7 @@ fn texts(route: &Route) -> impl Iterator<Item = &str> {
     hosts.iter().map(|host| host.text()).chain(any)
 }
 
-/// Takes whole connections, not requests.
-fn is_whole(route: &Route) -> bool {
+/// Whether the route matches TLS connections (passthrough) rather than requests.
+fn is_passthrough(route: &Route) -> bool {
     matches!(route.action, Action::Passthrough(_))
 }

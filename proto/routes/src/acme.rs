@@ -1,11 +1,11 @@
-//! Says which certificate the cluster has to order for a route.
+//! Determines which certificate the cluster must obtain for a route through ACME.
 
 use crate::route::{Certificate, HostPattern, Route};
 use std::collections::BTreeSet;
 
-/// Returns the host names of the certificate that a route asks the cluster for, each once and in order;
-/// none if it asks for none. Routes with the same names share a certificate.
-pub fn ordered_hosts(route: &Route) -> BTreeSet<String> {
+/// Returns the host names of the ACME certificate that a route needs; empty if it needs none.
+/// Routes with the same names share a certificate.
+pub fn acme_hosts(route: &Route) -> BTreeSet<String> {
     let certificate = route.tls.as_ref().map(|tls| &tls.certificate);
     if certificate != Some(&Certificate::Automatic) {
         return BTreeSet::new();
@@ -16,15 +16,15 @@ pub fn ordered_hosts(route: &Route) -> BTreeSet<String> {
         .iter()
         .filter_map(|host| match host {
             HostPattern::Exact(name) => Some(name.clone()),
-            // An authority wants another proof for these.
+            // The HTTP-01 challenge cannot validate wildcards.
             HostPattern::Suffix(_) | HostPattern::Prefix(_) => None,
         })
         .collect()
 }
 
-/// Names the certificate of these hosts among the secrets of a service. No secret of people has such a
-/// name.
-pub fn ordered_name(hosts: &BTreeSet<String>) -> String {
+/// Returns the name of the certificate for these hosts among a service's secrets. It cannot collide
+/// with the name of a user's secret.
+pub fn acme_secret_name(hosts: &BTreeSet<String>) -> String {
     let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
     format!("auto {}", hosts.join(" "))
 }
@@ -38,22 +38,22 @@ mod tests {
         let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let read = read(&labels.collect(), &[80]);
         assert_eq!(read.problems, []);
-        read.routes.iter().map(ordered_hosts).collect()
+        read.routes.iter().map(acme_hosts).collect()
     }
 
     #[test]
-    fn the_order_of_the_names_makes_no_other_certificate() {
+    fn the_order_of_host_names_does_not_matter() {
         let of = |text| {
             let labels = [("weft.http.host", text), ("weft.http.tls", "auto")];
             hosts(&labels).remove(0)
         };
-        let name = ordered_name(&of("b.test,A.test"));
+        let name = acme_secret_name(&of("b.test,A.test"));
         assert_eq!(name, "auto a.test b.test");
-        assert_eq!(ordered_name(&of("a.test, b.test")), name);
+        assert_eq!(acme_secret_name(&of("a.test, b.test")), name);
     }
 
     #[test]
-    fn routes_with_a_certificate_of_people_or_none_order_nothing() {
+    fn routes_with_their_own_certificate_or_none_do_not_use_acme() {
         let host = ("weft.http.host", "a.test");
         assert_eq!(hosts(&[host]), [BTreeSet::new()]);
         assert_eq!(hosts(&[host, ("weft.http.tls", "shop")]), [BTreeSet::new()]);

@@ -1,11 +1,11 @@
-//! Writes a route as one readable line.
+//! Formats a route as one human-readable line.
 
 use crate::route::{
     Action, Balance, Forward, HostPattern, Matches, PathPattern, Protocol, Redirect, Route, Scheme,
 };
 
-/// Items of a list that are shown; the others are counted.
-const SHOWN: usize = 3;
+/// Number of list items to show; the rest is only counted.
+const MAX_SHOWN: usize = 3;
 
 impl Route {
     /// Describes the route, as in `https://app.example.com/api -> web:8080, sticky by cookie`.
@@ -13,7 +13,7 @@ impl Route {
         format!("{} -> {}", self.address(), self.target(service))
     }
 
-    /// Describes which requests it takes, as in `https://app.example.com/api, only GET`.
+    /// Describes the requests it matches, as in `https://app.example.com/api, only GET`.
     pub fn address(&self) -> String {
         let secure = matches!(self.action, Action::Passthrough(_))
             || self.matches.scheme == Some(Scheme::Https)
@@ -36,26 +36,23 @@ impl Route {
         match &self.action {
             Action::Forward(forward) => {
                 let first = format!("{service}:{}", forward.port);
-                let only = self
-                    .tls
-                    .as_ref()
-                    .and_then(|tls| tls.redirect)
-                    .map(|_| "only by HTTPS".to_owned());
+                let only =
+                    self.tls.as_ref().and_then(|tls| tls.redirect).map(|_| "HTTPS only".to_owned());
                 [first].into_iter().chain(only).chain(notes(forward)).collect::<Vec<_>>().join(", ")
             }
             Action::Passthrough(passthrough) => {
                 format!("{service}:{}, TLS passed through", passthrough.port)
             }
             Action::Redirect(redirect) => format!("redirect to {}", address(redirect)),
-            Action::Deny(status) => format!("refused with status {status}"),
+            Action::Deny(status) => format!("denied with status {status}"),
         }
     }
 }
 
 /// `a`, `{a,b}`, or `{a,b,c and 5 more}`.
 fn one_of(items: Vec<String>) -> Option<String> {
-    let more = items.len().saturating_sub(SHOWN);
-    let shown = items.get(..SHOWN).unwrap_or(&items).join(",");
+    let more = items.len().saturating_sub(MAX_SHOWN);
+    let shown = items.get(..MAX_SHOWN).unwrap_or(&items).join(",");
     match (items.len(), more) {
         (0, _) => None,
         (1, _) => Some(shown),
@@ -110,11 +107,11 @@ fn notes(forward: &Forward) -> impl Iterator<Item = String> {
         Protocol::Http => None,
         Protocol::Http2 => Some("HTTP/2"),
         Protocol::Https { verify: true } => Some("HTTPS"),
-        Protocol::Https { verify: false } => Some("HTTPS without check"),
+        Protocol::Https { verify: false } => Some("HTTPS without verification"),
     };
     let balance = match &forward.balance {
         Balance::LeastRequests => None,
-        Balance::RoundRobin => Some("in turn".to_owned()),
+        Balance::RoundRobin => Some("round robin".to_owned()),
         Balance::ClientAddress => Some("sticky by client address".to_owned()),
         Balance::RouterCookie(_) => Some("sticky by cookie".to_owned()),
         Balance::ApplicationCookie(name) => Some(format!("sticky by cookie {name}")),
@@ -170,7 +167,7 @@ mod tests {
             ("weft.http.weight", "5"),
         ];
         let line = "http://{*.a.example,b.example,c.example and 1 more}{/x (alone),/y}, with cookie \
-                    canary=1, from 10.0.0.0/8 -> web:8080, weight 5";
+             canary=1, from 10.0.0.0/8 -> web:8080, weight 5";
         assert_eq!(lines(&canary), [line]);
         let redirect =
             [("weft.http.default", "true"), ("weft.http.redirect", "https://b.example/x")];
