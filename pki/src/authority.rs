@@ -15,35 +15,35 @@ use crate::{
     TrustBundleError, UserIdentity, certificate_request, issue, issue_user,
 };
 
-/// The certificate authority of a cluster, as in its state.
+/// A cluster's certificate authority, loaded from its state.
 #[derive(Clone, Debug)]
 pub struct Authority {
     root: Root,
-    /// Cross-signed certificates that are sent with every certificate, so that peers that only
-    /// trust the previous root accept it: users, nodes with an old trust bundle, and machines that
-    /// join with a token of that root. For the last ones the root itself is sent too, until the
-    /// rotation is done.
+    /// Cross-signed certificates that are sent with every certificate, so that peers that trust
+    /// only the previous root accept it: users, nodes with an old trust bundle, and machines that
+    /// join with a token for that root. For the latter, the root itself is sent too, until the
+    /// rotation is complete.
     cross_signed: Vec<CertificateDer<'static>>,
     trust: TrustBundle,
     policy: wire::CertificatePolicy,
 }
 
-/// Errors of reading the certificate authority out of the state.
+/// Errors of loading the CA from the state.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
     /// A root or its key cannot be read.
     #[error("the cluster's own root cannot be read")]
     Root(#[from] RootError),
-    /// The roots do not fit together.
-    #[error("the cluster's roots do not fit together")]
+    /// The roots are inconsistent.
+    #[error("the cluster's roots are inconsistent")]
     Trust(#[from] TrustBundleError),
 }
 
 impl Authority {
-    /// Reads the certificate authority out of the cluster's state.
+    /// Loads the CA from the cluster's state.
     ///
     /// # Errors
-    /// A root, or the key of the issuing one, cannot be used.
+    /// A root, or the issuing root's key, is unusable.
     pub fn of(cluster: &Cluster) -> Result<Self, AuthorityError> {
         let current = read(&cluster.root_certificate)?;
         let policy = policy(cluster);
@@ -83,7 +83,7 @@ impl Authority {
     /// Issues a node certificate; see [`issue`](crate::issue).
     ///
     /// # Errors
-    /// Those of that function.
+    /// The same as that function's.
     pub fn issue(
         &self,
         request: &[u8],
@@ -98,7 +98,7 @@ impl Authority {
     /// Issues a user certificate; see [`issue_user`](crate::issue_user).
     ///
     /// # Errors
-    /// Those of that function.
+    /// The same as that function's.
     pub fn issue_user(
         &self,
         request: &[u8],
@@ -110,10 +110,10 @@ impl Authority {
         Ok(chain.followed_by(&self.cross_signed))
     }
 
-    /// Issues a certificate that names hosts, and its key.
+    /// Issues a certificate for host names, with a new key.
     ///
     /// # Errors
-    /// A name is invalid, or this machine has no randomness.
+    /// A name is invalid, or the system's random source failed.
     pub fn issue_host(
         &self,
         hosts: &BTreeSet<String>,

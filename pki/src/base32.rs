@@ -1,6 +1,6 @@
-//! Encodes base 32 in lower case without `i`, `l`, `o` and `u`: no ambiguous characters, and
-//! selected whole by a double click. Works on whole groups of 5 bytes (8 characters), so it needs
-//! no padding.
+//! Encodes lowercase base 32 without `i`, `l`, `o` and `u`: it has no ambiguous characters, and a
+//! double click selects all of it. Works on whole groups of 5 bytes (8 characters), so it needs no
+//! padding.
 
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use weft_proto::object::{Fingerprint, NodeCertificate};
 
 use crate::issue::validity_of;
-use crate::revoked::Revoked;
+use crate::revocation_list::Revoked;
 use crate::verify::check_chain;
 use crate::{
     CertificateChain, IdentityError, NodeIdentity, PrivateKey, RootCert, RootDigest, TrustBundle,
@@ -45,7 +45,8 @@ pub struct LiveCredentials {
 
 struct InUse {
     credentials: Arc<Credentials>,
-    /// Root before the last rotation, of which users may still have certificates.
+    /// The root before the last rotation, which may have issued users' certificates that are still
+    /// valid.
     previous: Option<RootCert>,
     server: Arc<ServerConfig>,
 }
@@ -54,7 +55,7 @@ struct InUse {
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
     /// The certificate was issued for another key.
-    #[error("the certificate does not belong to the private key")]
+    #[error("the certificate does not match the private key")]
     KeyMismatch(#[source] rustls::Error),
     /// The certificate does not name a node.
     #[error("the certificate does not name a node")]
@@ -62,8 +63,8 @@ pub enum CredentialsError {
     /// The certificate does not name a user.
     #[error("the certificate does not name a user")]
     NotAUser(#[source] IdentityError),
-    /// The certificate belongs to another cluster than the root.
-    #[error("the certificate is of another cluster than the root")]
+    /// The certificate and the root belong to different clusters.
+    #[error("the certificate and the root belong to different clusters")]
     OtherCluster,
     /// The certificate's dates cannot be read.
     #[error("the certificate's dates cannot be read")]
@@ -98,8 +99,8 @@ impl Credentials {
         let (store, at) = (trust.store(), timestamp::unix_time(not_before));
         let store = store.map_err(CredentialsError::OtherRoot)?;
         check_chain(leaf, rest, &store, at, algorithms).map_err(CredentialsError::OtherRoot)?;
-        // Without cross-signed certificates; if the issuing root is not trusted itself, the one
-        // that was sent along counts.
+        // Ignores cross-signed certificates. If the issuing root is not itself trusted, the one in
+        // the chain is used.
         let issued = |root: &&RootCert| {
             root.store().is_ok_and(|one| check_chain(leaf, &[], &one, at, algorithms).is_ok())
         };
@@ -169,7 +170,7 @@ impl Credentials {
         }
     }
 
-    /// Returns the begin of the certificate's validity.
+    /// Returns the start of the certificate's validity.
     pub fn not_before(&self) -> SystemTime {
         self.not_before
     }
@@ -206,7 +207,7 @@ impl LiveCredentials {
         }))
     }
 
-    /// Uses `credentials` for every new connection. On an error nothing has changed.
+    /// Uses `credentials` for every new connection. On error, nothing changes.
     pub fn swap(&self, credentials: Credentials) -> Result<(), CredentialsError> {
         let summary = credentials.summary();
         let _alone = self.replacing.lock();
@@ -217,11 +218,11 @@ impl LiveCredentials {
         Ok(())
     }
 
-    /// Accepts users, and nobody else, with certificates of this root too: the one before the last
-    /// rotation.
+    /// Also accepts certificates issued by the root before the last rotation, but only those of
+    /// users.
     ///
     /// # Errors
-    /// TLS cannot be configured with it. Then nothing has changed.
+    /// TLS cannot be configured with it. Nothing changes in that case.
     pub fn accept_users_of(&self, previous: Option<RootCert>) -> Result<(), CredentialsError> {
         let _alone = self.replacing.lock();
         let credentials = self.current();
@@ -240,13 +241,13 @@ impl LiveCredentials {
         self.summary.subscribe()
     }
 
-    /// Replaces the revocation list: open connections with these identities are closed at once, in
-    /// both directions. New ones to them are refused; new ones from them are marked in
-    /// [`PeerIdentity::revoked`](crate::PeerIdentity), so that the server can tell them, and are
-    /// closed soon after.
+    /// Replaces the revocation list. Open connections with these identities are closed immediately,
+    /// in both directions. New connections to them are refused. New connections from them are
+    /// marked in [`PeerIdentity::revoked`](crate::PeerIdentity), so that the server can notify
+    /// them, and are closed soon after.
     ///
-    /// A removed node is revoked in both its roles, a demoted one as a manager. An entry is needed
-    /// until the last certificate of that identity has expired.
+    /// A removed node is revoked in both roles, a demoted one as a manager. An entry is needed
+    /// until the identity's last certificate has expired.
     pub fn set_revoked(&self, identities: impl IntoIterator<Item = NodeIdentity>) {
         self.revoked.replace(identities.into_iter().collect());
     }

@@ -1,6 +1,6 @@
 //! Reports a failure of the system's random source.
 
-/// The random source gave nothing; only a broken kernel does that.
+/// The system's random source failed, which only happens with a broken kernel.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the system's random source gave no bytes")]
+#[error("the system's random source failed")]
 pub struct EntropyError;

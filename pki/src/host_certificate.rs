@@ -1,6 +1,6 @@
-//! Holds the certificate of a port whose clients check host names, such as Docker's.
+//! Holds the certificate for a port whose clients verify host names, such as Docker's API.
 //!
-//! Certificates of nodes name a node and no host, so they do not serve there.
+//! Node certificates identify a node rather than a host, so they cannot be used there.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,28 +11,28 @@ use rustls::sign::CertifiedKey;
 use crate::issue::validity_of;
 use crate::{CertificateChain, IssueError, KeyError, PrivateKey, RequestError, tls};
 
-/// A certificate that names hosts, with its key.
+/// A certificate for host names, with its key.
 #[derive(Clone)]
 pub struct HostCertificate {
     certified: Arc<CertifiedKey>,
-    /// Half of its life is over then.
+    /// The midpoint of its lifetime.
     renew_at: SystemTime,
 }
 
-/// Errors of making one.
+/// Errors of creating a host certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum HostCertificateError {
     /// The key could not be created.
-    #[error("cannot create the key of the port")]
+    #[error("cannot create the key for the port")]
     Key(#[from] KeyError),
     /// The certificate request could not be created.
-    #[error("cannot create the certificate request of the port")]
+    #[error("cannot create the certificate request for the port")]
     Request(#[from] RequestError),
     /// The certificate could not be issued.
-    #[error("cannot issue the certificate of the port")]
+    #[error("cannot issue the certificate for the port")]
     Issue(#[from] IssueError),
     /// TLS cannot use it.
-    #[error("the certificate of the port cannot be used")]
+    #[error("the certificate for the port cannot be used")]
     Tls(#[from] rustls::Error),
 }
 
@@ -51,7 +51,7 @@ impl HostCertificate {
         })
     }
 
-    /// Reports whether another one should be issued.
+    /// Reports whether it is due for renewal.
     pub fn is_old(&self, now: SystemTime) -> bool {
         now >= self.renew_at
     }
@@ -65,7 +65,7 @@ fn validity_of_leaf(leaf: &rustls::pki_types::CertificateDer<'_>) -> Option<Syst
     validity_of(leaf).map(|(_, ends)| ends)
 }
 
-/// Without the key.
+/// Omits the key.
 impl fmt::Debug for HostCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HostCertificate").field("renew_at", &self.renew_at).finish_non_exhaustive()

@@ -42,7 +42,7 @@ pub enum IdentityError {
 }
 
 impl NodeIdentity {
-    /// Reads the identity out of a certificate. Does not verify its issuer.
+    /// Reads the identity from a certificate. Does not verify its issuer.
     pub fn from_certificate(certificate: &CertificateDer<'_>) -> Result<Self, IdentityError> {
         only_uri(certificate)?.parse()
     }
@@ -75,7 +75,7 @@ pub(crate) fn only_uri(certificate: &CertificateDer<'_>) -> Result<String, Ident
         .subject_alternative_name()
         .map_err(|_| IdentityError::NotOneUri)?
         .ok_or(IdentityError::NotOneUri)?;
-    // Exactly one URI and no other name: a name that no code of ours checks must not be there.
+    // Exactly one URI and no other name: a certificate must not carry names that we never check.
     let [GeneralName::URI(uri)] = names.value.general_names.as_slice() else {
         return Err(IdentityError::NotOneUri);
     };
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_around_the_uri_is_refused() {
+    fn extra_text_around_the_uri_is_rejected() {
         let uri = identity(1, 2, true).uri();
         for wrong in [
             format!("{uri}/"),

@@ -22,9 +22,9 @@ use crate::{EntropyError, NodeIdentity, Root, UserIdentity, timestamp};
 /// morning.
 pub const DEFAULT_CERTIFICATE_TTL: Duration = Duration::from_secs(24 * 3600);
 
-/// Certificates are backdated by this: 5 min, so that a node whose clock is a little behind can use
-/// one at once. Certificates that live less than 20 min are backdated by a quarter of their
-/// lifetime only, so that half-life renewal stays in the future.
+/// Certificates are backdated by 5 min, so that a node whose clock is slightly behind can use one
+/// immediately. Those with a lifetime under 20 min are backdated by only a quarter of it, so that
+/// the renewal at half-life stays in the future.
 pub const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(5 * 60);
 
 /// Maximum size of a certificate request, in bytes; larger ones are rejected without parsing. One
@@ -68,8 +68,8 @@ pub enum IssueError {
     /// The request's key is not ECDSA on P-256.
     #[error("the certificate request must be for an ECDSA P-256 key")]
     UnsupportedKey,
-    /// The identity belongs to another cluster than the root.
-    #[error("cannot issue a certificate of cluster {asked} with the root of cluster {root}")]
+    /// The identity and the root belong to different clusters.
+    #[error("cannot issue a certificate for cluster {asked} with the root of cluster {root}")]
     OtherCluster {
         /// Requested cluster.
         asked: ClusterId,
@@ -77,21 +77,21 @@ pub enum IssueError {
         root: ClusterId,
     },
     /// The validity would be empty or outside the years 1970 to 9999.
-    #[error("the certificate's dates are impossible; check the clock and the lifetime")]
+    #[error("the certificate's dates are out of range; check the clock and the lifetime")]
     Dates,
     /// No serial number could be generated.
-    #[error("cannot draw a serial number")]
+    #[error("cannot generate a serial number")]
     Serial(#[source] EntropyError),
     /// Signing failed.
     #[error("cannot sign the certificate")]
     Sign(#[source] rcgen::Error),
 }
 
-/// Issues a certificate for the key in `request` (PKCS#10, DER), valid from a little before `now`
+/// Issues a certificate for the key in `request` (PKCS#10, DER), valid from shortly before `now`
 /// until `now + ttl`, or until the root expires.
 ///
-/// Only the public key is taken out of the request, after its signature was verified; everything
-/// else in it is ignored. The caller decides about the identity of the holder.
+/// Only the public key is taken from the request, after its signature is verified; everything else
+/// is ignored. The caller determines the holder's identity.
 pub fn issue(
     root: &Root,
     request: &[u8],
@@ -109,10 +109,10 @@ pub fn issue(
     certify(root, request, &subject, now, ttl)
 }
 
-/// As [`issue`], for a user: the certificate is only valid for client authentication.
+/// Like [`issue`], but for a user: the certificate is valid only for client authentication.
 ///
 /// # Errors
-/// Those of [`issue`].
+/// The same as those of [`issue`].
 pub fn issue_user(
     root: &Root,
     request: &[u8],
@@ -130,8 +130,8 @@ pub fn issue_user(
     certify(root, request, &subject, now, ttl)
 }
 
-/// As [`issue`], for a port whose clients check host names. No part of the cluster takes the certificate
-/// for that of a node or user: it has no URI, and is only valid for server authentication.
+/// Like [`issue`], but for a port whose clients verify host names. The certificate cannot pass as a
+/// node's or user's: it has no URI, and is valid only for server authentication.
 pub(crate) fn issue_host(
     root: &Root,
     request: &[u8],
@@ -192,9 +192,9 @@ pub fn check_request(request: &[u8]) -> Result<(), IssueError> {
     requested_key(request).map(drop)
 }
 
-/// Returns a fingerprint of the key in `request`: the same for every request with this key. `None`:
-/// it is not a request. The signature is not verified, so this proves nothing; [`issue`] verifies
-/// it.
+/// Returns a fingerprint of the key in `request`, which is the same for every request with this
+/// key; `None` if the request is malformed. The signature is not verified, so this proves nothing;
+/// [`issue`] verifies it.
 pub fn requested_key_bits(request: &[u8]) -> Option<u128> {
     if request.len() > MAX_REQUEST_BYTES {
         return None;
@@ -234,12 +234,13 @@ fn leaf_params(
     let backdate = CLOCK_SKEW_ALLOWANCE.min(ttl / 4);
     let not_before = now.checked_sub(backdate).ok_or(IssueError::Dates)?;
     let (root_begins, root_ends) = validity_of(root.cert().der()).ok_or(IssueError::Dates)?;
-    // Backdated to before its root, a certificate would not verify by that root's cross-signature.
+    // A certificate backdated to before its root would not verify through that root's
+    // cross-signature.
     let not_before = if now < root_begins { not_before } else { not_before.max(root_begins) };
     let not_after = now.checked_add(ttl).map_or(root_ends, |t| t.min(root_ends));
     set_validity(&mut params, not_before, not_after)?;
     params.serial_number = Some(random_serial()?);
-    // For users with an inspection tool; nothing of ours reads it.
+    // For inspection tools; Weft itself never reads it.
     params.distinguished_name = DistinguishedName::new();
     let subject = &mut params.distinguished_name;
     subject.push(DnType::OrganizationName, holder.cluster.as_str());
@@ -279,14 +280,14 @@ pub(crate) fn random_serial() -> Result<SerialNumber, IssueError> {
     Ok(SerialNumber::from_slice(&bytes))
 }
 
-/// Returns the begin and end of a certificate's validity.
+/// Returns the start and end of a certificate's validity.
 pub(crate) fn validity_of(certificate: &CertificateDer<'_>) -> Option<(SystemTime, SystemTime)> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let validity = parsed.validity();
     Some((timestamp::from_asn1(validity.not_before), timestamp::from_asn1(validity.not_after)))
 }
 
-/// Encodes certificates as PEM, one after the other.
+/// Encodes certificates as concatenated PEM.
 pub(crate) fn pem_of(certificates: &[CertificateDer<'_>]) -> String {
     let blocks: Vec<_> =
         certificates.iter().map(|der| pem::Pem::new("CERTIFICATE", der.to_vec())).collect();
@@ -331,7 +332,7 @@ impl CertificateChain {
         Some(validity_of(self.0.first()?)?.1)
     }
 
-    /// Returns the beginning and the end of the leaf's validity.
+    /// Returns the start and end of the leaf's validity.
     pub fn validity(&self) -> Option<(SystemTime, SystemTime)> {
         validity_of(self.0.first()?)
     }

@@ -17,7 +17,7 @@ use crate::RequestError;
 #[derive(Clone, Debug)]
 pub struct PrivateKey(Arc<Zeroizing<KeyPair>>);
 
-/// A private key could not be made or read.
+/// A private key could not be generated or read.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     /// The key could not be generated.
@@ -48,7 +48,7 @@ impl PrivateKey {
         Ok(Self(Arc::new(Zeroizing::new(pair))))
     }
 
-    /// Returns the key as PKCS#8 in PEM form, unencrypted. The caller decides where it may go.
+    /// Returns the key as unencrypted PKCS#8 in PEM form. The caller must protect it.
     pub fn to_pem(&self) -> Zeroizing<String> {
         Zeroizing::new(self.0.serialize_pem())
     }
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_no_key_is_refused() {
+    fn invalid_pem_is_rejected() {
         assert!(matches!(PrivateKey::from_pem("hello"), Err(KeyError::Pem(_))));
     }
 }

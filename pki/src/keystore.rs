@@ -1,11 +1,11 @@
-//! Stores a node's private key and certificates on its disk, replaced atomically and synced (fsync).
+//! Stores a node's private key and certificates on disk, replaced atomically and synced (fsync).
 //!
 //! ```text
-//! DIR/current -> 7        one symbolic link, replaced in one step
+//! DIR/current -> 7        a symbolic link, replaced atomically
 //! DIR/7/node.key          0600; the directories are 0700
-//! DIR/7/node.key.sealed   instead of it, where a [`KeySeal`] wants it so
+//! DIR/7/node.key.sealed   instead of node.key, if a [`KeySeal`] encrypts it
 //! DIR/7/node.crt          the chain, leaf first
-//! DIR/7/root.crt          the root this node trusts; two while the cluster changes its root
+//! DIR/7/root.crt          the root this node trusts; two during a root rotation
 //! ```
 //!
 //! Key and certificate must match, so they are replaced together: a whole new directory is written
@@ -39,7 +39,7 @@ const ROOT: &str = "root.crt";
 pub struct Keystore {
     dir: PathBuf,
     seal: Option<Arc<dyn KeySeal>>,
-    /// Serialises changes.
+    /// Serializes changes.
     turn: Arc<Mutex<()>>,
 }
 
@@ -54,7 +54,7 @@ pub trait KeySeal: Send + Sync + std::fmt::Debug {
     /// Decrypts the key.
     ///
     /// # Errors
-    /// It was changed or sealed with another key, or there is no key to open it with.
+    /// It was modified or sealed with another key, or no key is available.
     fn open(&self, sealed: &[u8]) -> io::Result<Zeroizing<String>>;
 }
 
@@ -72,7 +72,7 @@ pub enum KeystoreError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Error of the kernel.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
@@ -81,12 +81,16 @@ pub enum KeystoreError {
     Write {
         /// The file or directory.
         path: PathBuf,
-        /// Error of the kernel.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// Others than the owner can read the key.
-    #[error("{} can be read by others (mode {mode:o}): if nobody has, run `chmod 600` on it; otherwise remove this node and join it again", path.display())]
+    /// Users other than the owner can read the key.
+    #[error(
+        "{} can be read by others (mode {mode:o}): if it was not compromised, run `chmod 600` on \
+         it; otherwise remove this node and join it again",
+        path.display()
+    )]
     KeyExposed {
         /// The key file.
         path: PathBuf,
@@ -120,8 +124,12 @@ pub enum KeystoreError {
         #[source]
         source: TrustBundleError,
     },
-    /// The files do not belong together.
-    #[error("the files in {} do not belong together: restore them, or remove the directory and join again with a token", dir.display())]
+    /// The files do not match each other.
+    #[error(
+        "the files in {} do not match each other: restore them, or remove the directory and join \
+         again with a token",
+        dir.display()
+    )]
     Mismatch {
         /// Their directory.
         dir: PathBuf,
@@ -132,7 +140,8 @@ pub enum KeystoreError {
 }
 
 impl Keystore {
-    /// Makes a store in `dir`, which [`Keystore::store`] creates, accessible to its owner only.
+    /// Returns a store in `dir`. [`Keystore::store`] creates the directory, accessible only to its
+    /// owner.
     pub fn new(dir: impl Into<PathBuf>) -> Self {
         Self { dir: dir.into(), seal: None, turn: Arc::default() }
     }
@@ -218,8 +227,8 @@ impl Keystore {
             .map_err(|source| KeystoreError::Mismatch { dir, source })
     }
 
-    /// Replaces the stored identity by `credentials`, atomically and durably: on an error, the old
-    /// one is still there. Blocks on the disk.
+    /// Replaces the stored identity with `credentials`, atomically and durably: on error, the old
+    /// one remains. Blocks on the disk.
     pub fn store(&self, credentials: &Credentials) -> Result<(), KeystoreError> {
         let _turn = self.turn.lock();
         self.write(credentials)
@@ -258,11 +267,11 @@ impl Keystore {
             let path = path.to_owned();
             |source| KeystoreError::Write { path, source }
         };
-        make_dir(&self.dir).map_err(write(&self.dir))?;
+        create_private_dir(&self.dir).map_err(write(&self.dir))?;
         let generations = self.generations().map_err(write(&self.dir))?;
         let next = generations.iter().max().map_or(1, |last| last + 1);
         let dir = self.dir.join(next.to_string());
-        make_dir(&dir).map_err(write(&dir))?;
+        create_private_dir(&dir).map_err(write(&dir))?;
         for (name, mode, bytes) in [
             (key_name, 0o600, key),
             (CHAIN, 0o644, credentials.chain().to_pem().into_bytes().into()),
@@ -318,7 +327,7 @@ impl Keystore {
 }
 
 /// Creates a directory with mode 0700, or corrects the mode of an existing one.
-fn make_dir(dir: &Path) -> io::Result<()> {
+fn create_private_dir(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
     fs::set_permissions(dir, fs::Permissions::from_mode(0o700))?;
     dir.parent().map_or(Ok(()), sync_dir)

@@ -1,9 +1,10 @@
-//! Issues and verifies certificates (PKI): of the root CA, nodes and users. Join tokens, and mutual TLS.
+//! The cluster's public key infrastructure: the root CA, node and user certificates, join tokens,
+//! and mutual TLS.
 //!
 //! `init` creates a [`Root`], whose digest is in each [`JoinToken`]. A joining node generates a
-//! [`PrivateKey`], sends a certificate request over an [`enrol_channel`] and receives a chain that
-//! [`issue`] made. From then on it uses mutual TLS 1.3: [`serve_incoming`] on the server side,
-//! [`channel`] on the client side. A renewed certificate is used by the next connection.
+//! [`PrivateKey`], sends a certificate request over an [`enrol_channel`], and receives a chain from
+//! [`issue`]. From then on it uses mutual TLS 1.3: [`serve_incoming`] on the server side,
+//! [`channel`] on the client side. A renewed certificate is used from the next connection on.
 #![forbid(unsafe_code)]
 
 mod authority;
@@ -20,7 +21,7 @@ mod peer_cert_error;
 pub mod proof;
 pub mod renewal;
 mod request;
-mod revoked;
+mod revocation_list;
 mod root;
 pub mod rotation;
 mod timestamp;

@@ -1,4 +1,4 @@
-//! Encrypts the records that a node keeps for itself, with AES-256-GCM.
+//! Encrypts a node's local records with AES-256-GCM.
 
 use std::fmt;
 
@@ -10,10 +10,10 @@ use crate::EntropyError;
 
 const KEY_BYTES: usize = 32;
 
-/// A 256-bit key for records that only this node reads. Wiped on drop, never shown.
+/// A 256-bit key for records that only this node reads. Wiped on drop, never printed.
 ///
-/// Each record gets a random nonce of 96 bits: enough for some billions of records, more than a node
-/// that saves ten a second writes in ten years.
+/// Each record gets a random 96-bit nonce. That is safe for a few billion records, more than a node
+/// writes in ten years at ten per second.
 #[derive(Clone)]
 pub struct LocalKey(Zeroizing<[u8; KEY_BYTES]>);
 
@@ -50,7 +50,7 @@ impl LocalKey {
     /// Encrypts a record, authenticated together with its purpose `what`.
     ///
     /// # Errors
-    /// The machine gives no random numbers.
+    /// The system's random source failed.
     pub fn seal(&self, what: &[u8], plain: &[u8]) -> Result<Vec<u8>, EntropyError> {
         let mut nonce = [0; NONCE_LEN];
         rand::fill(&mut nonce).map_err(|_| EntropyError)?;
@@ -65,7 +65,7 @@ impl LocalKey {
         Ok(sealed)
     }
 
-    /// Decrypts a record; `None` if it was changed, or sealed with another key or for another
+    /// Decrypts a record; `None` if it was modified, or sealed with another key or for another
     /// purpose.
     pub fn open(&self, what: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let (nonce, body) = sealed.split_first_chunk::<NONCE_LEN>()?;
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_opens_with_its_key_and_as_what_it_is_only() {
+    fn a_record_opens_only_with_its_key_and_purpose() {
         let key = LocalKey::random().unwrap();
         let sealed = key.seal(b"this", b"canary").unwrap();
         assert!(!sealed.windows(6).any(|bytes| bytes == b"canary"));

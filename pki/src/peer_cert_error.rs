@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use rustls::{CertificateError, OtherError};
 use weft_proto::{ClusterId, NodeId, Role};
 
-use crate::timestamp::{apart, show};
+use crate::timestamp::{format_duration, show};
 use crate::{IdentityError, NodeIdentity, RootDigest, timestamp};
 
 /// Reasons for rejecting a peer's certificate.
@@ -13,8 +13,9 @@ use crate::{IdentityError, NodeIdentity, RootDigest, timestamp};
 pub enum PeerCertError {
     /// The certificate has expired.
     #[error(
-        "its certificate expired at {}, and it is {} here, {} later: the node was away for too long, or a clock is wrong",
-        show(.not_after), show(.now), apart(.not_after, .now)
+        "its certificate expired at {}, and it is {} here, {} later: the node was offline for too \
+         long, or a clock is wrong",
+        show(.not_after), show(.now), format_duration(.not_after, .now)
     )]
     Expired {
         /// Time on this machine.
@@ -24,13 +25,14 @@ pub enum PeerCertError {
     },
     /// The certificate is not valid yet.
     #[error(
-        "its certificate is valid only from {}, but it is {} here, {} earlier: one of the two clocks is wrong",
-        show(.not_before), show(.now), apart(.now, .not_before)
+        "its certificate is valid only from {}, but it is {} here, {} earlier: one of the two \
+         clocks is wrong",
+        show(.not_before), show(.now), format_duration(.now, .not_before)
     )]
     NotYetValid {
         /// Time on this machine.
         now: SystemTime,
-        /// Begin of its validity.
+        /// Start of its validity.
         not_before: SystemTime,
     },
     /// Another root issued it.
@@ -56,7 +58,11 @@ pub enum PeerCertError {
         found: NodeIdentity,
     },
     /// The peer is another node.
-    #[error("node {} answered, but node {expected} was expected: the address is another machine's now", found.node)]
+    #[error(
+        "node {} responded, but node {expected} was expected: the address now belongs to another \
+         machine",
+        found.node
+    )]
     OtherNode {
         /// Expected node.
         expected: NodeId,
@@ -71,9 +77,9 @@ pub enum PeerCertError {
     },
     /// The chain does not end in the root that the join token pins.
     #[error(
-        "its root certificate is not the one that the join token names: this is another cluster, or someone in \
-         between; or the cluster has changed its root since the token was made, and \"weft cluster \
-         join-token\" on a manager prints a new one"
+        "its root certificate is not the one that the join token names: this is another cluster, \
+         the connection is being intercepted, or the root was rotated after the token was created \
+         (\"weft cluster join-token\" on a manager prints a new one)"
     )]
     RootNotPinned {
         /// Digest in the token.
@@ -90,8 +96,8 @@ impl PeerCertError {
         rustls::Error::InvalidCertificate(CertificateError::Other(error))
     }
 
-    /// Recovers the reason from a TLS error, of [`PeerCertError::into_tls`] or of the TLS library's
-    /// own checks.
+    /// Recovers the reason from a TLS error, whether it came from [`PeerCertError::into_tls`] or
+    /// from the TLS library's own checks.
     pub(crate) fn from_tls(error: &rustls::Error) -> Option<Self> {
         let rustls::Error::InvalidCertificate(error) = error else {
             return None;
@@ -109,8 +115,8 @@ impl PeerCertError {
                     not_before: timestamp::system_time(*not_before),
                 })
             }
-            // Roots of different clusters have different names; those of one cluster, different
-            // keys.
+            // Roots of different clusters have different names; roots of the same cluster have
+            // different keys.
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                 Some(PeerCertError::OtherRoot)
             }

@@ -11,8 +11,8 @@ use crate::{
     timestamp, tls,
 };
 
-/// Domain separation: prepended to what is signed, so that no other signature of the key can be
-/// taken for this one.
+/// Domain separation: prepended to the signed data, so that no other signature by the key can be
+/// mistaken for this one.
 const PURPOSE: &[u8] = b"weft: a member asks for a new certificate, 1\0";
 
 /// Errors of verifying a proof.
@@ -30,11 +30,11 @@ pub enum ProofError {
 }
 
 impl Credentials {
-    /// Signs a certificate request with the key of this certificate, expired or not: this proves
-    /// that the sender is the node that had it. Only useful together with the key of the request.
+    /// Signs a certificate request with this certificate's key, even if it has expired, to prove
+    /// that the sender is the same node. The proof is useless without the request's private key.
     ///
     /// # Errors
-    /// The signature failed.
+    /// Signing failed.
     pub fn prove(&self, request: &[u8]) -> Result<Vec<u8>, RequestError> {
         self.key().sign(&message(request))
     }

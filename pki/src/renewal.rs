@@ -24,10 +24,10 @@ pub enum RenewalAction {
     Later(SystemTime),
     /// Update the trusted roots, with the same certificate.
     UpdateTrust(Box<Credentials>),
-    /// The certificate does not match the policy: renew soon, with jitter, so that not all nodes do
-    /// at once.
+    /// The certificate does not match the policy: renew soon, with jitter, so that nodes do not all
+    /// renew together.
     Renew,
-    /// Past the renewal time but still valid: renew at once, retry with backoff.
+    /// Past the renewal time but still valid: renew immediately, and retry with backoff.
     Now,
     /// The certificate has expired.
     Expired {
@@ -81,7 +81,7 @@ fn wanted(held: &Credentials, policy: &Policy) -> Option<RenewalAction> {
         prints
     };
     if trusted(held.trust()) != trusted(&policy.trust) {
-        // A certificate that was issued by none of those roots is replaced together with the trust.
+        // A certificate that none of those roots issued is replaced together with the trust bundle.
         return Some(match held.with_trust(policy.trust.clone()) {
             Ok(fresh) => RenewalAction::UpdateTrust(Box::new(fresh)),
             Err(_) => RenewalAction::Renew,
@@ -98,9 +98,9 @@ fn wanted(held: &Credentials, policy: &Policy) -> Option<RenewalAction> {
 pub enum RenewAt {
     /// Nothing to do yet: renew at this time.
     Later(SystemTime),
-    /// Past the renewal time but still valid: renew at once, retry with backoff.
+    /// Past the renewal time but still valid: renew immediately, and retry with backoff.
     Now,
-    /// The certificate has expired: a join token brings this node back.
+    /// The certificate has expired: the node needs a join token to return.
     Expired {
         /// Time since the expiry.
         since: Duration,
@@ -109,10 +109,10 @@ pub enum RenewAt {
 
 /// Plans the renewal of a certificate valid from `not_before` until `not_after`.
 ///
-/// The renewal time lies between 50 % (`jitter` = 0) and 75 % (`jitter` = 1) of the lifetime: late
+/// The renewal time is between 50 % (`jitter` = 0) and 75 % (`jitter` = 1) of the lifetime: late
 /// enough to be cheap, early enough to leave a quarter of it for retries while managers are down,
 /// and spread so that nodes that joined together do not renew together. A `jitter` outside 0..=1 is
-/// clamped. Draw it once per certificate.
+/// clamped. Choose it once per certificate.
 pub fn renew_at(
     not_before: SystemTime,
     not_after: SystemTime,
@@ -150,12 +150,12 @@ mod tests {
     }
 
     #[test]
-    fn past_its_moment_a_certificate_is_renewed_at_once() {
+    fn past_its_renewal_time_a_certificate_is_renewed_immediately() {
         assert_eq!(renew_at(at(1000), at(2000), at(1999), 1.0), RenewAt::Now);
     }
 
     #[test]
-    fn an_expired_certificate_says_for_how_long() {
+    fn an_expired_certificate_reports_the_time_since_expiry() {
         assert_eq!(
             renew_at(at(1000), at(2000), at(2060), 0.3),
             RenewAt::Expired { since: Duration::from_secs(60) }

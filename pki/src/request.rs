@@ -11,8 +11,8 @@ pub struct RequestError(#[source] pub(crate) rcgen::Error);
 
 /// Creates a certificate request (PKCS#10, DER) for `key`.
 ///
-/// It has no subject: the issuer decides about the identity and only takes the public key out of
-/// the request. The signature proves possession of the private key.
+/// It has no subject: the issuer determines the identity and takes only the public key from the
+/// request. The signature proves possession of the private key.
 pub fn certificate_request(key: &PrivateKey) -> Result<Vec<u8>, RequestError> {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();

@@ -12,15 +12,15 @@ use rcgen::{
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use weft_proto::ClusterId;
+use weft_proto::{ClusterId, Hex};
 use zeroize::Zeroizing;
 
 use crate::identity::{cluster_of, cluster_uri};
 use crate::issue::{CLOCK_SKEW_ALLOWANCE, IssueError, set_validity};
 use crate::{CertificateChain, IdentityError, KeyError, PrivateKey};
 
-/// Lifetime of a root certificate: 20 years of 365.25 days, as in Swarm. A root is replaced by
-/// rotation, on purpose; its expiry must never end a forgotten cluster.
+/// Lifetime of a root certificate: 20 years of 365.25 days, as in Swarm. A root is replaced by a
+/// deliberate rotation; its expiry must never break an unattended cluster.
 const ROOT_TTL: Duration = Duration::from_secs(20 * 31_557_600);
 
 /// SHA-256 digest of a root certificate in DER form, which join tokens pin.
@@ -48,7 +48,7 @@ pub enum RootError {
     #[error("the root's private key is not usable")]
     Key(#[from] KeyError),
     /// The root's dates could not be written into its certificate.
-    #[error("the root's dates are impossible; check this machine's clock")]
+    #[error("the root's dates are out of range; check this machine's clock")]
     Dates(#[source] IssueError),
     /// The certificate could not be signed.
     #[error("cannot sign the root certificate")]
@@ -60,13 +60,13 @@ pub enum RootError {
     #[error("this is not the root certificate of a cluster")]
     NotARoot(#[source] IdentityError),
     /// The certificate cannot be used as a trust anchor.
-    #[error("the root certificate cannot be used to verify others")]
+    #[error("the root certificate cannot be used as a trust anchor")]
     Anchor(#[source] rustls::Error),
     /// The chain does not contain the pinned root.
     #[error("the certificate chain does not have the root that the join token names")]
     NotPinned,
     /// Certificate and key do not match.
-    #[error("the root certificate was not made with this private key")]
+    #[error("the root certificate does not match this private key")]
     Mismatch,
 }
 
@@ -113,7 +113,8 @@ impl Root {
         &self.cert
     }
 
-    /// Returns the private key in PEM form, unencrypted: whoever has it can impersonate every node.
+    /// Returns the private key in PEM form, unencrypted. Anyone who has it can impersonate every
+    /// node.
     pub fn key_pem(&self) -> Zeroizing<String> {
         self.key.to_pem()
     }
@@ -159,7 +160,7 @@ impl RootCert {
         &self.der
     }
 
-    /// Returns the begin and end of its validity. One whose dates cannot be read is never valid.
+    /// Returns the start and end of its validity. A root with unreadable dates is never valid.
     pub fn validity(&self) -> (SystemTime, SystemTime) {
         let never = (SystemTime::UNIX_EPOCH, SystemTime::UNIX_EPOCH);
         crate::issue::validity_of(&self.der).unwrap_or(never)
@@ -190,7 +191,7 @@ impl RootDigest {
         Self(bytes)
     }
 
-    /// Makes a digest out of the 32 bytes of a SHA-256.
+    /// Wraps the 32 bytes of a SHA-256 digest.
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
@@ -203,7 +204,7 @@ impl RootDigest {
 
 impl fmt::Display for RootDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "{}", Hex(&self.0))
     }
 }
 
@@ -241,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_root_with_the_key_of_another_is_refused() {
+    fn a_root_with_the_wrong_key_is_rejected() {
         let one = Root::create(ClusterId::from_entropy(7), now()).unwrap();
         let two = Root::create(ClusterId::from_entropy(7), now()).unwrap();
         assert!(matches!(
@@ -258,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_before_1970_makes_an_error_and_no_root() {
+    fn a_clock_before_1970_is_an_error() {
         let before = UNIX_EPOCH - Duration::from_secs(1);
         assert!(matches!(
             Root::create(ClusterId::from_entropy(7), before),

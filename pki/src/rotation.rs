@@ -9,13 +9,13 @@
 //!   └──every node has a certificate of the old root── returning ◄┘
 //! ```
 //!
-//! The stage is in the cluster's state, and each node's certificate in the node's, so that a new
-//! leader continues where the previous one stopped. Nothing here depends on a clock: a node that is
-//! away delays the rotation until it is back or was removed, and is never locked out.
+//! The stage is stored in the cluster object, and each node's certificate in the node object, so a
+//! new leader continues where the previous one stopped. Nothing here depends on a clock: an offline
+//! node delays the rotation until it is back or removed, and is never locked out.
 //!
-//! People are not waited for. The previous root stays on record without its key: managers accept
-//! the certificates that it issued to users, and send its cross-signature, by which those users
-//! accept the managers. Nodes trust it no more.
+//! The rotation does not wait for users. The previous root is retained without its key: managers
+//! accept the user certificates that it issued, and send its cross-signature, so that those users
+//! accept the managers. Nodes no longer trust it.
 
 use std::fmt;
 use std::time::SystemTime;
@@ -38,22 +38,22 @@ use crate::{
     issue,
 };
 
-/// Errors of beginning or aborting a rotation.
+/// Errors of starting or aborting a rotation.
 #[derive(Debug, thiserror::Error)]
 pub enum RotationError {
-    /// A rotation is in progress already.
+    /// A rotation is already in progress.
     #[error(
-        "the root is being changed already: wait until it is done (weft cluster ca), or call it off \
-         first (weft cluster ca --abort)"
+        "a root rotation is already in progress: wait until it completes (weft cluster ca), or \
+         abort it first (weft cluster ca --abort)"
     )]
     UnderWay,
     /// No rotation is in progress.
-    #[error("the root is not being changed, so there is nothing to call off")]
+    #[error("no root rotation is in progress, so there is nothing to abort")]
     NotUnderWay,
     /// The new root belongs to another cluster.
     #[error(
-        "the given root is of cluster {found}, not of {expected}: its one subject alternative name \
-         must be URI:spiffe://{expected}"
+        "the given root is for cluster {found}, not for {expected}: its only subject alternative \
+         name must be URI:spiffe://{expected}"
     )]
     OtherCluster {
         /// This cluster.
@@ -62,19 +62,22 @@ pub enum RotationError {
         found: ClusterId,
     },
     /// The new root is the current one.
-    #[error("the given root is the one that the cluster has already")]
+    #[error("the given root is already the cluster's root")]
     SameRoot,
     /// The new root is not a CA certificate.
     #[error(
-        "the given certificate may not issue others: it needs the basic constraint CA:TRUE and, if it \
-         names key usages, keyCertSign"
+        "the given certificate is not a CA certificate: it needs the basic constraint CA:TRUE \
+         and, if it lists key usages, keyCertSign"
     )]
     NotAnAuthority,
     /// The new root is not valid yet, or expires soon.
-    #[error("the given root is not valid now, or for less than a year: make one that lasts")]
+    #[error(
+        "the given root is not valid now, or expires within a year: create one with a longer \
+         validity"
+    )]
     Dates,
     /// Certificates that it issued do not verify.
-    #[error("a certificate that the given root issued is not accepted")]
+    #[error("a certificate issued by the given root does not verify")]
     Unusable(#[source] CredentialsError),
     /// The current or the new root cannot be read.
     #[error("a root cannot be read")]
@@ -83,10 +86,10 @@ pub enum RotationError {
     #[error("the new root cannot be signed by the old one")]
     Sign(#[from] IssueError),
     /// No key could be generated for the trial certificate.
-    #[error("cannot make a key")]
+    #[error("cannot generate a key")]
     Key(#[from] KeyError),
-    /// No request could be made for the trial certificate.
-    #[error("cannot make a certificate request")]
+    /// No request could be created for the trial certificate.
+    #[error("cannot create a certificate request")]
     Request(#[from] RequestError),
 }
 
@@ -108,14 +111,14 @@ pub enum PendingReason {
     NewRootNotTrusted,
     /// Its certificate was issued by the old root.
     OldCertificate,
-    /// Its certificate was issued by the new root, which was aborted.
+    /// Its certificate was issued by the new root of an aborted rotation.
     NewCertificate,
 }
 
 impl fmt::Display for PendingReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
-            PendingReason::NotReported => "never said which certificate it has",
+            PendingReason::NotReported => "has not reported its certificate",
             PendingReason::NewRootNotTrusted => "does not trust the new root yet",
             PendingReason::OldCertificate => "has a certificate of the old root",
             PendingReason::NewCertificate => "has a certificate of the new root",
@@ -126,7 +129,7 @@ impl fmt::Display for PendingReason {
 /// Minimum remaining validity of a new root.
 const MIN_VALIDITY: std::time::Duration = std::time::Duration::from_secs(365 * 24 * 3600);
 
-/// Begins a rotation to `new`.
+/// Starts a rotation to `new`.
 ///
 /// # Errors
 /// A rotation is in progress, or `new` cannot be this cluster's root.
@@ -153,8 +156,8 @@ pub fn begin(cluster: &Cluster, new: &Root, now: SystemTime) -> Result<Cluster, 
     Ok(cluster)
 }
 
-/// Aborts the rotation: at once while the new root has issued nothing, otherwise as soon as no node
-/// has a certificate of it. Idempotent.
+/// Aborts the rotation: immediately if the new root has issued nothing, otherwise as soon as no
+/// node has a certificate from it. Idempotent.
 ///
 /// # Errors
 /// No rotation is in progress.
@@ -231,8 +234,8 @@ pub fn step<'a>(cluster: &Cluster, nodes: impl IntoIterator<Item = &'a Node>) ->
     Some(next)
 }
 
-/// Makes a join token pin the new root, with the same secret. A token that cannot be parsed stays
-/// as it is: whoever asks for it gets an error.
+/// Updates a join token to pin the new root, with the same secret. A token that cannot be parsed is
+/// left unchanged; requesting it returns an error.
 fn repin(token: &mut SecretText, root: RootDigest) {
     if let Ok(old) = JoinToken::parse(token.expose()) {
         let new = JoinToken::new(old.role(), old.cluster(), root, old.secret().clone());
@@ -312,8 +315,8 @@ fn check(cluster: &Cluster, new: &Root, now: SystemTime) -> Result<(), RotationE
 }
 
 /// Issues a trial certificate, and verifies it against the new root and, through the
-/// cross-signature, the old one: an encoding difference in the name shows here, and not in a
-/// cluster that has begun to use it.
+/// cross-signature, the old one. This catches an encoding difference in the name before the cluster
+/// starts to use the root.
 fn verify_new_root(
     cluster: ClusterId,
     old: &Root,

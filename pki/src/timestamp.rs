@@ -34,11 +34,11 @@ pub(crate) fn show(at: &SystemTime) -> String {
     unix_seconds(*at)
         .and_then(|seconds| i64::try_from(seconds).ok())
         .and_then(|seconds| ASN1Time::from_timestamp(seconds).ok())
-        .map_or_else(|| "an impossible date".to_owned(), |at| at.to_string())
+        .map_or_else(|| "an invalid date".to_owned(), |at| at.to_string())
 }
 
 /// Formats the time between `early` and `late`: `2 d 3 h`, `4 min 12 s`.
-pub(crate) fn apart(early: &SystemTime, late: &SystemTime) -> String {
+pub(crate) fn format_duration(early: &SystemTime, late: &SystemTime) -> String {
     let seconds = late.duration_since(*early).unwrap_or_default().as_secs();
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
     match (days, hours, minutes) {
@@ -54,24 +54,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_shown_as_a_date() {
+    fn a_time_is_formatted_as_a_date() {
         let at = UNIX_EPOCH + Duration::from_secs(1_795_184_566);
         assert_eq!(show(&at), "Nov 20 14:22:46 2026 +00:00");
     }
 
     #[test]
-    fn a_distance_is_shown_in_its_two_largest_units() {
+    fn a_duration_is_formatted_in_its_two_largest_units() {
         let at = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
         for (seconds, expected) in
             [(7, "7 s"), (252, "4 min 12 s"), (3600, "1 h 0 min"), (183_600, "2 d 3 h")]
         {
-            assert_eq!(apart(&at(10), &at(10 + seconds)), expected);
+            assert_eq!(format_duration(&at(10), &at(10 + seconds)), expected);
         }
-        assert_eq!(apart(&at(10), &at(0)), "0 s");
+        assert_eq!(format_duration(&at(10), &at(0)), "0 s");
     }
 
     #[test]
-    fn a_date_after_the_year_9999_is_no_certificate_date() {
+    fn a_date_after_the_year_9999_is_out_of_range() {
         assert_eq!(unix_seconds(UNIX_EPOCH + Duration::from_secs(LAST_SECOND + 1)), None);
     }
 }

@@ -30,8 +30,8 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
 }
 
 /// Returns the server's settings. A client certificate is optional, because joining nodes have
-/// none: the handler of each call decides what may be called without one. `previous` is the root
-/// before the last rotation, of which users may still have certificates.
+/// none: each call's handler decides whether it requires one. `previous` is the root before the
+/// last rotation, whose user certificates may still be in use.
 pub(crate) fn server_config(
     credentials: &Credentials,
     previous: Option<&RootCert>,
@@ -59,8 +59,8 @@ pub(crate) fn server_config(
     Ok(Arc::new(config))
 }
 
-/// Returns the same settings, clients' certificates included, for a port whose clients check host names
-/// and speak HTTP/1.1.
+/// Returns the same settings, including client verification, for a port whose clients verify host
+/// names and use HTTP/1.1.
 pub(crate) fn with_host_certificate(
     settings: &ServerConfig,
     certificate: &HostCertificate,
@@ -71,7 +71,7 @@ pub(crate) fn with_host_certificate(
     Arc::new(settings)
 }
 
-/// Returns the client's settings of a node with a certificate.
+/// Returns the client settings of a node with a certificate.
 pub(crate) fn client_config(
     credentials: &Credentials,
     expect: Expect,
@@ -89,7 +89,7 @@ pub(crate) fn client_config(
     Ok(finished(config))
 }
 
-/// Returns the client's settings of a user, who only trusts managers of their cluster.
+/// Returns the client settings of a user, who trusts only the managers of their cluster.
 pub(crate) fn user_config(
     credentials: &UserCredentials,
     clock: Arc<dyn TimeProvider>,
@@ -116,7 +116,7 @@ pub(crate) fn client_chain_verifier(
         .map_err(|error| rustls::Error::General(error.to_string()))
 }
 
-/// Returns the client's settings of a joining node, which only knows the root's digest.
+/// Returns the client settings of a joining node, which knows only the root's digest.
 pub(crate) fn enrol_config(
     digest: RootDigest,
     clock: Arc<dyn TimeProvider>,
@@ -135,7 +135,7 @@ fn client_builder(
     verifier: Arc<dyn ServerCertVerifier>,
     clock: Arc<dyn TimeProvider>,
 ) -> Result<Builder, rustls::Error> {
-    // "Dangerous" because a bad verifier is; ours checks more than the default one, not less.
+    // rustls calls any custom verifier "dangerous"; ours checks more than the default one.
     Ok(ClientConfig::builder_with_details(provider, clock)
         .with_protocol_versions(&[&TLS13])?
         .dangerous()

@@ -1,6 +1,6 @@
-//! Generates and parses join tokens, which authorise a machine to join and pin the cluster's root.
+//! Generates and parses join tokens, which authorize a machine to join and pin the cluster's root.
 //!
-//! The text form has 124 characters and is selected whole by a double click:
+//! The text form has 124 characters, and a double click selects all of it:
 //!
 //! ```text
 //! WFTKN_1_w_<cluster, 25>_<root digest, 52 + secret and checksum, 36 = 88>
@@ -36,20 +36,18 @@ pub struct JoinToken {
     secret: TokenSecret,
 }
 
-/// Errors of parsing a join token. They never repeat the text.
+/// Errors of parsing a join token. They never include the token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseTokenError {
-    /// The text is something else.
-    #[error("this is not a join token: join tokens begin with {PREFIX}")]
+    /// The input is not a join token.
+    #[error("this is not a join token: join tokens start with {PREFIX}")]
     NotAToken,
-    /// The token was made by a newer or older Weft.
-    #[error(
-        "this join token has a version that this program does not know; use the same release as the managers"
-    )]
+    /// The token was created by a newer or older release.
+    #[error("this join token has an unsupported version; use the same release as the managers")]
     Version,
     /// The token is truncated.
     #[error(
-        "this join token is cut off: it has {have} of {TOKEN_CHARS} characters; copy all of it"
+        "this join token is truncated: it has {have} of {TOKEN_CHARS} characters; copy all of it"
     )]
     Truncated {
         /// Number of characters found.
@@ -57,14 +55,15 @@ pub enum ParseTokenError {
     },
     /// The token has something appended.
     #[error(
-        "this join token is too long: it has {have} characters, not {TOKEN_CHARS}; copy only the token"
+        "this join token is too long: it has {have} characters, not {TOKEN_CHARS}; copy only the \
+         token"
     )]
     TooLong {
         /// Number of characters found.
         have: usize,
     },
     /// A character is invalid.
-    #[error("this join token is mistyped: {found:?} at position {position} cannot be there")]
+    #[error("this join token is mistyped: unexpected {found:?} at position {position}")]
     BadCharacter {
         /// Position, from 1.
         position: usize,
@@ -72,7 +71,7 @@ pub enum ParseTokenError {
         found: char,
     },
     /// The checksum does not match.
-    #[error("this join token is mistyped: its checksum does not fit; copy it again")]
+    #[error("this join token is mistyped: its checksum does not match; copy it again")]
     Checksum,
 }
 
@@ -92,12 +91,12 @@ impl JoinToken {
         self.cluster
     }
 
-    /// Returns the digest of the root that a joining node must find at the other end.
+    /// Returns the digest of the root that the manager must present to a joining node.
     pub fn root(&self) -> RootDigest {
         self.root
     }
 
-    /// Returns the secret that authorises the holder.
+    /// Returns the secret that authorizes the holder.
     pub fn secret(&self) -> &TokenSecret {
         &self.secret
     }
@@ -242,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_off_token_is_called_cut_off() {
+    fn every_truncated_token_is_reported_as_truncated() {
         let text = token(Role::Manager).reveal();
         for end in ROLE_AT..text.len() {
             assert_eq!(
@@ -253,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_say_what_is_wrong() {
+    fn errors_describe_the_problem() {
         let text = token(Role::Worker).reveal();
         let error = |text: &str| JoinToken::parse(text).unwrap_err();
         assert_eq!(error("SWMTKN-1-abc"), ParseTokenError::NotAToken);

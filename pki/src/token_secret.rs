@@ -35,7 +35,7 @@ impl TokenSecret {
         Some(Self(bytes.try_into().ok()?))
     }
 
-    /// Returns the id of the token with this secret, by which it is looked up without comparing
+    /// Returns the ID of the token with this secret, so that it can be looked up without comparing
     /// secrets. Reveals nothing about the secret or its verifier.
     pub fn id(&self) -> JoinTokenId {
         let mut context = digest::Context::new(&digest::SHA256);
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_called_after_its_secret_and_after_nothing_else() {
+    fn a_token_id_depends_only_on_its_secret() {
         let secret = TokenSecret::random().unwrap();
         assert_eq!(secret.id(), secret.clone().id());
         assert_ne!(secret.id(), TokenSecret::random().unwrap().id());

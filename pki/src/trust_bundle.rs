@@ -28,7 +28,7 @@ pub enum TrustBundleError {
     #[error("this is not a list of certificates in PEM form (BEGIN CERTIFICATE)")]
     Pem(#[source] rustls::pki_types::pem::Error),
     /// The roots belong to several clusters.
-    #[error("the roots are of different clusters, {one} and {other}")]
+    #[error("the roots belong to different clusters, {one} and {other}")]
     Clusters {
         /// Cluster of the first root.
         one: ClusterId,
@@ -38,7 +38,7 @@ pub enum TrustBundleError {
 }
 
 impl TrustBundle {
-    /// Makes a trust bundle out of these roots, the issuing one first.
+    /// Creates a trust bundle from these roots, the issuing one first.
     ///
     /// # Errors
     /// There is no root, or they belong to different clusters.
@@ -81,7 +81,7 @@ impl TrustBundle {
         Self::new(roots?)
     }
 
-    /// Returns the roots as PEM, one after the other.
+    /// Returns the roots as concatenated PEM.
     pub fn to_pem(&self) -> String {
         self.roots().map(RootCert::to_pem).collect()
     }

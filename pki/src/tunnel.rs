@@ -13,11 +13,11 @@ use zeroize::Zeroizing;
 /// Domain separation from all other keys that are derived from an epoch's key.
 const PURPOSE: &[u8] = b"weft pair of nodes 1";
 
-/// Errors of making or reading a key.
+/// Errors of generating or reading a key.
 #[derive(Debug, thiserror::Error)]
 pub enum TunnelKeyError {
     /// The key could not be generated.
-    #[error("cannot make a key pair for tunnels")]
+    #[error("cannot generate a key pair for tunnels")]
     Generate(#[source] EntropyError),
     /// The bytes are not a private key.
     #[error("invalid private key for tunnels: expected 32 random bytes")]
@@ -67,10 +67,10 @@ impl TunnelSecret {
     }
 }
 
-/// Derives the pre-shared key of two nodes for an epoch, in addition to what they agree on
-/// themselves. The order of the two does not matter; without the epoch's key, other keys reveal
-/// nothing about it. `None` never happens in practice: if the derivation failed, a fallback would
-/// be a key that everybody knows.
+/// Derives the pre-shared key of two nodes for an epoch, which WireGuard mixes into their own key
+/// agreement. The order of the nodes does not matter, and without the epoch's key, other pairs'
+/// keys reveal nothing about it. Returns `None` if the derivation fails, which never happens in
+/// practice: any fallback would be a publicly known key.
 pub fn pair_key(
     epoch_key: &SecretKey,
     epoch: u64,
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_public_half_follows_from_the_private_one() {
+    fn the_public_key_is_derived_from_the_private_key() {
         // RFC 7748 s. 6.1: Alice.
         let private = [
             0x77, 0x07, 0x6d, 0x0a, 0x73, 0x18, 0xa5, 0x7d, 0x3c, 0x16, 0xc1, 0x72, 0x51, 0xb2,

@@ -27,27 +27,23 @@ const CHARS: usize = HEAD.len() + (KEY_BYTES + SUM_BYTES) / 5 * 8;
 #[derive(Clone)]
 pub struct UnlockKey(Zeroizing<[u8; KEY_BYTES]>);
 
-/// Errors of parsing an unlock key. They never repeat the text.
+/// Errors of parsing an unlock key. They never include the key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseUnlockKeyError {
-    /// The text is something else.
-    #[error("this is not an unlock key: unlock keys begin with {PREFIX}")]
+    /// The input is not an unlock key.
+    #[error("this is not an unlock key: unlock keys start with {PREFIX}")]
     NotAKey,
-    /// The key was made by a newer or older Weft.
-    #[error(
-        "this unlock key has a version that this program does not know; use the release that made it"
-    )]
+    /// The key was created by a newer or older release.
+    #[error("this unlock key has an unsupported version; use the release that created it")]
     Version,
     /// The text is truncated, or has something appended.
-    #[error(
-        "this unlock key has {have} characters, not {CHARS}: copy all of it, and nothing besides"
-    )]
+    #[error("this unlock key has {have} characters, not {CHARS}: copy all of it, and nothing else")]
     Length {
         /// Number of characters found.
         have: usize,
     },
     /// A character is invalid.
-    #[error("this unlock key is mistyped: {found:?} at position {position} cannot be there")]
+    #[error("this unlock key is mistyped: unexpected {found:?} at position {position}")]
     BadCharacter {
         /// Position, from 1.
         position: usize,
@@ -55,7 +51,7 @@ pub enum ParseUnlockKeyError {
         found: char,
     },
     /// The checksum does not match.
-    #[error("this unlock key is mistyped: its checksum does not fit; copy it again")]
+    #[error("this unlock key is mistyped: its checksum does not match; copy it again")]
     Checksum,
 }
 
@@ -149,7 +145,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_key_reads_back_and_two_differ() {
+    fn a_key_survives_a_round_trip_and_two_keys_differ() {
         let (one, two) = (UnlockKey::random().unwrap(), UnlockKey::random().unwrap());
         assert_eq!(one.reveal().len(), CHARS);
         let pasted = format!("  {}\n", one.reveal().as_str());
@@ -159,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_text_is_said() {
+    fn errors_describe_the_problem() {
         let text = UnlockKey::from_bytes(&[7; 32]).unwrap().reveal();
         let refused = |text: &str| UnlockKey::parse(text).unwrap_err();
         assert_eq!(refused("WFTKN_1_w"), ParseUnlockKeyError::NotAKey);

@@ -60,7 +60,7 @@ impl fmt::Display for UserIdentity {
     }
 }
 
-/// Path element in the place of a node's role.
+/// The path segment that takes the place of a node's role.
 const KIND: &str = "user";
 
 /// An authenticated user: the identity and key of their certificate.
@@ -68,7 +68,7 @@ const KIND: &str = "user";
 pub struct UserProof {
     /// The identity in the certificate.
     pub identity: UserIdentity,
-    /// The key of the certificate. The cluster's state says whether it is still the user's.
+    /// The certificate's key. The cluster's state determines whether it is still the user's.
     pub key: KeyDigest,
 }
 
@@ -80,7 +80,7 @@ pub(crate) enum Holder {
 }
 
 impl Holder {
-    /// Reads the holder out of a certificate. Does not verify its issuer.
+    /// Reads the holder from a certificate. Does not verify its issuer.
     pub(crate) fn from_certificate(
         certificate: &CertificateDer<'_>,
     ) -> Result<Self, IdentityError> {
@@ -182,7 +182,7 @@ impl UserCredentials {
         &self.roots
     }
 
-    /// Returns the begin of the certificate's validity.
+    /// Returns the start of the certificate's validity.
     pub fn not_before(&self) -> SystemTime {
         self.not_before
     }

@@ -47,7 +47,7 @@ fn check_identity(
         return Err(PeerCertError::OtherCluster { expected: cluster, found: found.cluster });
     }
     let Expect { role, node } = expect;
-    // The role must match exactly: a client that expects a worker must not get a manager's answers.
+    // The role must match exactly: a client that expects a worker must not reach a manager.
     if found.role != role {
         return Err(PeerCertError::OtherRole { expected: role, found });
     }
@@ -81,14 +81,14 @@ pub(crate) struct PinnedRootVerifier {
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
     pub(crate) chain: Arc<dyn ClientCertVerifier>,
-    /// Accepts users, and nobody else, with a certificate of the previous root.
+    /// Verifies certificates issued by the previous root, which only users may present.
     pub(crate) users: Option<Arc<dyn ClientCertVerifier>>,
     pub(crate) cluster: ClusterId,
 }
 
 impl ClientVerifier {
-    /// Verifies a user's certificate of the previous root. Whoever has that root's key gains
-    /// nothing: the cluster's state says which key is the user's.
+    /// Verifies a user certificate issued by the previous root. That root's key is useless to an
+    /// attacker, because the cluster's state records each user's key.
     fn verify_user(
         &self,
         leaf: &CertificateDer<'_>,

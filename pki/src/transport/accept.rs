@@ -35,15 +35,15 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// kernel's backlog.
 const MAX_HANDSHAKES: usize = 512;
 
-/// Maximum number of unfinished handshakes from one source, so that one hostile machine cannot use
-/// up the limit. Honest nodes behind one address that exceed it are disconnected at once, and
-/// retry.
+/// Maximum number of unfinished handshakes from one source, so that one hostile machine cannot
+/// exhaust the limit. Legitimate nodes behind one address that exceed it are disconnected
+/// immediately, and retry.
 const MAX_HANDSHAKES_PER_SOURCE: usize = 128;
 
-/// Number of unfinished handshakes above which there is a flood, from many machines or addresses:
-/// then each has this timeout, and each source this limit. An honest handshake takes some
-/// milliseconds between near machines, and a fifth of a second between continents.
-const FLOOD: usize = MAX_HANDSHAKES / 2;
+/// Number of unfinished handshakes that indicates a flood from many addresses, and the stricter
+/// timeout and per-source limit that apply then. A legitimate handshake takes a few milliseconds
+/// between nearby machines, and a fifth of a second between continents.
+const FLOOD_THRESHOLD: usize = MAX_HANDSHAKES / 2;
 const FLOOD_TIMEOUT: Duration = Duration::from_secs(1);
 const FLOOD_PER_SOURCE: usize = 16;
 
@@ -52,14 +52,14 @@ const FLOOD_PER_SOURCE: usize = 16;
 /// a leader; anonymous clients must not exhaust the memory, nor lock out others.
 const MAX_ANONYMOUS: usize = 512;
 const MAX_ANONYMOUS_PER_SOURCE: usize = 64;
-const ANONYMOUS_STAY: Duration = Duration::from_secs(30);
+const ANONYMOUS_LIFETIME: Duration = Duration::from_secs(30);
 
-/// Maximum number of bytes that a client without a certificate may send on one connection: a join
-/// request has some kilobytes, its envelope less. With the limits above, anonymous clients use 64
-/// MiB at most.
+/// Maximum number of bytes that a client without a certificate may send on one connection. A join
+/// request has a few kilobytes, its framing less. With the limits above, anonymous clients use at
+/// most 64 MiB.
 const ANONYMOUS_BYTES: usize = 128 << 10;
 
-/// IPv6 prefix length that counts as one source: whoever has an IPv6 address usually has 2^64 of
+/// IPv6 prefix length that counts as one source: a host with one IPv6 address usually has 2^64 of
 /// them.
 const SITE_PREFIX: u32 = 64;
 
@@ -68,15 +68,15 @@ const SITE_PREFIX: u32 = 64;
 /// second.
 const MAX_PER_NODE: usize = 128;
 
-/// Maximum number of open connections of one user: a command needs one, a web page some. A removed
-/// user, or a stolen bundle, must not exhaust the memory either.
+/// Maximum number of open connections of one user: a command needs one, the console a few. A
+/// removed user or a stolen bundle must not exhaust memory either.
 const MAX_PER_USER: usize = 64;
 
 /// Capacity of the queue of accepted connections.
-const FINISHED: usize = 64;
+const ACCEPT_QUEUE: usize = 64;
 
 /// Backoff after the kernel refused to accept, usually because file descriptors ran out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Accepts connections on `listener` until `shutdown` is ready or the stream is dropped.
 ///
@@ -94,8 +94,8 @@ pub fn serve_incoming(
     serve(listener, live, move || Some(current.server_config()), shutdown)
 }
 
-/// As [`serve_incoming`], for clients that check host names and speak HTTP/1.1. `certificate` returns the
-/// one in use; without one, connections are closed.
+/// Like [`serve_incoming`], but for clients that verify host names and use HTTP/1.1. `certificate`
+/// returns the current certificate; without one, connections are closed.
 pub fn serve_hosts(
     listener: TcpListener,
     live: Arc<LiveCredentials>,
@@ -119,7 +119,7 @@ fn serve(
     settings: impl Fn() -> Option<Arc<ServerConfig>> + Send + Sync + 'static,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> ReceiverStream<io::Result<ServerStream>> {
-    let (finished, stream) = mpsc::channel(FINISHED);
+    let (finished, stream) = mpsc::channel(ACCEPT_QUEUE);
     let settings: Settings = Arc::new(settings);
     tokio::spawn(async move {
         tokio::select! {
@@ -153,17 +153,17 @@ async fn accept_all(
             Ok(accepted) => accepted,
             Err(error) => {
                 warn!(%error, "cannot accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
-        let flood = places.available_permits() < MAX_HANDSHAKES - FLOOD;
-        let (most, patience) = if flood {
+        let flood = places.available_permits() < MAX_HANDSHAKES - FLOOD_THRESHOLD;
+        let (max, handshake_timeout) = if flood {
             (FLOOD_PER_SOURCE, FLOOD_TIMEOUT)
         } else {
             (MAX_HANDSHAKES_PER_SOURCE, HANDSHAKE_TIMEOUT)
         };
-        let Some(permit) = limits.admit(source(remote.ip()), most) else {
+        let Some(permit) = limits.admit(source(remote.ip()), max) else {
             debug!(%remote, "too many unfinished handshakes from this address; closed");
             continue;
         };
@@ -173,13 +173,13 @@ async fn accept_all(
         };
         handshakes.spawn(async move {
             let handshake = handshake(stream, remote, settings, &live, &callers);
-            let outcome = timeout(patience, handshake).await;
+            let outcome = timeout(handshake_timeout, handshake).await;
             drop((place, permit));
             match outcome {
                 // A closed receiver means that the server is stopping.
                 Ok(Ok(stream)) => drop(finished.send(Ok(stream)).await),
                 Ok(Err(error)) => report(remote, &error),
-                Err(_) => debug!(%remote, "no handshake within {patience:?}; closed"),
+                Err(_) => debug!(%remote, "no handshake within {handshake_timeout:?}; closed"),
             }
         });
     }
@@ -207,7 +207,7 @@ async fn handshake(
     let disconnect = match (node, &user) {
         (Some(node), _) if !revoked => node_disconnect(node, remote, live, lasts, &callers.nodes)?,
         (None, Some(user)) => user_disconnect(user, lasts, &callers.users)?,
-        // A removed node is accepted like an anonymous client, to be told that it was removed.
+        // A removed node is accepted like an anonymous client, so that it can learn of its removal.
         (Some(_), _) | (None, None) => anonymous_disconnect(&callers.anonymous, remote.ip())?,
     };
     let is_known = user.is_some() || (node.is_some() && !revoked);
@@ -216,7 +216,7 @@ async fn handshake(
 }
 
 /// Limits a node's connections, and closes this one when its certificate expires or the node is
-/// revoked, which it may be already.
+/// revoked, which may already be the case.
 fn node_disconnect(
     node: NodeIdentity,
     remote: SocketAddr,
@@ -226,25 +226,25 @@ fn node_disconnect(
 ) -> io::Result<Disconnect> {
     let place = nodes
         .admit(node, MAX_PER_NODE)
-        .ok_or_else(|| io::Error::other("too many connections of one node"))?;
+        .ok_or_else(|| io::Error::other("too many connections from one node"))?;
     let revoked = live.revoked().wait_for(node);
     Ok(Disconnect::new(async move {
         let _place = place;
         tokio::select! {
             () = revoked => {
-                warn!(%remote, %node, "cut a connection: this identity was revoked");
+                warn!(%remote, %node, "closed a connection: this identity was revoked");
                 io::ErrorKind::ConnectionAborted
             }
             () = tokio::time::sleep(lasts) => {
-                info!(%remote, %node, "ended a connection: the certificate it was begun with ran out");
+                info!(%remote, %node, "closed a connection: its certificate expired");
                 io::ErrorKind::TimedOut
             }
         }
     }))
 }
 
-/// Limits a user's connections, and closes this one when the user's certificate expires. Whether
-/// the user still has access is checked for each call, so that a removed user is told.
+/// Limits a user's connections, and closes this one when the user's certificate expires. Access is
+/// checked for each call instead, so that a removed user gets a clear error.
 fn user_disconnect(
     user: &UserProof,
     lasts: Duration,
@@ -252,7 +252,7 @@ fn user_disconnect(
 ) -> io::Result<Disconnect> {
     let place = users
         .admit(user.identity.name.clone(), MAX_PER_USER)
-        .ok_or_else(|| io::Error::other("too many connections of one user"))?;
+        .ok_or_else(|| io::Error::other("too many connections from one user"))?;
     Ok(Disconnect::new(async move {
         let _place = place;
         tokio::time::sleep(lasts).await;
@@ -269,7 +269,7 @@ fn anonymous_disconnect(anonymous: &AnonymousLimits, address: IpAddr) -> io::Res
         anonymous.limits.admit(source(address), MAX_ANONYMOUS_PER_SOURCE).ok_or_else(crowded)?;
     Ok(Disconnect::new(async move {
         let _here = (place, permit);
-        tokio::time::sleep(ANONYMOUS_STAY).await;
+        tokio::time::sleep(ANONYMOUS_LIFETIME).await;
         io::ErrorKind::TimedOut
     }))
 }
@@ -326,22 +326,22 @@ impl<K> Default for ConnectionLimits<K> {
     }
 }
 
-/// A counted connection; dropping it releases its place.
+/// A counted connection; dropping it releases the slot.
 struct ConnectionPermit<K: Clone + Eq + Hash> {
     limits: Arc<ConnectionLimits<K>>,
     side: K,
 }
 
 impl<K: Clone + Eq + Hash> ConnectionLimits<K> {
-    /// Admits another connection of a key, while it has fewer than `most`.
-    fn admit(self: &Arc<Self>, side: K, most: usize) -> Option<ConnectionPermit<K>> {
+    /// Admits another connection for a key that has fewer than `max`.
+    fn admit(self: &Arc<Self>, key: K, max: usize) -> Option<ConnectionPermit<K>> {
         let mut counts = self.counts.lock();
-        let count = counts.entry(side.clone()).or_insert(0);
-        if *count >= most {
+        let count = counts.entry(key.clone()).or_insert(0);
+        if *count >= max {
             return None;
         }
         *count += 1;
-        Some(ConnectionPermit { limits: self.clone(), side })
+        Some(ConnectionPermit { limits: self.clone(), side: key })
     }
 }
 
@@ -357,7 +357,8 @@ impl<K: Clone + Eq + Hash> Drop for ConnectionPermit<K> {
     }
 }
 
-/// Returns how much a client may send on its connection. People send files and the input of commands.
+/// Returns how much a client may send on its connection. Users send files and the standard input of
+/// commands.
 fn byte_limit(is_known: bool) -> Option<usize> {
     (!is_known).then_some(ANONYMOUS_BYTES)
 }
@@ -385,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_site_of_ipv6_is_one_source() {
+    fn an_ipv6_64_prefix_is_one_source() {
         let of = |text: &str| source(text.parse().unwrap());
         assert_eq!(of("2001:db8::1"), of("2001:db8::ffff:1"));
         assert_ne!(of("2001:db8::1"), of("2001:db8:0:1::1"));

@@ -38,8 +38,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Room for a server's first bytes, and how long to wait for them: a round trip between continents
-/// and more. A server that says nothing is called all the same.
+/// Buffer size for a server's first bytes, and the timeout for them: more than a round trip between
+/// continents. If the server sends nothing, the call proceeds anyway.
 const FIRST_BYTES: usize = 1024;
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -66,12 +66,12 @@ impl Expect {
 
 /// Returns a mutually authenticated channel to the node at `addr`.
 ///
-/// It connects at the first call, and reconnects after the connection was lost, each time with the
-/// current credentials. A connection is closed when the certificate of either side that it was
-/// opened with has expired: clients with a long stream must open another one in time. A call that
-/// is made just when the peer closes a connection fails as `Cancelled`, before anything was sent:
-/// the caller should retry it. A call that fails because it could not connect carries a
-/// [`ConnectError`]; see [`connect_error`](crate::connect_error) and [`explain`](crate::explain).
+/// It connects on the first call, and reconnects after a lost connection, each time with the
+/// current credentials. A connection is closed when either side's certificate expires, so clients
+/// with long-lived streams must reopen them in time. A call that races with the peer closing the
+/// connection fails as `Cancelled` before anything is sent, and should be retried. A call that
+/// cannot connect carries a [`ConnectError`]; see [`connect_error`](crate::connect_error) and
+/// [`explain`](crate::explain).
 pub fn channel(addr: SocketAddr, live: Arc<LiveCredentials>, expect: Expect) -> Channel {
     lazy(addr, move || {
         let live = live.clone();
@@ -101,8 +101,8 @@ pub fn user_channel(addr: SocketAddr, credentials: Arc<UserCredentials>) -> Chan
     user_channel_to_any(addr, Vec::new(), credentials)
 }
 
-/// Returns a channel for a user to one of several managers. Each connection goes to the first that answers, so
-/// calls go on when the manager of the last one is gone.
+/// Returns a channel for a user to one of several managers. Each connection goes to the first that
+/// responds, so calls keep working when a manager is lost.
 pub fn user_channel_to_any(
     first: SocketAddr,
     others: Vec<SocketAddr>,
@@ -188,13 +188,13 @@ where
     F: Future<Output = Result<TokioIo<ClientStream>, ConnectError>> + Send + 'static,
 {
     let connector = tower::service_fn(move |_: http::Uri| connect());
-    // The scheme is plain because TLS is ours, not tonic's; the host is never resolved.
+    // The scheme is `http` because we handle TLS, not tonic. The host is never resolved.
     endpoint(addr).connect_with_connector_lazy(connector)
 }
 
 fn endpoint(addr: SocketAddr) -> Endpoint {
-    // Every socket address makes a valid authority, except that a scope id ("%eth0") does not
-    // belong into one; the name does not matter, since the connector dials `addr`.
+    // Every socket address is a valid URI authority once its scope ID ("%eth0") is removed. The
+    // name does not matter, since the connector dials `addr`.
     let host = match addr {
         SocketAddr::V4(addr) => addr.to_string(),
         SocketAddr::V6(addr) => format!("[{}]:{}", addr.ip(), addr.port()),
@@ -232,14 +232,14 @@ struct ClientStream {
     tls: TlsStream<TcpStream>,
     addr: SocketAddr,
     disconnect: Option<Disconnect>,
-    /// Bytes that were received already.
+    /// Bytes that were already received.
     early: Vec<u8>,
 }
 
 impl ClientStream {
-    /// Waits for the first bytes of the server, which sends its HTTP/2 settings unasked. In TLS 1.3
-    /// a rejected client certificate only shows then; a call that was begun before would fail
-    /// without the reason.
+    /// Waits for the server's first bytes, its unsolicited HTTP/2 settings. In TLS 1.3 a rejected
+    /// client certificate only shows at this point; a call started earlier would fail without the
+    /// reason.
     async fn wait_for_server(&mut self) -> Result<(), ConnectError> {
         let mut first = vec![0; FIRST_BYTES];
         let Ok(read) = timeout(FIRST_BYTES_TIMEOUT, self.tls.read(&mut first)).await else {

@@ -16,8 +16,8 @@ impl Disconnect {
         Self::Awaited(Box::pin(event))
     }
 
-    /// Fails once the connection must be closed. To be called before every read: HTTP/2 always has
-    /// a read outstanding, so the task is woken at once.
+    /// Fails once the connection must be closed. Call it before every read: HTTP/2 always has a
+    /// read outstanding, so the task is woken immediately.
     pub(super) fn check(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         if let Self::Awaited(event) = self
             && let Poll::Ready(kind) = event.as_mut().poll(context)

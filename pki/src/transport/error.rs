@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use rustls::AlertDescription;
 
 use crate::PeerCertError;
-use crate::timestamp::{apart, show};
+use crate::timestamp::{format_duration, show};
 
 /// Errors of connecting to another node.
 #[derive(Debug, thiserror::Error)]
@@ -18,18 +18,18 @@ pub enum ConnectError {
     Dial {
         /// Address of the node.
         addr: SocketAddr,
-        /// Error of the kernel.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// Timed out without an answer or a refusal.
-    #[error("no answer from {addr}: is the machine up, and does a firewall let the port through?")]
+    /// The connection attempt timed out.
+    #[error("no response from {addr}: is the machine up, and is the port open in the firewall?")]
     Timeout {
         /// Address of the node.
         addr: SocketAddr,
     },
     /// This node rejected the other node's certificate.
-    #[error("refused the node at {addr}")]
+    #[error("rejected the node at {addr}")]
     PeerRefused {
         /// Address of the node.
         addr: SocketAddr,
@@ -38,15 +38,15 @@ pub enum ConnectError {
         source: PeerCertError,
     },
     /// The other node rejected this one, or its certificate.
-    #[error("the node at {addr} refused this node ({})", alert_meaning(*.alert))]
+    #[error("the node at {addr} rejected this node ({})", alert_meaning(*.alert))]
     RefusedByPeer {
         /// Address of the node.
         addr: SocketAddr,
         /// TLS alert that it sent.
         alert: AlertDescription,
     },
-    /// The handshake failed otherwise: often, no node listens there.
-    #[error("no secure connection with {addr}: is it a node of the cluster?")]
+    /// The handshake failed for another reason, often because the listener is not a node.
+    #[error("TLS handshake with {addr} failed: is it a node of the cluster?")]
     Handshake {
         /// Address of the node.
         addr: SocketAddr,
@@ -56,9 +56,10 @@ pub enum ConnectError {
     },
     /// This node's own certificate has expired, so that no peer would accept it.
     #[error(
-        "this node's certificate expired at {}, and it is {} here, {} later: correct the clock, or renew it with \
-         \"weft cluster join --token TOKEN MANAGER:2377\" on this node, which keeps its identity and tasks",
-        show(.not_after), show(.now), apart(.not_after, .now)
+        "this node's certificate expired at {}, and it is {} here, {} later: correct the clock, \
+         or renew it with \"weft cluster join --token TOKEN MANAGER:2377\" on this node, which \
+         keeps its identity and tasks",
+        show(.not_after), show(.now), format_duration(.not_after, .now)
     )]
     OwnCertificateExpired {
         /// This node's clock.
@@ -68,8 +69,8 @@ pub enum ConnectError {
     },
     /// The user's certificate has expired.
     #[error(
-        "your certificate expired at {}, and it is {} here: correct the clock, or have an admin make \
-         another bundle (weft user renew NAME)",
+        "your certificate expired at {}, and it is {} here: correct the clock, or ask an admin \
+         for a new bundle (weft user renew NAME)",
         show(.not_after), show(.now)
     )]
     UserCertificateExpired {
@@ -107,13 +108,13 @@ fn alert_meaning(alert: AlertDescription) -> String {
     #[expect(clippy::wildcard_enum_match_arm, reason = "foreign and non-exhaustive")]
     match alert {
         AlertDescription::CertificateExpired => {
-            "its clock says that this node's certificate is expired or not yet valid; \
-             compare the two clocks"
+            "by its clock, this node's certificate is expired or not yet valid; compare the two \
+             clocks"
                 .to_owned()
         }
-        AlertDescription::UnknownCA => "this node is of another cluster".to_owned(),
+        AlertDescription::UnknownCA => "this node belongs to another cluster".to_owned(),
         AlertDescription::DecryptError => {
-            "this node's certificate was made by another root".to_owned()
+            "this node's certificate was issued by another root".to_owned()
         }
         other => format!("{other:?}"),
     }

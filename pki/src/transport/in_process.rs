@@ -1,4 +1,5 @@
-//! Connects to a server in this process on behalf of a peer, whose certificate another port has checked.
+//! Connects to a server in this process on behalf of a peer whose certificate was verified on
+//! another port.
 
 use std::io;
 use std::pin::Pin;
@@ -11,7 +12,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::PeerIdentity;
 
-/// Bytes under way in each direction.
+/// Buffer size for each direction, in bytes.
 const BUFFER: usize = 64 << 10;
 
 /// The server's end of a connection.
@@ -21,7 +22,8 @@ pub struct InProcessStream {
     peer: PeerIdentity,
 }
 
-/// Returns a channel whose calls come from `peer`. `serve` gets the server's end of each connection.
+/// Returns a channel whose calls come from `peer`. `serve` gets the server's end of each
+/// connection.
 pub fn channel_as(
     peer: PeerIdentity,
     serve: impl Fn(InProcessStream) + Send + Sync + 'static,
@@ -32,7 +34,7 @@ pub fn channel_as(
         serve(InProcessStream { stream, peer });
         async { Ok::<_, io::Error>(TokioIo::new(near)) }
     });
-    // Never resolved: the connector knows where to go.
+    // Never resolved: the connector ignores the URI.
     Endpoint::from_static("http://weft.invalid").connect_with_connector_lazy(connector)
 }
 

@@ -12,11 +12,11 @@ use crate::timestamp;
 /// Grace period after the peer's certificate has expired, for replies in flight: this fraction of
 /// the certificate's lifetime, but at most five minutes. Peers that renew in time have opened a new
 /// connection long before.
-const GRACE_PART: u32 = 16;
+const GRACE_DIVISOR: u32 = 16;
 const GRACE_MAX: Duration = Duration::from_secs(300);
 
-/// Returns the remaining lifetime of a connection that has just been accepted from the holder of
-/// `certificate`. Measured from now, not against a clock that is set later: a clock jump closes no
+/// Returns the remaining lifetime of a connection just accepted from the holder of `certificate`.
+/// It is a duration from now rather than a wall-clock deadline, so a clock jump closes no
 /// connection.
 pub(super) fn time_left(certificate: &CertificateDer<'_>, clock: &dyn TimeProvider) -> Duration {
     let now = clock.current_time().map(timestamp::system_time);
@@ -27,11 +27,10 @@ pub(super) fn time_left(certificate: &CertificateDer<'_>, clock: &dyn TimeProvid
     }
 }
 
-/// Pure.
 fn left(from: SystemTime, until: SystemTime, now: SystemTime) -> Duration {
     let life = until.duration_since(from).unwrap_or_default();
     let rest = until.duration_since(now).unwrap_or_default();
-    rest + (life / GRACE_PART).min(GRACE_MAX)
+    rest + (life / GRACE_DIVISOR).min(GRACE_MAX)
 }
 
 #[cfg(test)]

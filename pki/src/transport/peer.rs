@@ -25,7 +25,7 @@ pub struct PeerIdentity {
     pub user: Option<Arc<UserProof>>,
     /// Remote address of the connection.
     pub remote: SocketAddr,
-    /// The node was revoked: the server must tell it so and do nothing else.
+    /// The node was revoked: the server must only report that to it, and do nothing else.
     pub revoked: bool,
 }
 
@@ -62,8 +62,11 @@ impl ServerStream {
 }
 
 /// Returns the error for a client without a certificate that sent more than allowed.
-fn too_much() -> io::Error {
-    io::Error::new(io::ErrorKind::QuotaExceeded, "a stranger sent too much")
+fn byte_limit_error() -> io::Error {
+    io::Error::new(
+        io::ErrorKind::QuotaExceeded,
+        "a client without a certificate sent too much data",
+    )
 }
 
 impl Connected for ServerStream {
@@ -86,7 +89,7 @@ impl AsyncRead for ServerStream {
         let read = Pin::new(&mut this.tls).poll_read(context, buffer);
         if let Some(left) = &mut this.left {
             let came = buffer.filled().len().saturating_sub(before);
-            *left = left.checked_sub(came).ok_or_else(too_much)?;
+            *left = left.checked_sub(came).ok_or_else(byte_limit_error)?;
         }
         read
     }

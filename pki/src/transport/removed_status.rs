@@ -3,7 +3,7 @@
 use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
 
-/// Metadata key by which programs recognise the status, whatever its message.
+/// Metadata key that identifies the status, regardless of its message.
 const REMOVED: &str = "weft-removed";
 
 /// Returns the status for a node that was removed from the cluster.
@@ -25,9 +25,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_removed_status_is_recognised_after_its_way_over_the_wire() {
-        let said = removed_status("gone").into_http::<String>();
-        let heard = Status::from_header_map(said.headers()).unwrap();
+    fn a_removed_status_survives_the_wire() {
+        let response = removed_status("gone").into_http::<String>();
+        let heard = Status::from_header_map(response.headers()).unwrap();
         assert!(is_removed_status(&heard));
         assert!(!is_removed_status(&Status::permission_denied("no")));
     }

@@ -39,7 +39,7 @@ fn a_joining_node_takes_only_the_pinned_root_out_of_its_chain() {
 }
 
 #[test]
-fn a_request_for_more_gets_none_of_it() {
+fn extensions_in_a_request_are_ignored() {
     let root = root(1);
     let key = KeyPair::generate().unwrap();
     let mut greedy =
@@ -66,7 +66,7 @@ fn a_request_for_more_gets_none_of_it() {
 }
 
 #[test]
-fn a_certificate_begins_a_little_early_and_ends_after_its_lifetime() {
+fn a_certificate_is_backdated_and_expires_after_its_lifetime() {
     let root = root(1);
     let request = certificate_request(&PrivateKey::generate().unwrap()).unwrap();
     let identity = identity(&root, Role::Worker, 5);
@@ -99,7 +99,7 @@ fn two_certificates_for_one_request_have_different_serial_numbers() {
 }
 
 #[test]
-fn damaged_foreign_and_oversized_requests_are_refused() {
+fn damaged_foreign_and_oversized_requests_are_rejected() {
     let root = root(1);
     let who = identity(&root, Role::Worker, 5);
     let good = certificate_request(&PrivateKey::generate().unwrap()).unwrap();
@@ -144,7 +144,7 @@ fn a_root_issues_only_for_its_own_cluster() {
 }
 
 #[test]
-fn a_lifetime_of_nothing_is_refused() {
+fn a_zero_lifetime_is_rejected() {
     let root = root(1);
     let identity = identity(&root, Role::Worker, 5);
     let request = certificate_request(&PrivateKey::generate().unwrap()).unwrap();
@@ -155,7 +155,7 @@ fn a_lifetime_of_nothing_is_refused() {
 }
 
 #[test]
-fn credentials_that_do_not_fit_together_are_refused() {
+fn mismatched_credentials_are_rejected() {
     let (one, two) = (root(1), root(1));
     let good = credentials(&one, Role::Worker, 5);
     let parts = || (good.key().clone(), good.chain().clone());
@@ -177,7 +177,7 @@ fn credentials_that_do_not_fit_together_are_refused() {
 }
 
 #[test]
-fn a_node_certificate_is_no_root() {
+fn a_node_certificate_is_not_a_root() {
     let node = credentials(&root(1), Role::Manager, 5);
     assert!(RootCert::from_pem(&node.chain().to_pem()).is_err());
 }

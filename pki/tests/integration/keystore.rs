@@ -49,7 +49,7 @@ fn a_renewed_identity_replaces_the_old_one_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn what_an_interrupted_replacement_left_is_no_obstacle() {
+fn leftovers_of_an_interrupted_replacement_are_harmless() {
     let dir = tempfile::tempdir().unwrap();
     let store = Keystore::new(dir.path());
     let root = root(1);
@@ -76,7 +76,7 @@ fn an_expired_identity_is_still_loaded() {
 }
 
 #[test]
-fn a_key_that_others_can_read_is_refused_with_a_remedy() {
+fn a_key_that_others_can_read_is_rejected_with_a_fix() {
     let dir = tempfile::tempdir().unwrap();
     let store = Keystore::new(dir.path());
     store.store(&credentials(&root(1), Role::Worker, 1)).unwrap();

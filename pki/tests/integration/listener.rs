@@ -10,7 +10,7 @@ use weft_pki::{Expect, channel};
 use weft_proto::Role;
 
 #[tokio::test]
-async fn a_server_takes_its_own_clients_and_those_without_certificate() {
+async fn a_server_accepts_its_own_clients_and_those_without_a_certificate() {
     let root = root(1);
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let ours = credentials(&root, Role::Worker, 20);
@@ -48,7 +48,7 @@ async fn a_client_that_speaks_only_tls_1_2_is_refused() {
 }
 
 #[tokio::test]
-async fn garbage_and_silence_on_the_listener_disturb_nobody() {
+async fn garbage_and_idle_connections_do_not_affect_other_clients() {
     let root = root(1);
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let mut silent = Vec::new();
@@ -71,20 +71,20 @@ async fn clients_without_certificate_cannot_use_up_the_connection_limit_of_nodes
     let root = root(1);
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let tls13 = &[&rustls::version::TLS13];
-    let mut strangers = Vec::new();
-    while let Ok(stranger) = raw_handshake(&manager, None, tls13).await {
-        strangers.push(stranger);
-        assert!(strangers.len() <= 64, "no bound");
+    let mut anonymous_clients = Vec::new();
+    while let Ok(anonymous) = raw_handshake(&manager, None, tls13).await {
+        anonymous_clients.push(anonymous);
+        assert!(anonymous_clients.len() <= 64, "no bound");
     }
-    assert_eq!(strangers.len(), 64);
-    // One from elsewhere still finds a place.
+    assert_eq!(anonymous_clients.len(), 64);
+    // A client from another address is still admitted.
     raw_handshake_from([127, 0, 0, 9], &manager, None, tls13).await.unwrap();
     let worker = live(credentials(&root, Role::Worker, 20));
     let channel = channel(manager.addr, worker, Expect::any_manager());
     call(&channel).await.unwrap();
 
-    // And their places become free when they leave.
-    strangers.clear();
+    // Their slots are released when they disconnect.
+    anonymous_clients.clear();
     let again = async {
         while raw_handshake(&manager, None, tls13).await.is_err() {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -113,12 +113,12 @@ async fn a_flood_of_half_open_handshakes_from_many_addresses_locks_nobody_out() 
             let mut open = std::collections::VecDeque::new();
             loop {
                 if let Ok(mut stream) = connect_from([127, 0, 1, host], addr).await {
-                    // The beginning of a ClientHello that never ends.
+                    // The start of a ClientHello that is never completed.
                     let _ = stream.write_all(&[0x16, 3, 1, 2, 0, 1]).await;
                     open.push_back(stream);
                     opened.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
                 }
-                // Each flood holds some hundreds open, more than there are places in all.
+                // Each flood keeps a few hundred open, together more than the total limit.
                 if open.len() > 300 {
                     open.pop_front();
                 }
@@ -134,7 +134,7 @@ async fn a_flood_of_half_open_handshakes_from_many_addresses_locks_nobody_out() 
         let worker = live(credentials(&root, Role::Worker, 20 + number));
         let channel = channel(addr, worker, Expect::any_manager());
         let served = async {
-            // An honest client may have to try again; it does so by itself.
+            // A legitimate client may have to retry, which it does automatically.
             while call(&channel).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -151,15 +151,15 @@ async fn a_client_without_certificate_that_sends_giant_frames_is_disconnected() 
     let root = root(1);
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let tls13 = &[&rustls::version::TLS13];
-    let mut stranger = raw_handshake(&manager, None, tls13).await.unwrap();
-    stranger.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
-    // SETTINGS, then PINGs without end: legal frames, of which nobody needs so many.
-    stranger.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).await.unwrap();
+    let mut anonymous = raw_handshake(&manager, None, tls13).await.unwrap();
+    anonymous.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
+    // SETTINGS, then endless PINGs: valid frames, but far more than any client needs.
+    anonymous.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).await.unwrap();
     let mut ping = vec![0, 0, 8, 6, 0, 0, 0, 0, 0];
     ping.extend([7; 8]);
     let pings = ping.repeat(64);
     let mut sent = 0_usize;
-    while stranger.write_all(&pings).await.is_ok() {
+    while anonymous.write_all(&pings).await.is_ok() {
         sent += pings.len();
         assert!(sent < 64 << 20, "no bound");
         tokio::task::yield_now().await;
@@ -182,7 +182,7 @@ async fn a_silent_connection_is_closed_after_its_deadline() {
 }
 
 #[tokio::test]
-async fn an_ended_listener_ends_its_stream() {
+async fn shutdown_ends_the_stream_of_connections() {
     let mut manager = Node::start(credentials(&root(1), Role::Manager, 10)).await;
     manager.stop();
     tokio::time::timeout(Duration::from_secs(30), &mut manager.server)

@@ -1,4 +1,4 @@
-//! Tests certificates and connections with nodes of the tests' own.
+//! Tests certificates and connections with in-process nodes.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a failed step is a failed test")]
 
 mod connection_lifetime;

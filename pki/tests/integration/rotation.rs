@@ -67,7 +67,7 @@ fn stage(cluster: &Cluster) -> Option<RotationStage> {
 }
 
 #[test]
-fn a_rotation_goes_on_only_when_every_node_is_ready_and_ends_with_the_new_root_alone() {
+fn a_rotation_advances_only_when_every_node_is_ready_and_leaves_only_the_new_root() {
     let (old, new) = (root(1), root(1));
     let cluster = cluster_of(&old);
     let before = [issued(&cluster, Role::Worker, 1), issued(&cluster, Role::Worker, 2)];
@@ -75,8 +75,8 @@ fn a_rotation_goes_on_only_when_every_node_is_ready_and_ends_with_the_new_root_a
     assert_eq!(stage(&spreading), Some(RotationStage::Spreading));
 
     let both = Authority::of(&spreading).unwrap().trust().clone();
-    let told = before.each_ref().map(|one| one.with_trust(both.clone()).unwrap());
-    let mut nodes = [node(1, Some(&told[0])), node(2, Some(&before[1])), node(3, None)];
+    let trusting = before.each_ref().map(|one| one.with_trust(both.clone()).unwrap());
+    let mut nodes = [node(1, Some(&trusting[0])), node(2, Some(&before[1])), node(3, None)];
     let missing: Vec<_> = rotation::pending_nodes(&spreading, &nodes)
         .into_iter()
         .map(|waiting| (waiting.node.id, waiting.reason))
@@ -87,7 +87,7 @@ fn a_rotation_goes_on_only_when_every_node_is_ready_and_ends_with_the_new_root_a
     ];
     assert_eq!(missing, expected);
     assert_eq!(rotation::step(&spreading, &nodes), None);
-    nodes[1] = node(2, Some(&told[1]));
+    nodes[1] = node(2, Some(&trusting[1]));
     assert_eq!(rotation::step(&spreading, &nodes), None, "one was never heard");
     let nodes = &mut nodes[..2];
 
@@ -170,9 +170,9 @@ async fn neighbouring_stages_accept_each_other_in_both_directions() {
     }
 }
 
-/// People renew by hand, so they are not shut out by a rotation that took two seconds.
+/// Users renew manually, so a rotation that takes two seconds must not lock them out.
 #[tokio::test]
-async fn a_user_of_the_previous_root_still_calls_managers_and_nobody_else_of_it_does() {
+async fn only_users_of_the_previous_root_can_still_call_managers() {
     let (old, new) = (root(1), root(1));
     let before = cluster_of(&old);
     let alice = UserIdentity { cluster: before.id, name: "alice".parse().unwrap() };
@@ -189,25 +189,25 @@ async fn a_user_of_the_previous_root_still_calls_managers_and_nobody_else_of_it_
     let manager = Listener::start(issued(&done, Role::Manager, 10)).await;
     let refused = call(&user_channel(manager.addr, own.clone())).await;
     let why = crate::fixture::reason(&refused.unwrap_err());
-    assert!(why.contains("made by another root"), "{why}");
+    assert!(why.contains("issued by another root"), "{why}");
 
     let previous = done.previous_root.as_ref().unwrap().certificate.clone();
     let previous = RootCert::from_der(previous.into()).unwrap();
     manager.live.accept_users_of(Some(previous)).unwrap();
     // Renewing the manager's own certificate changes nothing.
     manager.live.swap(issued(&done, Role::Manager, 10)).unwrap();
-    let person = user_channel(manager.addr, own.clone());
-    call(&person).await.unwrap();
-    // Nobody listens on the port of the first.
+    let user_client = user_channel(manager.addr, own.clone());
+    call(&user_client).await.unwrap();
+    // Nothing listens on the first manager's port.
     let unused = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let gone = unused.local_addr().unwrap();
     drop(unused);
     let any = user_channel_to_any(gone, vec![manager.addr], own.clone());
     call(&any).await.unwrap();
-    // People send files and the input of commands: 200 KB here, of which strangers may send 128.
+    // Users send files and standard input: 200 KB here, while anonymous clients may send only 128.
     for n in 0..28 {
         let load = format!("{n}{}", "x".repeat(8_000));
-        crate::fixture::call_with(&person, &load).await.unwrap();
+        crate::fixture::call_with(&user_client, &load).await.unwrap();
     }
     let node = live(issued(&before, Role::Worker, 20));
     let channel = channel(manager.addr, node, Expect::any_manager());
@@ -238,14 +238,14 @@ async fn tokens_of_both_roots_find_a_manager_while_the_new_root_issues() {
 }
 
 #[test]
-fn a_root_that_would_not_work_is_refused_before_anything_is_begun() {
+fn an_unusable_root_is_rejected_before_the_rotation_starts() {
     let cluster = cluster_of(&root(1));
     let refused = |new: &Root| rotation::begin(&cluster, new, now()).unwrap_err().to_string();
     assert!(refused(&root(2)).contains("must be URI:spiffe://"));
     let ended = Root::create(cluster.id, now() - 20 * 365 * DAY).unwrap();
     assert!(refused(&ended).contains("not valid now"));
-    let begun = rotation::begin(&cluster, &root(1), now()).unwrap();
-    let again = rotation::begin(&begun, &root(1), now()).unwrap_err();
+    let started = rotation::begin(&cluster, &root(1), now()).unwrap();
+    let again = rotation::begin(&started, &root(1), now()).unwrap_err();
     assert!(matches!(again, RotationError::UnderWay));
     let own = Root::from_pem(
         &weft_pki::TrustBundle::from_der([cluster.root_certificate.clone()]).unwrap().to_pem(),
@@ -264,10 +264,10 @@ fn an_external_root_is_accepted_when_it_names_the_cluster() {
         params.distinguished_name.push(rcgen::DnType::OrganizationName, name);
         params.distinguished_name.push(rcgen::DnType::CommonName, "Root for Weft");
     });
-    let begun = rotation::begin(&cluster, &key, now()).unwrap();
-    let issuing = rotation::step(&begun, &[]).unwrap();
+    let started = rotation::begin(&cluster, &key, now()).unwrap();
+    let issuing = rotation::step(&started, &[]).unwrap();
     assert_eq!(issued(&issuing, Role::Worker, 1).issuer(), key.cert().digest().into());
-    // Made a minute ago, as the documentation shows.
+    // Created a minute ago, as in the documentation.
     let fresh = rcgen_root(&cluster, |params| {
         params.not_before = (now() - Duration::from_secs(60)).into();
     });
@@ -292,7 +292,7 @@ fn rcgen_root(cluster: &Cluster, edit: impl Fn(&mut rcgen::CertificateParams)) -
 }
 
 #[test]
-fn an_expired_node_proves_who_it_was_and_nobody_else_does() {
+fn only_an_expired_node_itself_can_prove_its_identity() {
     let cluster = cluster_of(&root(1));
     let trust = Authority::of(&cluster).unwrap().trust().clone();
     let key = PrivateKey::generate().unwrap();
@@ -313,7 +313,7 @@ fn an_expired_node_proves_who_it_was_and_nobody_else_does() {
     verify_proof(&elsewhere, expired.chain(), &request, &proof).unwrap_err();
 }
 
-fn told(cluster: &Cluster) -> Policy {
+fn policy_of(cluster: &Cluster) -> Policy {
     Policy::read(weft_pki::policy(cluster)).unwrap()
 }
 
@@ -326,7 +326,7 @@ fn a_node_follows_the_certificate_policy() {
     let issuing = rotation::step(&spreading, &[]).unwrap();
     let done = rotation::step(&issuing, &[]).unwrap();
     let due = |held: &Credentials, cluster: &Cluster| {
-        weft_pki::renewal::renewal_action(held, Some(&told(cluster)), now(), 0.5)
+        weft_pki::renewal::renewal_action(held, Some(&policy_of(cluster)), now(), 0.5)
     };
     let held = issued(&none, Role::Worker, 1);
     assert!(matches!(due(&held, &none), RenewalAction::Later(_)));
@@ -369,8 +369,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     /// Nodes follow the policy in any order, join and leave; the leader advances the rotation, or
-    /// an operator aborts it. Any two nodes always have a common root, and when no node is away the
-    /// rotation ends.
+    /// an operator aborts it. Any two nodes always have a common root, and the rotation completes
+    /// once no node is offline.
     #[test]
     fn no_order_of_events_strands_a_node(events in proptest::collection::vec(0..9_u8, 1..60)) {
         let (old, new) = (root(1), root(1));
@@ -392,10 +392,10 @@ proptest! {
             match event {
                 0..=2 => {
                     let n = usize::from(event);
-                    // The trusted roots are updated if they include the issuer of the own
-                    // certificate; otherwise the certificate is renewed.
+                    // The trusted roots are updated if they include the node's issuer; otherwise
+                    // the certificate is renewed.
                     held[n] = match held[n].with_trust(authority.trust().clone()) {
-                        Ok(told) => told,
+                        Ok(trusting) => trusting,
                         Err(_) => issued(&cluster, Role::Worker, n as u128),
                     };
                 }

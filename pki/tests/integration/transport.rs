@@ -96,7 +96,7 @@ async fn a_caller_refuses_a_manager_of_another_cluster() {
 }
 
 #[tokio::test]
-async fn a_node_with_an_expired_certificate_is_told_so_with_dates() {
+async fn an_expired_node_gets_an_error_with_dates() {
     let root = root(1);
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let expired = live(credentials_at(&root, Role::Worker, 20, now() - 2 * DAY));
@@ -147,13 +147,13 @@ async fn a_late_refusal_by_the_server_is_named() {
     let status = call(&channel(manager.addr, caller, Expect::any_manager())).await.unwrap_err();
     let reason = reason(&status);
     assert!(
-        reason.contains("refused this node") && reason.contains("compare the two clocks"),
+        reason.contains("rejected this node") && reason.contains("compare the two clocks"),
         "{reason}"
     );
 }
 
 #[tokio::test]
-async fn new_connections_use_new_certificates_while_an_open_one_goes_on() {
+async fn new_connections_use_new_certificates_while_an_open_one_continues() {
     let root = root(1);
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let worker = live(credentials(&root, Role::Worker, 20));
@@ -172,7 +172,7 @@ async fn new_connections_use_new_certificates_while_an_open_one_goes_on() {
 }
 
 #[tokio::test]
-async fn a_channel_reconnects_with_the_credentials_of_that_moment() {
+async fn a_channel_reconnects_with_the_current_credentials() {
     let root = root(1);
     let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
     let wire = Wire::to(manager.addr).await;
@@ -270,7 +270,7 @@ async fn a_client_disconnects_from_a_manager_that_was_demoted() {
 }
 
 #[tokio::test]
-async fn an_address_where_nobody_listens_is_named() {
+async fn a_refused_connection_names_the_address() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     drop(listener);
@@ -280,11 +280,11 @@ async fn an_address_where_nobody_listens_is_named() {
 }
 
 #[tokio::test]
-async fn a_machine_that_does_not_answer_is_named() {
-    // The kernel completes the TCP connection, and then nobody answers the handshake.
+async fn a_timeout_names_the_address() {
+    // The kernel completes the TCP connection, but the TLS handshake gets no response.
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let caller = live(credentials(&root(1), Role::Worker, 20));
     let status = call(&channel(addr, caller, Expect::any_manager())).await.unwrap_err();
-    assert!(reason(&status).contains(&format!("no answer from {addr}")));
+    assert!(reason(&status).contains(&format!("no response from {addr}")));
 }

@@ -24,7 +24,7 @@ impl Revoked {
         self.0.borrow().contains(identity)
     }
 
-    /// Resolves when `identity` is revoked, at once if it is already.
+    /// Resolves when `identity` is revoked; immediately if it already is.
     pub(crate) fn wait_for(
         &self,
         identity: NodeIdentity,
@@ -33,7 +33,7 @@ impl Revoked {
         async move {
             let refused = changes.wait_for(|refused| refused.contains(&identity));
             if refused.await.is_err() {
-                // Nobody is left who could revoke it.
+                // The list was dropped, so the identity can no longer be revoked.
                 pending().await
             }
         }
