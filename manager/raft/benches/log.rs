@@ -1,9 +1,9 @@
-//! Benchmarks the overhead of the log over a raw fsync. Each figure is taken in turns with a raw
-//! `fdatasync` on the same disk, and given as a ratio to it, because the disk's speed changes by
-//! the hour.
+//! Benchmarks the overhead of the log over a raw fsync. Each measurement alternates with a raw
+//! `fdatasync` on the same disk and is reported relative to it, because the disk's speed varies
+//! over time.
 //!
-//! `cargo bench -p weft-raft --bench log [-- DIR]`; DIR is where the disk to measure is.
-#![expect(clippy::unwrap_used, reason = "a benchmark stops where it fails")]
+//! `cargo bench -p weft-raft --bench log [-- DIR]`; DIR is a directory on the disk to measure.
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic on failure")]
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -20,7 +20,7 @@ const ROUNDS: usize = 10;
 const WRITES: usize = 1000;
 /// Duration of one measurement in one round.
 const TURN: Duration = Duration::from_millis(300);
-/// Writes in flight at once.
+/// Number of concurrent writes.
 const CLIENTS: usize = 256;
 
 /// One configuration of the log, and its measurements.
@@ -58,7 +58,8 @@ fn main() {
     }
     let yardstick = percentile(&mut raw, 50);
     println!(
-        "raw fdatasync of {COMMAND} bytes into written blocks: p50 {yardstick:?}, p99 {:?} ({} samples)",
+        "raw fdatasync of {COMMAND} bytes into written blocks: p50 {yardstick:?}, p99 {:?} ({} \
+         samples)",
         percentile(&mut raw, 99),
         raw.len()
     );
@@ -70,7 +71,8 @@ fn main() {
         let rate = subject.together[ROUNDS / 2];
         let (low, high) = (subject.together[0], subject.together[ROUNDS - 1]);
         println!(
-            "{:14} one client: p50 {p50:?} = {:.2} x raw, p99 {p99:?}; {CLIENTS} clients: {rate:.0} commits/s = {:.1} x raw syncs/s ({low:.0} to {high:.0})",
+            "{:14} one client: p50 {p50:?} = {:.2} x raw, p99 {p99:?}; {CLIENTS} clients: \
+             {rate:.0} commits/s = {:.1} x raw syncs/s ({low:.0} to {high:.0})",
             subject.name,
             p50.as_secs_f64() / yardstick.as_secs_f64(),
             rate / ideal,
@@ -78,8 +80,8 @@ fn main() {
     }
 }
 
-/// Measures sequential writes, one log after the other, so that all meet the same disk. Returns the
-/// times of the raw writes, the lower bound.
+/// Measures sequential writes, alternating between the logs so that all see the same disk
+/// conditions. Returns the times of the raw writes, which are the lower bound.
 fn one_client(dir: &Path, subjects: &mut [Subject]) -> Vec<Duration> {
     let file = File::create_new(dir.join("raw")).unwrap();
     let mut probes: Vec<BenchLog> = subjects

@@ -1,7 +1,7 @@
 //! Wraps data keys with the operator's unlock key (autolock in Swarm mode).
 //!
 //! ```text
-//! bytes 0..32   salt, of which and the unlock key the wrapping key is derived (HKDF-SHA-256)
+//! bytes 0..32   salt; the wrapping key is derived from it and the unlock key (HKDF-SHA-256)
 //! bytes 32..44  nonce
 //! bytes 44..    the key, encrypted with AES-256-GCM, and tag
 //! ```
@@ -13,15 +13,15 @@ use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk};
 use std::fmt;
 use zeroize::Zeroizing;
 
-/// Prefix of the name of this way of wrapping.
+/// Prefix of this wrapping scheme's name.
 pub(crate) const LOCKED: &str = "locked-";
 const SALT: usize = 32;
 const PURPOSE: &[u8] = b"weft unlock 1";
 const MARK_PURPOSE: &[u8] = b"weft unlock key mark 1";
 
-/// Wraps keys with a key-encryption key that is derived from the unlock key. The name contains a
-/// 32-bit fingerprint of the unlock key, by which a wrong key is recognised; it reveals nothing
-/// else about a key of 256 random bits.
+/// Wraps keys with a key-encryption key derived from the unlock key. The name contains a 32-bit
+/// fingerprint of the unlock key, to detect a wrong key; it reveals nothing useful about a key of
+/// 256 random bits.
 pub struct UnlockKeyWrap {
     secret: Prk,
     name: String,
@@ -39,13 +39,13 @@ impl UnlockKeyWrap {
         secret
             .expand(&info, Bytes(mark.len()))
             .and_then(|okm| okm.fill(&mut mark))
-            .map_err(|_| SealError::new("no mark could be derived"))?;
+            .map_err(|_| SealError::new("cannot derive the key's fingerprint"))?;
         let name = format!("{LOCKED}{:08x}", u32::from_be_bytes(mark));
         Ok(UnlockKeyWrap { secret, name })
     }
 
     fn key(&self, salt: &[u8]) -> Result<LessSafeKey, SealError> {
-        let failed = |_| SealError::new("no key could be derived");
+        let failed = |_| SealError::new("key derivation failed");
         let info = [PURPOSE, salt];
         let okm = self.secret.expand(&info, &AES_256_GCM).map_err(failed)?;
         Ok(LessSafeKey::new(UnboundKey::from(okm)))
@@ -66,13 +66,13 @@ impl KeyWrap for UnlockKeyWrap {
     }
 
     fn wrap(&self, number: u32, key: &[u8; 32]) -> Result<Vec<u8>, SealError> {
-        let mut chance = [0; SALT + NONCE_LEN];
-        aws_lc_rs::rand::fill(&mut chance)
-            .map_err(|_| SealError::new("the machine gives no random numbers"))?;
-        let (salt, nonce) = chance.split_at(SALT);
+        let mut salt_and_nonce = [0; SALT + NONCE_LEN];
+        aws_lc_rs::rand::fill(&mut salt_and_nonce)
+            .map_err(|_| SealError::new("the system's random source failed"))?;
+        let (salt, nonce) = salt_and_nonce.split_at(SALT);
         let failed = |_| SealError::new("wrapping failed");
         let nonce = Nonce::try_assume_unique_for_key(nonce).map_err(failed)?;
-        let mut wrapped = chance.to_vec();
+        let mut wrapped = salt_and_nonce.to_vec();
         let mut secret = Zeroizing::new(key.to_vec());
         let tag = self
             .key(salt)?
@@ -84,7 +84,7 @@ impl KeyWrap for UnlockKeyWrap {
     }
 
     fn unwrap(&self, number: u32, wrapped: &[u8]) -> Result<Zeroizing<[u8; 32]>, SealError> {
-        let wrong = || SealError::new("it was changed, or is not this key's");
+        let wrong = || SealError::new("it was modified, or wrapped with another key");
         let (salt, rest) = wrapped.split_at_checked(SALT).ok_or_else(wrong)?;
         let (nonce, rest) = rest.split_at_checked(NONCE_LEN).ok_or_else(wrong)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).map_err(|_| wrong())?;
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_of_a_wrapped_key_is_noticed() {
+    fn every_flipped_bit_and_truncation_of_a_wrapped_key_is_detected() {
         let mine = UnlockKeyWrap::new(&[1; 32]).unwrap();
         let wrapped = mine.wrap(1, &[9; 32]).unwrap();
         for bit in 0..wrapped.len() * 8 {

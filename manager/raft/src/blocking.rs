@@ -3,8 +3,8 @@
 use std::io;
 use tokio::task::spawn_blocking;
 
-/// Runs `work` on tokio's blocking thread pool. It must end by itself: work that waits for a
-/// message occupies a thread for as long as a peer likes, and stops simulated time, which only
+/// Runs `work` on tokio's blocking thread pool. It must finish on its own: work that waits for a
+/// message occupies a thread for as long as a peer likes, and stalls simulated time, which only
 /// advances when no such work is left.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,

@@ -1,19 +1,19 @@
-//! Pauses a leader that has lost its quorum (check quorum in etcd), against a split brain.
+//! Pauses a leader that has lost its quorum (check quorum in etcd), to prevent a split brain.
 //!
-//! A leader whose messages arrive but who receives no replies would renew its followers' leases for
-//! ever, and no successor could be elected. openraft's own probe would hold back heartbeats only,
-//! while retries of unacknowledged entries keep renewing the leases. This holds back both,
-//! periodically, so that a leader whose replies arrive again finds out.
+//! A leader whose messages arrive but that receives no replies would renew its followers' leases
+//! forever, and no successor could be elected. openraft's own probe suppresses only heartbeats,
+//! while retries of unacknowledged entries keep renewing the leases. This suppresses both. It does
+//! so periodically, so that a leader notices when replies arrive again.
 
 use crate::status::RaftStatus;
-use crate::writer::disk_pace::DiskPace;
+use crate::writer::disk_latency::DiskLatency;
 use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Writes before the first answer to a new leader: a follower answers once the leader's vote is on
-/// its disk, which may be busy with another write.
+/// Number of writes before a new leader's first reply: a follower replies once the leader's vote is
+/// on its disk, which may be busy with another write.
 const WRITES: u32 = 2;
 
 /// Decides whether this member may send append messages.
@@ -23,13 +23,13 @@ pub(crate) struct CheckQuorum {
     /// The term this member leads in, and since when. A leader that never received a reply counts
     /// from there.
     leading_since: Mutex<Option<(u64, Instant)>>,
-    /// Stands for the followers' disks.
-    pace: DiskPace,
+    /// An estimate for the followers' disks.
+    latency: DiskLatency,
 }
 
 impl CheckQuorum {
-    pub(crate) fn new(status: watch::Receiver<RaftStatus>, pace: DiskPace) -> Self {
-        CheckQuorum { status, leading_since: Mutex::new(None), pace }
+    pub(crate) fn new(status: watch::Receiver<RaftStatus>, latency: DiskLatency) -> Self {
+        CheckQuorum { status, leading_since: Mutex::new(None), latency }
     }
 
     pub(crate) fn may_send(&self, now: Instant) -> bool {
@@ -46,14 +46,14 @@ impl CheckQuorum {
                 now
             }
         };
-        let first = since + self.pace.slowest_write() * WRITES;
+        let first = since + self.latency.slowest_write() * WRITES;
         let heard = status.quorum_acked.filter(|acked| *acked > since).unwrap_or(first);
         sends_after(now.saturating_duration_since(heard), status.lease)
     }
 }
 
-/// Sends for one lease, then pauses for two (the lease of the followers, and their election
-/// timeout), sends for two, and so on. Pure.
+/// Sends for one lease, then pauses for two (the followers' lease and their election timeout),
+/// sends for two, and so on.
 fn sends_after(silence: Duration, lease: Duration) -> bool {
     let Some(over) = silence.checked_sub(lease) else {
         return true;
@@ -70,7 +70,7 @@ mod tests {
 
     const LEASE: Duration = Duration::from_millis(600);
 
-    /// The leader of three, whom nobody has answered yet.
+    /// The leader of three members, before any reply.
     fn new_leader() -> RaftStatus {
         let me = Member {
             raft_id: RaftId(1),
@@ -89,23 +89,23 @@ mod tests {
     fn a_new_leader_waits_for_slow_disks_before_its_first_pause() {
         let (elected, ms) = (Instant::now(), Duration::from_millis);
         let (_sender, status) = watch::channel(new_leader());
-        let pace = DiskPace::default();
-        let fast = CheckQuorum::new(status.clone(), pace.clone());
+        let latency = DiskLatency::default();
+        let fast = CheckQuorum::new(status.clone(), latency.clone());
         assert!(fast.may_send(elected) && !fast.may_send(elected + LEASE));
-        pace.record(ms(1000));
-        let slow = CheckQuorum::new(status, pace);
+        latency.record(ms(1000));
+        let slow = CheckQuorum::new(status, latency);
         assert!(slow.may_send(elected) && slow.may_send(elected + ms(2500)));
         assert!(!slow.may_send(elected + ms(2600)));
     }
 
     #[test]
-    fn a_leader_that_was_answered_has_one_lease_whatever_its_disk() {
+    fn a_leader_that_got_a_reply_has_one_lease_regardless_of_its_disk() {
         let elected = Instant::now();
         let answered = elected + LEASE;
         let (sender, status) = watch::channel(new_leader());
-        let pace = DiskPace::default();
-        pace.record(Duration::from_secs(1));
-        let check = CheckQuorum::new(status, pace);
+        let latency = DiskLatency::default();
+        latency.record(Duration::from_secs(1));
+        let check = CheckQuorum::new(status, latency);
         assert!(check.may_send(elected));
         sender.send_modify(|status| status.quorum_acked = Some(answered));
         assert!(check.may_send(answered) && !check.may_send(answered + LEASE));

@@ -1,13 +1,13 @@
 //! Encrypts data at rest with AES-256-GCM and a data encryption key (DEK).
 //!
 //! ```text
-//! bytes 0..4    which key, u32 LE
-//! bytes 4..20   salt: 16 random bytes, of which and the key a fresh key is derived (HKDF-SHA-256)
+//! bytes 0..4    key number, u32 LE
+//! bytes 4..20   salt: 16 random bytes; a fresh key is derived from it and the DEK (HKDF-SHA-256)
 //! bytes 20..32  nonce: 12 random bytes
 //! bytes 32..    ciphertext and tag
 //! ```
 //! Each derived key is used once. With random nonces alone, a key would reach its safe limit after
-//! some billions of writes, which a busy manager makes within months.
+//! a few billion writes, which a busy manager reaches within months.
 
 use crate::seal::{EncryptionContext, SealError, Sealer};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
@@ -28,7 +28,7 @@ pub struct DataKey {
 }
 
 impl DataKey {
-    /// Makes a key out of its number and its bytes.
+    /// Creates a key from its number and its bytes.
     pub fn new(id: u32, bytes: [u8; 32]) -> Self {
         DataKey { id, bytes: Zeroizing::new(bytes) }
     }
@@ -36,7 +36,7 @@ impl DataKey {
     /// Generates a random key.
     pub fn generate(id: u32) -> Result<Self, SealError> {
         let mut bytes = Zeroizing::new([0; 32]);
-        aws_lc_rs::rand::fill(bytes.as_mut()).map_err(no_randomness)?;
+        aws_lc_rs::rand::fill(bytes.as_mut()).map_err(random_source_error)?;
         Ok(DataKey { id, bytes })
     }
 
@@ -52,15 +52,15 @@ impl DataKey {
     /// Encrypts `plain`, authenticated together with `context`.
     ///
     /// # Errors
-    /// The machine gives no random numbers.
+    /// The system's random source failed.
     pub fn seal(&self, context: &[u8], plain: &[u8]) -> Result<Vec<u8>, SealError> {
         let mut sealed = Vec::with_capacity(HEAD + plain.len() + TAG);
         sealed.extend(self.id.to_le_bytes());
-        let mut chance = [0; SALT + NONCE_LEN];
-        aws_lc_rs::rand::fill(&mut chance).map_err(no_randomness)?;
-        sealed.extend(chance);
+        let mut salt_and_nonce = [0; SALT + NONCE_LEN];
+        aws_lc_rs::rand::fill(&mut salt_and_nonce).map_err(random_source_error)?;
+        sealed.extend(salt_and_nonce);
         sealed.extend(plain);
-        let (salt, nonce) = chance.split_at(SALT);
+        let (salt, nonce) = salt_and_nonce.split_at(SALT);
         let failed = |_| SealError::new("sealing failed");
         let nonce = Nonce::try_assume_unique_for_key(nonce).map_err(failed)?;
         let tag = self
@@ -74,13 +74,14 @@ impl DataKey {
     /// Decrypts what [`DataKey::seal`] encrypted.
     ///
     /// # Errors
-    /// The data was changed, or sealed with another key or for another context.
+    /// The data was modified, or sealed with another key or for another context.
     pub fn open(&self, context: &[u8], sealed: &[u8]) -> Result<Vec<u8>, SealError> {
         let (_, rest) = sealed.split_first_chunk::<4>().ok_or_else(short)?;
         let (salt, rest) = rest.split_at_checked(SALT).ok_or_else(short)?;
         let (nonce, rest) = rest.split_at_checked(NONCE_LEN).ok_or_else(short)?;
-        let wrong =
-            |_| SealError::new("sealed with another key, by another member, or for another place");
+        let wrong = |_| {
+            SealError::new("sealed with another key, by another member, or for another position")
+        };
         let nonce = Nonce::try_assume_unique_for_key(nonce).map_err(wrong)?;
         let mut bytes = rest.to_vec();
         let plain = self
@@ -94,7 +95,7 @@ impl DataKey {
 
     /// Derives the key of one piece of data from its salt.
     fn derive(&self, salt: &[u8]) -> Result<LessSafeKey, SealError> {
-        let failed = |_| SealError::new("no key could be derived");
+        let failed = |_| SealError::new("key derivation failed");
         let prk = Prk::new_less_safe(HKDF_SHA256, self.bytes.as_ref());
         let info = [PURPOSE, salt];
         let okm = prk.expand(&info, &AES_256_GCM).map_err(failed)?;
@@ -137,7 +138,7 @@ impl Sealer for DataKeys {
         let key = self
             .all()
             .find(|key| key.id == id)
-            .ok_or_else(|| SealError::new(format!("it needs key {id}, which is not here")))?;
+            .ok_or_else(|| SealError::new(format!("it needs key {id}, which is missing")))?;
         key.open(&context.associated_data(), sealed)
     }
 }
@@ -149,11 +150,11 @@ pub(crate) fn key_of(sealed: &[u8]) -> Result<u32, SealError> {
 }
 
 fn short() -> SealError {
-    SealError::new("shorter than anything sealed")
+    SealError::new("too short to be sealed data")
 }
 
-fn no_randomness(_: aws_lc_rs::error::Unspecified) -> SealError {
-    SealError::new("the machine gives no random numbers")
+fn random_source_error(_: aws_lc_rs::error::Unspecified) -> SealError {
+    SealError::new("the system's random source failed")
 }
 
 #[cfg(test)]
@@ -176,7 +177,7 @@ mod tests {
     const PART: Part = Part::Frame { log: [1; 16], segment: 1, sequence: 7 };
 
     #[test]
-    fn what_is_sealed_opens_only_in_its_place_and_with_its_key() {
+    fn sealed_data_opens_only_with_its_context_and_key() {
         let mine = sealing(keys(1), "a", 1);
         let sealed = mine.seal(PART, b"plain").unwrap().into_owned();
         assert!(!sealed.windows(5).any(|w| w == b"plain"));
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_noticed() {
+    fn every_flipped_bit_and_truncation_is_detected() {
         let mine = sealing(keys(1), "a", 1);
         let sealed = mine.seal(PART, b"plain").unwrap().into_owned();
         for bit in 0..sealed.len() * 8 {

@@ -11,8 +11,8 @@ use weft_proto::ClusterId;
 /// [`APPEND_BYTES`] it bounds the size of one message between members.
 pub(crate) const MAX_COMMAND: usize = 4 << 20;
 
-/// Target size of one append message, in bytes; a larger entry travels alone. A message of this
-/// size passes a 100 Mbit/s link within a heartbeat interval.
+/// Target size of one append message, in bytes; a larger entry is sent alone. A message of this
+/// size crosses a 100 Mbit/s link within a heartbeat interval.
 pub(crate) const APPEND_BYTES: usize = 1 << 20;
 
 /// Largest message that a receiver accepts, in bytes: the largest batch, plus the largest entry
@@ -21,40 +21,40 @@ pub(crate) const MESSAGE_BYTES: usize = MAX_COMMAND + APPEND_BYTES + (1 << 20);
 
 /// Heartbeat and election timeouts.
 ///
-/// A follower waits `election_max` (the lease its leader holds) and then a random time between
-/// `election_min` and `election_max` before it stands for election, so a cluster without a
-/// leader has a new one after `election_max + election_min` to `2 * election_max`, plus a round
-/// trip. All members must have the same timing.
+/// A follower waits `election_max` (its leader's lease) and then a random time between
+/// `election_min` and `election_max` before it starts an election. So a cluster without a leader
+/// has a new one after `election_max + election_min` to `2 * election_max`, plus a round trip. All
+/// members must use the same timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// Interval between two heartbeats of the leader.
     pub heartbeat: Duration,
-    /// Lower bound of the randomised part of the election timeout.
+    /// Lower bound of the randomized part of the election timeout.
     pub election_min: Duration,
-    /// Upper bound of the randomised part, and the length of the leader's lease.
+    /// Upper bound of the randomized part, and the length of the leader's lease.
     pub election_max: Duration,
 }
 
 impl Timing {
-    /// Timing for members in one data centre on machines with spare CPU: measured failover 0.5 to
-    /// 0.9 s, and a leader may stall for 450 ms without losing its leadership.
+    /// Timing for members in one data center, on machines with spare CPU: measured failover is 0.5
+    /// to 0.9 s, and a leader may stall for 450 ms without losing its leadership.
     pub const LAN: Timing = Timing {
         heartbeat: Duration::from_millis(50),
         election_min: Duration::from_millis(150),
         election_max: Duration::from_millis(300),
     };
 
-    /// Deadline for the reply to a heartbeat: the longest the engine allows, which wants to send
-    /// one before the first election may begin. Openraft waits for three quarters of it.
-    fn answer(self) -> Duration {
+    /// Timeout for the reply to a heartbeat. It is the longest that openraft allows, since it must
+    /// send one before the first election can start. openraft waits for three quarters of it.
+    fn reply_timeout(self) -> Duration {
         self.election_min * 19 / 20
     }
 }
 
 impl Default for Timing {
-    /// 100 / 300-600 ms: measured failover 0.9 to 1.2 s, and a leader may stall for 900 ms. Chosen
-    /// over [`Timing::LAN`] because managers run beside workloads and on small virtual machines,
-    /// where pauses of half a second are common and must not cause a leader change.
+    /// 100 / 300-600 ms: measured failover is 0.9 to 1.2 s, and a leader may stall for 900 ms.
+    /// Chosen over [`Timing::LAN`] because managers run alongside workloads and on small virtual
+    /// machines, where pauses of half a second are common and must not cause a leader change.
     fn default() -> Self {
         Timing {
             heartbeat: Duration::from_millis(100),
@@ -80,8 +80,8 @@ pub struct RaftConfig {
     /// Number of entries between two snapshots. Default 10,000: about as many are replayed at a
     /// restart, at most.
     pub snapshot_every: u64,
-    /// Number of entries kept behind a snapshot, so that a follower that was away briefly catches
-    /// up from the log instead of receiving a whole snapshot. Default 2,000.
+    /// Number of entries retained before a snapshot's end, so that a follower that was briefly
+    /// offline catches up from the log instead of receiving a whole snapshot. Default 2,000.
     pub keep_entries: u64,
     /// Largest accepted command, in bytes. Default 1 MiB, at most 4 MiB.
     pub max_command: usize,
@@ -98,9 +98,7 @@ pub struct RaftConfig {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// Elections would start between two heartbeats, or candidates would split the vote.
-    #[error(
-        "timing {timing:?} is refused: it must be 0 < 2 * heartbeat <= election_min < election_max"
-    )]
+    #[error("invalid timing {timing:?}: expected 0 < 2 * heartbeat <= election_min < election_max")]
     Timing {
         /// The rejected value.
         timing: Timing,
@@ -118,7 +116,7 @@ pub enum ConfigError {
         asked: u64,
     },
     /// openraft's own check, which the ones above should make unreachable.
-    #[error("the consensus engine refuses the settings: {reason}")]
+    #[error("the consensus engine rejected the settings: {reason}")]
     Engine {
         /// openraft's message.
         reason: String,
@@ -167,14 +165,15 @@ impl RaftConfig {
         let config = openraft::Config {
             cluster_name: self.cluster.to_string(),
             // The heartbeats in between are triggered by `heartbeat_timer`.
-            heartbeat_interval: millis(self.timing.answer()),
+            heartbeat_interval: millis(self.timing.reply_timeout()),
             election_timeout_min: millis(self.timing.election_min),
             election_timeout_max: max,
             // Off by default; without it a member that comes back from isolation disrupts a working
             // leader.
             enable_pre_vote: Some(true),
-            // `check_quorum` does this, for entries too, and knows of slow disks. The pauses of both
-            // would fall at different times and leave a new leader hardly a moment to be heard.
+            // `check_quorum` does this, for entries too, and accounts for slow disks. With both,
+            // the pauses would fall at different times and leave a new leader almost no time to
+            // send.
             quorum_loss_probe_interval: None,
             // On by default: a restarted leader would resume its leadership without an election.
             enable_leader_restore: Some(false),
@@ -183,11 +182,12 @@ impl RaftConfig {
             max_in_snapshot_log_to_keep: self.keep_entries,
             purge_batch_size: self.snapshot_every.min(256),
             // Must exceed the distance between snapshots, or a follower that lags by one snapshot
-            // would be sent the next one for ever.
+            // would be sent the next one forever.
             replication_lag_threshold: self.snapshot_every.saturating_mul(2).max(self.keep_entries),
             max_payload_entries: 256,
             max_append_entries: Some(1024),
-            // The default of 200 ms cannot carry a snapshot; progress is watched in `network`.
+            // The default of 200 ms is too short for a snapshot; `network` monitors progress
+            // instead.
             install_snapshot_timeout: 60_000,
             backoff: "20ms 40ms 80ms 160ms 320ms 500ms".to_owned(),
             api_channel_size: Some(8192),
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_contradict_each_other_are_refused() {
+    fn contradictory_settings_are_rejected() {
         let mut tight = config();
         tight.timing.election_min = tight.timing.heartbeat;
         assert!(matches!(tight.engine(), Err(ConfigError::Timing { .. })));

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! lock       held by the process that uses the directory
-//! wal/       the log (see `segment`); wal.new while it is being made
+//! wal/       the log (see `segment`); wal.new while it is being created
 //! snapshot/  the snapshot (see `snapshot`)
 //! ```
 
@@ -115,7 +115,7 @@ fn create_log(dir: &Path, owner: &wire::RaftIdentity, sealing: &Sealing) -> Resu
     let disk = Directory::open(&new).map_err(failed)?;
     let mut name = [0; 16];
     aws_lc_rs::rand::fill(&mut name)
-        .map_err(|_| failed(io::Error::other("the machine gives no random numbers")))?;
+        .map_err(|_| failed(io::Error::other("the system's random source failed")))?;
     let (engine, _) = Wal::open(Arc::new(disk), owner, sealing, Sizes::default(), Some(name))?;
     drop(engine);
     std::fs::rename(&new, dir.join(WAL_DIR)).and_then(|()| sync_dir(dir)).map_err(failed)

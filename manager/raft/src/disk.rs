@@ -21,10 +21,10 @@ pub(crate) trait Disk: fmt::Debug + Send + Sync + 'static {
     /// Renames a file atomically, replacing any file of that name.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Unlinks a file. Whoever has it open can still use it.
+    /// Unlinks a file. Open handles remain usable.
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Syncs the directory, which makes its names durable.
+    /// Syncs the directory, which makes its entries durable.
     fn sync_names(&self) -> io::Result<()>;
 }
 
@@ -33,10 +33,10 @@ pub(crate) trait DiskFile: fmt::Debug + Send + Sync + 'static {
     /// Returns its length, in bytes.
     fn size(&self) -> io::Result<u64>;
 
-    /// Fills `buffer` from `offset` on; fails if the file ends before.
+    /// Fills `buffer` from `offset`; fails if the file is too short.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
 
-    /// Writes all of `bytes` from `offset` on.
+    /// Writes all of `bytes` at `offset`.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
     /// Syncs everything written so far, and the metadata needed to read it again (fdatasync).

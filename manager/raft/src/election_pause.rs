@@ -1,10 +1,10 @@
-//! Holds back the next attempt at an election while disks are still writing the votes of this one (backoff).
+//! Delays the next election attempt while disks are still writing the votes of the current one
+//! (backoff).
 //!
-//! A vote counts once it is on the voter's disk, and so does the leadership that it leads to. Each
-//! further attempt has a higher term, which is one more vote to write: on disks that need longer
-//! than an election timeout, terms would count up and nobody would ever lead. How long the others'
-//! disks need is not known, so this member expects what its own needed, and waits for longer after
-//! each attempt that led to nothing.
+//! A vote counts once it is on the voter's disk, and so does the resulting leadership. Each further
+//! attempt has a higher term, which is one more vote to write. On disks slower than an election
+//! timeout, terms would keep rising and no leader would ever be elected. The other members' disk
+//! latency is unknown, so this member assumes its own, and waits longer after each failed attempt.
 
 use crate::node::Inner;
 use parking_lot::Mutex;
@@ -13,19 +13,19 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-/// Writes between a vote and the first heartbeat of its leader: the voter's own, which may have to
-/// wait for one that is under way, and the leader's.
+/// Number of writes between a vote and its leader's first heartbeat: the voter's own, which may
+/// have to wait for one in progress, and the leader's.
 const WRITES: u32 = 4;
 
-/// Votes without a leader that cause no pause. A member may give some in one election, each for a
-/// candidate of a higher term or number.
+/// Number of votes without a leader that cause no pause. A member may cast several in one election,
+/// each for a candidate with a higher term or ID.
 const FREE_ATTEMPTS: u32 = 4;
 
 /// Pause after the first attempt beyond those; each further one doubles it.
 const FIRST_PAUSE: Duration = Duration::from_millis(300);
 
 /// Longest pause: a dead leader must be replaced, however slow the disks.
-const LONGEST: Duration = Duration::from_secs(5);
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// The pause of one member.
 #[derive(Debug, Default)]
@@ -37,14 +37,14 @@ pub(crate) struct ElectionPause {
 #[derive(Debug, Default)]
 struct State {
     until: Option<Instant>,
-    /// Votes since there was a leader.
+    /// Votes cast since there last was a leader.
     attempts: u32,
-    /// Switches openraft's own elections off, and on again.
+    /// Used to disable and re-enable openraft's own elections.
     inner: Weak<Inner>,
 }
 
 impl ElectionPause {
-    /// Sets the member whose elections are held back.
+    /// Sets the member whose elections are paused.
     pub(crate) fn attach(&self, inner: Weak<Inner>) {
         self.state.lock().inner = inner;
     }
@@ -64,13 +64,13 @@ impl ElectionPause {
         };
         let until = Instant::now() + pause;
         state.until = state.until.max(Some(until));
-        // At once: openraft looks at its clock again as soon as the vote is written.
+        // Immediately: openraft checks its timer again as soon as the vote is written.
         state.set_elections(false);
         drop(state);
         self.changed.notify_one();
     }
 
-    /// Ends each pause when its time has come. Runs until dropped.
+    /// Ends each pause when it expires. Runs until dropped.
     pub(crate) async fn run(&self) {
         loop {
             let until = self.state.lock().until;
@@ -95,20 +95,20 @@ impl State {
     }
 }
 
-/// Returns how long to wait after a vote that took so long to write, and was the last of so many
-/// `attempts`; `None` where the election timeout is long enough. Pure.
+/// Returns the pause after a vote that needed `took` to write and was the last of `attempts`;
+/// `None` if the election timeout is long enough.
 fn pause(took: Duration, attempts: u32) -> Option<Duration> {
     let vain = attempts
         .checked_sub(FREE_ATTEMPTS + 1)
         .map_or(Duration::ZERO, |n| FIRST_PAUSE * 2_u32.pow(n.min(8)));
-    let pause = (took * WRITES).max(vain).min(LONGEST);
+    let pause = (took * WRITES).max(vain).min(MAX_PAUSE);
     (pause >= FIRST_PAUSE).then_some(pause)
 }
 
-/// Returns how long to wait after writing the vote of an elected leader. Its lease began before the
-/// write, and its heartbeats have waited behind it since: it gets that time back. Pure.
+/// Returns the pause after writing an elected leader's vote. Its lease started before the write,
+/// and its heartbeats were queued behind it, so the pause compensates for that time.
 fn pause_after_election(took: Duration) -> Option<Duration> {
-    (took >= FIRST_PAUSE).then_some(took.min(LONGEST))
+    (took >= FIRST_PAUSE).then_some(took.min(MAX_PAUSE))
 }
 
 #[cfg(test)]
@@ -116,12 +116,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fast_disks_cause_no_pause_and_slow_ones_time_for_their_writes() {
+    fn only_slow_disks_cause_a_pause() {
         let ms = Duration::from_millis;
         assert_eq!(pause(ms(5), 1), None);
         assert_eq!(pause(ms(70), 2), None);
         assert_eq!(pause(ms(900), 1), Some(ms(3600)));
-        assert_eq!(pause(ms(30_000), 1), Some(LONGEST));
+        assert_eq!(pause(ms(30_000), 1), Some(MAX_PAUSE));
     }
 
     #[test]
@@ -132,12 +132,12 @@ mod tests {
     }
 
     #[test]
-    fn attempts_in_vain_make_the_pause_longer_up_to_a_limit() {
+    fn failed_attempts_lengthen_the_pause_up_to_a_limit() {
         let fast = Duration::from_millis(1);
         let pauses: Vec<_> = (1..=12).map(|attempts| pause(fast, attempts)).collect();
         assert_eq!(pauses[..4], [None; 4]);
         assert_eq!(pauses[4..6], [Some(FIRST_PAUSE), Some(FIRST_PAUSE * 2)]);
         assert!(pauses.is_sorted());
-        assert_eq!(pauses[11], Some(LONGEST));
+        assert_eq!(pauses[11], Some(MAX_PAUSE));
     }
 }

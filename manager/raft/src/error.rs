@@ -23,7 +23,7 @@ pub enum Retry {
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The settings contradict each other.
-    #[error("the settings of consensus are refused")]
+    #[error("invalid consensus settings")]
     Config(#[source] ConfigError),
     /// The log cannot be opened: missing permissions, or in use by another process.
     #[error("failed to open the log in {dir}", dir = dir.display())]
@@ -54,7 +54,7 @@ pub enum StartError {
         source: Damage,
     },
     /// A record of the log is corrupt, or was written by a newer release.
-    #[error("the log's record of {record} is refused")]
+    #[error("the log's record of {record} is invalid")]
     Record {
         /// Name of the record.
         record: String,
@@ -70,16 +70,17 @@ pub enum StartError {
     },
     /// The directory belongs to another cluster or member.
     #[error(
-        "the directory belongs to member {found_id} of cluster {found_cluster}, not to member {id} of cluster {cluster}"
+        "the directory belongs to member {found_id} of cluster {found_cluster}, not to member \
+         {id} of cluster {cluster}"
     )]
     OtherOwner {
-        /// The requested one.
+        /// The expected cluster.
         cluster: String,
-        /// The requested one.
+        /// The expected Raft ID.
         id: RaftId,
-        /// The one found in the directory.
+        /// The cluster found in the directory.
         found_cluster: String,
-        /// The one found in the directory.
+        /// The Raft ID found in the directory.
         found_id: RaftId,
     },
     /// The log could not be written.
@@ -98,14 +99,14 @@ pub enum StartError {
         #[source]
         source: io::Error,
     },
-    /// The log begins after its snapshot, or there is no snapshot.
-    #[error("the log begins after entry {purged}, and no snapshot holds what was before")]
+    /// The log starts after its snapshot, or there is no snapshot.
+    #[error("the log starts after entry {purged}, and no snapshot covers the earlier entries")]
     MissingSnapshot {
         /// Last purged entry, which only a snapshot can contain.
         purged: u64,
     },
     /// The snapshot is corrupt, or was written by a newer release.
-    #[error("the snapshot {path} is refused", path = path.display())]
+    #[error("the snapshot {path} is invalid", path = path.display())]
     Snapshot {
         /// The file.
         path: PathBuf,
@@ -127,8 +128,8 @@ pub enum StartError {
 /// Errors of bootstrapping a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BootstrapError {
-    /// The member has a log or a vote already.
-    #[error("this member belongs to a cluster already")]
+    /// The member already has a log or a vote.
+    #[error("this member already belongs to a cluster")]
     AlreadyInitialised,
     /// The member has stopped or failed.
     #[error("this member has stopped: {reason}")]
@@ -139,8 +140,8 @@ pub enum BootstrapError {
 }
 
 impl StartError {
-    /// Reports whether acknowledged entries are lost: then the member must not come back under its
-    /// old id, but be removed and join again.
+    /// Reports whether acknowledged entries are lost. If so, the member must not return under its
+    /// old ID; it must be removed and join again.
     pub fn is_damage(&self) -> bool {
         match self {
             StartError::Damaged { source, .. } => source.is_lasting(),
@@ -164,22 +165,22 @@ impl StartError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
     /// The data is unreadable, and later writes prove that it had been synced.
-    #[error("what was written there is not there any more")]
+    #[error("data that was synced is no longer readable")]
     Unreadable,
     /// The data is valid, but belongs elsewhere.
-    #[error("what is there belongs elsewhere")]
+    #[error("the data is out of order")]
     Order,
     /// A segment is missing.
     #[error("the file is missing")]
     MissingFile,
     /// The file belongs to another log of this member.
-    #[error("the file is of another log")]
+    #[error("the file belongs to another log")]
     OtherLog,
     /// The disk was rolled back to an earlier state (log reversion), which another member noticed.
     #[error("this manager's disk was rolled back: acknowledged log entries are missing")]
     LogReverted,
     /// A record cannot be decoded.
-    #[error("what is there is refused")]
+    #[error("the record is invalid")]
     Record(#[source] RecordError),
 }
 
@@ -223,8 +224,8 @@ pub enum ProposeError {
     /// command id.
     #[error("this member has been shut down")]
     Stopped,
-    /// This member has failed and its process must end; the outcome is unknown. Retry elsewhere
-    /// with the same command id.
+    /// This member has failed and its process must exit; the outcome is unknown. Retry elsewhere
+    /// with the same command ID.
     #[error("this member has failed: {reason}")]
     Failed {
         /// The fault.
@@ -256,7 +257,7 @@ pub enum ReadError {
         leader: Option<Member>,
     },
     /// No majority confirmed this leader in time.
-    #[error("no majority of the voters answered")]
+    #[error("no majority of the voters responded")]
     NoQuorum,
     /// This member has stopped or failed.
     #[error("this member has stopped: {reason}")]
@@ -278,13 +279,13 @@ pub enum MembershipError {
     /// No such member.
     #[error("there is no member {id}")]
     Unknown {
-        /// The requested one.
+        /// The requested Raft ID.
         id: RaftId,
     },
     /// The id belongs to another machine.
-    #[error("number {id} belongs to {owner} already; a machine that comes back needs a new number")]
+    #[error("Raft ID {id} already belongs to {owner}; a machine that rejoins needs a new ID")]
     Taken {
-        /// The requested one.
+        /// The requested Raft ID.
         id: RaftId,
         /// The member with this id.
         owner: Member,
@@ -302,13 +303,13 @@ pub enum MembershipError {
     /// The last voter cannot be removed.
     #[error("member {id} is the only voter")]
     LastVoter {
-        /// The requested one.
+        /// The requested Raft ID.
         id: RaftId,
     },
-    /// The member cannot take over the leadership now.
+    /// The member cannot become the leader now.
     #[error("member {id} cannot lead: {reason}")]
     NotEligible {
-        /// The requested one.
+        /// The requested Raft ID.
         id: RaftId,
         /// Reason.
         reason: String,
@@ -347,5 +348,5 @@ pub enum WaitError {
 }
 
 fn known(leader: &Option<Member>) -> String {
-    leader.map_or_else(|| ", and knows none".to_owned(), |leader| format!(": {leader} is"))
+    leader.map_or_else(|| ", and knows of none".to_owned(), |leader| format!(": {leader} is"))
 }

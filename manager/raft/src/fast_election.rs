@@ -1,16 +1,16 @@
 //! Starts an early election when the leader's process has crashed.
 //!
-//! A follower normally waits for its leader's lease and then for a random part of the election
-//! timeout, since silence may mean anything. But when a leader's process ends, its machine reports
-//! it: the append stream breaks, and new connections are refused. The lease then protects nobody:
-//! each member that observed the crash gives it up, and the random part, which avoids split votes,
-//! is replaced by turns in the order of the members' ids.
+//! A follower normally waits out its leader's lease and then a random part of the election timeout,
+//! since silence is ambiguous. But when a leader's process exits, its machine reports it: the
+//! append stream breaks, and new connections are refused. The lease is then pointless, so each
+//! member that observed the crash gives it up. The random delay, which avoids split votes, is
+//! replaced by turns in the order of the members' IDs.
 //!
 //! This affects only the timing of elections, never safety: neither reads nor writes rely on the
-//! lease, and a candidate first runs a pre-vote, which the others deny as long as they did not
-//! observe the crash themselves. So a leader that is alive after all stays leader while a majority
-//! hears it. A machine that dies as a whole refuses no connections, so the ordinary election
-//! timeout remains for that case.
+//! lease, and a candidate first runs a pre-vote, which the others deny unless they observed the
+//! crash too. So a leader that is in fact alive stays leader as long as it reaches a majority. A
+//! machine that dies entirely refuses no connections, so the ordinary election timeout applies in
+//! that case.
 
 use crate::config::Timing;
 use crate::member::{Member, RaftId};
@@ -28,10 +28,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Timeout for a refused connection: it takes one round trip.
-const REFUSAL: Duration = Duration::from_millis(200);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Delays before the next attempt, after a connection that was accepted.
-const PAUSES: [Duration; 4] = [
+const PROBE_DELAYS: [Duration; 4] = [
     Duration::from_millis(2),
     Duration::from_millis(8),
     Duration::from_millis(20),
@@ -47,7 +47,7 @@ pub(crate) struct BrokenStream {
     pub(crate) at: Instant,
 }
 
-/// Runs until the member is gone.
+/// Runs until the member is dropped.
 pub(crate) async fn run(
     inner: Weak<Inner>,
     mut broken: watch::Receiver<Option<BrokenStream>>,
@@ -78,7 +78,7 @@ async fn campaign(node: RaftNode, broken: BrokenStream, timing: Timing, dialer: 
     if !dialer.connection_refused(&leader).await || !end_lease(&node, leader.raft_id).await {
         return;
     }
-    tracing::info!(%leader, "the leader's process is gone; standing for election in turn");
+    tracing::info!(%leader, "the leader's process is gone; scheduling an early election");
     let mut term = before.term;
     for turn in turns {
         let elected = |now: &RaftStatus| {
@@ -87,8 +87,8 @@ async fn campaign(node: RaftNode, broken: BrokenStream, timing: Timing, dialer: 
         if timeout_at(turn, status.wait_for(elected)).await.is_ok() {
             return;
         }
-        // Another member is a candidate already, or votes are being written; give them until the
-        // next turn.
+        // Another member is already a candidate, or votes are being written; wait for the next
+        // turn.
         let now = status.borrow().term;
         if now != term || node.inner().pause.is_on() {
             term = now;
@@ -100,8 +100,8 @@ async fn campaign(node: RaftNode, broken: BrokenStream, timing: Timing, dialer: 
     }
 }
 
-/// Ends the leader's lease on this member, so that it may vote for others at once. Returns `false`
-/// when the member follows another leader by now, or has stopped.
+/// Ends the leader's lease on this member, so that it may vote for others immediately. Returns
+/// `false` if the member now follows another leader, or has stopped.
 async fn end_lease(node: &RaftNode, leader: RaftId) -> bool {
     let raft = &node.inner().raft;
     let vote = raft.metrics().borrow_watched().vote;
@@ -114,9 +114,8 @@ async fn end_lease(node: &RaftNode, leader: RaftId) -> bool {
     matches!(raft.handle_transfer_leader(ended).await, Ok(Ok(())))
 }
 
-/// Computes when this member starts an election, unless a leader was elected before: in turn with
-/// the other voters, and twice more after everybody had a turn. `None` for a member that may not
-/// vote. Pure.
+/// Computes when this member starts an election, unless a leader is elected first: in turn with the
+/// other voters, for three rounds. `None` for a member that is not a voter.
 fn turns(
     status: &RaftStatus,
     leader: RaftId,
@@ -136,12 +135,11 @@ fn turns(
     Some([first, first + round, first + round * 2])
 }
 
-/// Reports whether connections to an address are refused. A process that ends closes its
-/// connections one after the other, its listener among them, so the first attempts may still be
-/// accepted.
+/// Reports whether connections to an address are refused. An exiting process closes its sockets one
+/// by one, including its listener, so the first attempts may still be accepted.
 pub(crate) async fn connection_refused(addr: SocketAddr) -> bool {
-    for pause in PAUSES {
-        match timeout(REFUSAL, TcpStream::connect(addr)).await {
+    for pause in PROBE_DELAYS {
+        match timeout(PROBE_TIMEOUT, TcpStream::connect(addr)).await {
             Ok(Err(error)) => return error.kind() == io::ErrorKind::ConnectionRefused,
             Ok(Ok(_)) => sleep(pause).await,
             Err(_) => return false,
@@ -176,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_members_stand_at_once() {
+    fn no_two_members_campaign_at_the_same_time() {
         let all = [1, 2, 3, 5, 9];
         let mut turns: Vec<Duration> =
             [1, 3, 5, 9].iter().flat_map(|me| turns_of(*me, &all).unwrap()).collect();
@@ -187,13 +185,13 @@ mod tests {
     }
 
     #[test]
-    fn the_first_candidate_stands_long_before_the_lease_would_have_ended() {
+    fn the_first_candidate_campaigns_long_before_the_lease_would_expire() {
         let [first, ..] = turns_of(1, &[1, 2, 3]).unwrap();
         assert!(first * 4 < TIMING.election_max);
     }
 
     #[test]
-    fn a_member_without_a_vote_does_not_stand() {
+    fn a_learner_does_not_campaign() {
         assert_eq!(turns_of(7, &[1, 2, 3]), None);
         assert_eq!(turns_of(2, &[1, 2, 3]), None, "nor the dead leader itself");
     }

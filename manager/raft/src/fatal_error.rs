@@ -1,4 +1,4 @@
-//! Signals that this member has failed and that its process must end.
+//! Signals that this member has failed and that its process must exit.
 
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -16,7 +16,7 @@ impl Fault {
     /// Records the first failure; later ones are consequences and only logged.
     pub(crate) fn report(&self, what: impl Into<String>) {
         let what = what.into();
-        tracing::error!(fault = %what, "consensus cannot go on: the process must end");
+        tracing::error!(fault = %what, "consensus has failed: the process must exit");
         self.0.send_if_modified(|fault| {
             let first = fault.is_none();
             if first {

@@ -1,5 +1,5 @@
-//! Encodes and decodes the frames of a log segment: batches of changes, one behind the other,
-//! aligned to eight bytes.
+//! Encodes and decodes the frames of a log segment: consecutive batches of changes, aligned to
+//! eight bytes.
 //!
 //! ```text
 //! bytes 0..4    "WFRM"
@@ -10,7 +10,7 @@
 //! bytes 24..    body, padded with zeros to a multiple of eight bytes
 //! ```
 //! A *mark* is a frame without a body that records a completed fsync: everything up to this
-//! sequence number is durable. It lies where the next frame will be written.
+//! sequence number is durable. It is written where the next frame will go.
 
 use crate::log_engine::{Meta, Op};
 

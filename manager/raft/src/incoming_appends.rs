@@ -33,7 +33,7 @@ impl IncomingAppends {
         IncomingAppends { first: Some(first), rest, guard: Guard { from, breaks: Some(breaks) } }
     }
 
-    /// Returns the requests. A broken stream just ends; what came before it is answered.
+    /// Returns the requests. A broken stream simply ends; earlier requests still get their replies.
     pub(crate) fn stream(self) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> {
         stream::unfold(self, IncomingAppends::next)
     }
@@ -47,7 +47,7 @@ impl IncomingAppends {
             Ok(Some(request)) => match append_request(request) {
                 Ok(request) => Some((request, self)),
                 Err(error) => {
-                    tracing::warn!(%error, "a stream of appends is not understood");
+                    tracing::warn!(%error, "invalid message on an append stream");
                     None
                 }
             },
@@ -56,15 +56,15 @@ impl IncomingAppends {
                 None
             }
             Err(status) => {
-                tracing::debug!(%status, "a stream of appends ended");
+                tracing::debug!(%status, "an append stream ended");
                 None
             }
         }
     }
 }
 
-/// Reports a broken stream when it is dropped before its sender ended it. The server drops the
-/// streams of a lost connection, often before anybody could read the error out of them.
+/// Reports a broken stream if dropped before the sender closed it. The server drops the streams of
+/// a lost connection, often before their error can be read.
 struct Guard {
     from: Option<RaftId>,
     breaks: Option<BrokenStreamSender>,
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_its_sender_ended_is_not() {
+    fn a_stream_that_its_sender_closed_is_not_reported() {
         let (guard, told) = guard();
         guard.close();
         assert_eq!(*told.borrow(), None);

@@ -1,13 +1,12 @@
-//! Reads and writes a manager's key file, beside its data directory.
+//! Reads and writes a manager's key file, which is next to its data directory.
 //!
 //! ```text
 //! weft data keys 1
 //! 0 plain <64 hexadecimal digits>             the key that the node's identity is sealed with
 //! <number> plain <64 hexadecimal digits>      one line for each data key; the last one seals
 //! ```
-//! The second word says how the key is wrapped, the same in every line: `plain`, so that whoever
-//! can read the file can decrypt the log; or `locked-` and a fingerprint of the unlock key that is
-//! needed.
+//! The second word is the wrapping scheme, the same on every line: `plain`, so that anyone who can
+//! read the file can decrypt the log; or `locked-` and a fingerprint of the required unlock key.
 
 use crate::autolock::LOCKED;
 use crate::cipher::{DataKey, DataKeys};
@@ -20,6 +19,7 @@ use std::io;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use weft_proto::Hex;
 use zeroize::Zeroizing;
 
 const HEADER: &str = "weft data keys 1";
@@ -28,7 +28,7 @@ const IDENTITY: u32 = 0;
 
 /// Wraps the keys in a key file.
 pub trait KeyWrap {
-    /// Returns the word that names this way of wrapping in the file.
+    /// Returns the name of this wrapping scheme in the file.
     fn name(&self) -> &str;
 
     /// Wraps the key of this number.
@@ -71,13 +71,14 @@ pub struct KeySet {
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
     /// The directory is sealed and its key file is missing.
-    #[error("the key file {path} is missing, and without it the log and the snapshot beside it cannot be read: put it back if there is a copy", path = path.display())]
+    #[error("the key file {path} is missing, and the log and snapshot cannot be read without it: \
+         restore it if you have a copy", path = path.display())]
     Missing {
         /// Expected path.
         path: PathBuf,
     },
     /// The keys are locked: an unlock key is needed.
-    #[error("the keys in {path} are locked: an unlock key opens them", path = path.display())]
+    #[error("the keys in {path} are locked: an unlock key is required", path = path.display())]
     Locked {
         /// Path of the file.
         path: PathBuf,
@@ -106,8 +107,8 @@ pub enum KeyFileError {
         #[source]
         source: io::Error,
     },
-    /// Not a key file, or wrapped in a way that this release does not know.
-    #[error("the key file {path} is not understood in line {line}", path = path.display())]
+    /// Not a key file, or wrapped with a scheme that this release does not know.
+    #[error("the key file {path} is invalid at line {line}", path = path.display())]
     Line {
         /// Path of the file.
         path: PathBuf,
@@ -128,11 +129,11 @@ impl KeySet {
         })
     }
 
-    /// Rotates the data keys: adds a new one that seals from now on; the present ones can still
-    /// open.
+    /// Rotates the data keys: adds a new one that seals from now on. The existing ones can still
+    /// decrypt.
     ///
     /// # Errors
-    /// The machine gives no random numbers.
+    /// The system's random source failed.
     pub fn rotated(&self) -> Result<Self, SealError> {
         let highest = self.data.all().map(DataKey::id).max().unwrap_or(IDENTITY);
         let fresh = DataKey::generate(highest.saturating_add(1))?;
@@ -152,17 +153,17 @@ impl KeySet {
         }
     }
 
-    /// Returns the numbers of the data keys that only open.
+    /// Returns the numbers of the data keys that are only used to decrypt.
     pub fn older(&self) -> BTreeSet<u32> {
         self.data.all().skip(1).map(DataKey::id).collect()
     }
 
-    /// Reads the keys in the file at `path`, wrapped in any of these ways; `None` if there is no
-    /// file. A file without an identity key gets one when it is written next.
+    /// Reads the keys in the file at `path`, wrapped with any of these schemes; `None` if there is
+    /// no file. A file without an identity key gets one when it is next written.
     ///
     /// # Errors
-    /// The file cannot be read, or not be opened in any of these ways.
-    pub fn read(path: &Path, ways: &[&dyn KeyWrap]) -> Result<Option<Self>, KeyFileError> {
+    /// The file cannot be read, or none of the schemes can unwrap it.
+    pub fn read(path: &Path, schemes: &[&dyn KeyWrap]) -> Result<Option<Self>, KeyFileError> {
         let text = match std::fs::read_to_string(path) {
             Ok(text) => Zeroizing::new(text),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -172,10 +173,10 @@ impl KeySet {
         };
         let path = path.to_owned();
         let locked = |name: &str| name.starts_with(LOCKED);
-        let way = match way_of(&text) {
-            Some(name) => match ways.iter().find(|way| way.name() == name) {
-                Some(way) => *way,
-                None if locked(name) && ways.iter().any(|way| locked(way.name())) => {
+        let scheme = match scheme_of(&text) {
+            Some(name) => match schemes.iter().find(|scheme| scheme.name() == name) {
+                Some(scheme) => *scheme,
+                None if locked(name) && schemes.iter().any(|scheme| locked(scheme.name())) => {
                     return Err(KeyFileError::WrongKey { path });
                 }
                 None if locked(name) => return Err(KeyFileError::Locked { path }),
@@ -186,7 +187,7 @@ impl KeySet {
             },
             None => &PlainKeyWrap,
         };
-        parse(&text, way).map(Some).map_err(|(line, source)| KeyFileError::Line {
+        parse(&text, scheme).map(Some).map_err(|(line, source)| KeyFileError::Line {
             path,
             line,
             source,
@@ -204,7 +205,7 @@ impl KeySet {
     }
 }
 
-/// Replaces a file atomically and durably: writes another one, syncs and renames it.
+/// Replaces a file atomically and durably: writes a temporary file, syncs it and renames it.
 fn write(path: &Path, text: &str) -> io::Result<()> {
     let dir = path.parent().ok_or_else(|| io::Error::other("a file has a directory"))?;
     std::fs::create_dir_all(dir)?;
@@ -225,17 +226,13 @@ fn render(keys: &KeySet, wrap: &dyn KeyWrap) -> Result<Zeroizing<String>, SealEr
     for key in oldest_first {
         let wrapped = Zeroizing::new(wrap.wrap(key.id(), key.bytes())?);
         // Writing to a string cannot fail.
-        let _ = write!(text, "{} {} ", key.id(), wrap.name());
-        for byte in wrapped.iter() {
-            let _ = write!(text, "{byte:02x}");
-        }
-        text.push('\n');
+        let _ = writeln!(text, "{} {} {}", key.id(), wrap.name(), Hex(&wrapped));
     }
     Ok(text)
 }
 
-/// Returns the word that says how the keys are wrapped; `None` if the file has no keys.
-fn way_of(text: &str) -> Option<&str> {
+/// Returns the name of the file's wrapping scheme; `None` if it has no keys.
+fn scheme_of(text: &str) -> Option<&str> {
     text.lines().nth(1)?.split(' ').nth(1)
 }
 
@@ -300,20 +297,20 @@ mod tests {
     }
 
     #[test]
-    fn a_key_file_is_read_as_it_was_written_and_for_its_owner_only() {
+    fn a_key_file_survives_a_round_trip_and_only_its_owner_can_read_it() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("raft.key");
         assert!(KeySet::read(&path, &[&PlainKeyWrap]).unwrap().is_none());
-        let made = KeySet::generate().unwrap();
-        made.write(&path, &PlainKeyWrap).unwrap();
+        let generated = KeySet::generate().unwrap();
+        generated.write(&path, &PlainKeyWrap).unwrap();
         let mode = std::fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         let read = KeySet::read(&path, &[&PlainKeyWrap]).unwrap().unwrap();
-        assert_eq!(bytes(&made), bytes(&read));
+        assert_eq!(bytes(&generated), bytes(&read));
     }
 
     #[test]
-    fn a_locked_file_opens_with_its_unlock_key_only_and_says_what_it_needs() {
+    fn a_locked_file_requires_its_unlock_key() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("raft.key");
         let (mine, other) =
@@ -332,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_locked_file_whose_lines_were_exchanged_is_damaged_and_not_wrong() {
+    fn swapped_lines_in_a_locked_file_are_damage_and_not_a_wrong_key() {
         let mine = UnlockKeyWrap::new(&[1; 32]).unwrap();
         let text = render(&set(), &mine).unwrap();
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
@@ -351,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_data_key_seals_and_older_ones_go_when_nothing_needs_them() {
+    fn a_new_data_key_seals_and_unused_older_ones_are_dropped() {
         let ids = |keys: &KeySet| keys.data.all().map(DataKey::id).collect::<Vec<_>>();
         let next = set().rotated().unwrap();
         assert_eq!(ids(&next), [8, 7, 3]);
@@ -371,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_key_file_is_refused_by_its_line() {
+    fn a_malformed_key_file_is_rejected_with_its_line() {
         let line = |text: &str| parse(text, &PlainKeyWrap).unwrap_err().0;
         assert_eq!(line(""), 1);
         assert_eq!(line("weft data keys 1\n"), 2);

@@ -1,5 +1,5 @@
-//! Finds the data keys that a data directory still needs, before old ones are dropped. Sealed bytes
-//! begin with the number of their key, so nothing has to be decrypted.
+//! Finds the data keys that a data directory still needs, before old ones are dropped. Sealed data
+//! starts with its key's number, so nothing has to be decrypted.
 
 use crate::cipher::key_of;
 use crate::frame::Found;
@@ -12,10 +12,11 @@ use std::path::Path;
 use std::{fs, io};
 
 /// Returns the numbers of the data keys that the log and the snapshot in `dir` are sealed with.
-/// While the member runs: at least those that were in use when this began. Blocks on the disk.
+/// While the member runs, this includes at least those in use when the call started. Blocks on the
+/// disk.
 ///
 /// # Errors
-/// A file cannot be read or is malformed: then nothing is known.
+/// A file cannot be read or is malformed, so the keys in use are unknown.
 pub fn keys_in_use(dir: &Path) -> io::Result<BTreeSet<u32>> {
     let mut keys = BTreeSet::new();
     let wal = dir.join("wal");
@@ -28,12 +29,12 @@ pub fn keys_in_use(dir: &Path) -> io::Result<BTreeSet<u32>> {
             of_segment(number, &bytes, &mut keys)?;
         }
     }
-    // Checked before the current snapshot: a snapshot that is being written takes its place later,
-    // and may have begun with an old key.
+    // Checked before the current snapshot: one that is being written replaces it later, and may
+    // have been started with an old key.
     let snapshots = absent_is_empty(fs::read_dir(dir.join("snapshot")))?;
     for entry in snapshots.into_iter().flatten() {
         if entry?.file_name().to_string_lossy().ends_with(UNFINISHED) {
-            let text = "a snapshot is being made";
+            let text = "a snapshot is being written";
             return Err(io::Error::new(io::ErrorKind::WouldBlock, text));
         }
     }
@@ -53,7 +54,7 @@ fn absent_is_empty<T>(read: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 fn unknown(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("{what} is not understood"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("{what} is malformed"))
 }
 
 fn of_segment(number: u64, bytes: &[u8], keys: &mut BTreeSet<u32>) -> io::Result<()> {
@@ -123,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_says_which_keys_its_log_and_its_snapshot_need() {
+    fn the_keys_of_the_log_and_the_snapshot_are_found() {
         let dir = tempfile::tempdir().unwrap();
         let raft = dir.path().join("raft");
         assert_eq!(keys_in_use(&raft).unwrap(), [].into());
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn while_a_snapshot_is_made_and_of_a_damaged_one_nothing_is_known() {
+    fn an_unfinished_or_damaged_snapshot_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let raft = dir.path().join("raft");
         new_cluster_with_state(&config(&raft, 1, &[]), 5, b"state").unwrap();
@@ -153,7 +154,7 @@ mod tests {
             let mut flipped = whole.clone();
             flipped[at] ^= 1;
             fs::write(&current, &flipped).unwrap();
-            // A mark of the end says nothing about keys.
+            // The end marker does not depend on any key.
             let known = keys_in_use(&raft).is_ok();
             assert!(!known || at >= whole.len() - 8, "flipped at {at}");
         }

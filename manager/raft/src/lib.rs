@@ -1,12 +1,13 @@
-//! Replicates a log of opaque commands between managers with Raft. Each manager runs one [`RaftNode`]. The
-//! caller provides a [`StateMachine`] and a [`Dialer`], and serves [`RaftNode::service`] on its own
-//! listener, behind its own authentication.
+//! Replicates a log of opaque commands between managers with Raft. Each manager runs one
+//! [`RaftNode`]. The caller provides a [`StateMachine`] and a [`Dialer`], and serves
+//! [`RaftNode::service`] on its own listener, behind its own authentication.
 //!
-//! An acknowledged command is durable (fsynced) on a majority of the members and applied on the member that
-//! acknowledged it. A damaged directory is refused at start, naming the record. A leader that loses its
-//! quorum stops answering within one lease and pauses its heartbeats, so that a successor can be elected
-//! (check quorum).
-//! The consensus engine (openraft) is an implementation detail: none of its types is visible here.
+//! An acknowledged command is durable (fsynced) on a majority of the members, and applied on the
+//! member that acknowledged it. A member refuses to start from a damaged directory, and names the
+//! damaged record. A leader that loses its quorum stops serving within one lease and pauses its
+//! heartbeats, so that a successor can be elected (check quorum).
+//!
+//! The consensus engine (openraft) is an implementation detail: none of its types is exposed.
 #![forbid(unsafe_code)]
 
 mod autolock;

@@ -25,7 +25,7 @@ impl LoadedLog {
         for (name, record) in &contents.metas {
             loaded.meta(*name, record).map_err(|source| damaged(name.name().to_owned(), source))?;
         }
-        // Entries that were purged, but kept by a crash, are skipped.
+        // Skip entries that were purged but survived a crash.
         let first = loaded.first();
         for (index, record) in contents.entries.range(first..) {
             let entry = record_codec::decode_entry(*index, record)

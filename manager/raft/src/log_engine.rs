@@ -16,7 +16,7 @@ pub(crate) enum Op {
     Meta { name: Meta, record: Vec<u8> },
 }
 
-/// The metadata kept beside the entries.
+/// The metadata stored alongside the entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Meta {
     Vote,
@@ -37,16 +37,16 @@ impl Meta {
     }
 }
 
-/// A log that is written by one thread. Small on purpose: the log keeps a copy in memory, so an
-/// engine is only read when a member starts.
+/// A log that is written by one thread. The interface is deliberately small: the log keeps a copy
+/// in memory, so an engine is only read when a member starts.
 pub(crate) trait LogEngine: Send + 'static {
     /// Applies all of `ops` in order, or, after a crash, none of them. If `durable`, they and all
     /// before them are synced when this returns; otherwise they may wait for the next durable
     /// commit. After an error the state on disk is unknown and the engine must not be used again.
     fn commit(&mut self, ops: Vec<Op>, durable: bool) -> io::Result<()>;
 
-    /// Writes what the next durable commit syncs. Only in a simulation, where time passes between
-    /// the two and a crash may keep the one without the other.
+    /// Writes the pending changes that the next durable commit will sync. Only used in simulations,
+    /// where time passes between write and sync, and a crash may fall in between.
     #[cfg(feature = "sim")]
     fn write_held(&mut self) -> io::Result<()> {
         Ok(())

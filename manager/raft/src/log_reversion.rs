@@ -1,17 +1,17 @@
-//! Detects a member whose disk was rolled back (log reversion): acknowledged log entries are
-//! missing.
+//! Detects a member whose disk was rolled back (log reversion), so that acknowledged log entries
+//! are missing.
 //!
-//! The member cannot tell from its own files. The others can, in two ways:
+//! The member cannot detect this from its own files. The others can, in two ways:
 //!
-//! - A leader remembers, during its term, the match index of each follower, and sends it when it
-//!   opens a stream to the follower.
-//! - With each command a leader writes the durable watermark of each member, itself included: a
-//!   committed entry that the member has had on its disk. So everybody who has the log knows the
+//! - During its term, a leader remembers each follower's match index, and sends it when it opens a
+//!   stream to that follower.
+//! - With each command, a leader writes the durable watermark of every member, including itself: a
+//!   committed entry that the member has had on its disk. So every member with the log knows the
 //!   watermarks, across leader changes and restarts, and sends them in every call, before the other
 //!   member votes or accepts an entry.
 //!
-//! A member that has less stops for good, as with any damage of its disk: it must not vote again
-//! under its old id. The one undetected case is the loss of the very last entries, newer than the
+//! A member whose log is shorter stops permanently, as with any disk damage: it must not vote again
+//! under its old ID. The only undetected case is the loss of the very last entries, newer than the
 //! watermarks in the last command, when that command's leader was restarted too.
 
 use crate::member::RaftId;
@@ -23,11 +23,11 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Name of the file that marks a directory whose member must not take part any more.
+/// Name of the file that marks a directory whose member must never participate again.
 const MARK: &str = "set-back";
 
 /// Durable watermarks: for each member, the index of a committed entry that it has had on its disk.
-/// No honest disk loses one.
+/// A correct disk never loses such an entry.
 pub(crate) type Watermarks = BTreeMap<RaftId, u64>;
 
 /// Tracks the highest watermarks that this member knows.
@@ -84,7 +84,7 @@ impl MatchIndexes {
 
     /// Returns the follower's match index, if acknowledged under this vote.
     pub(crate) fn get(&self, follower: RaftId, leader_vote: Vote) -> Option<u64> {
-        // Simulations check for lying disks themselves.
+        // Simulations do their own check for disks that fake syncs.
         #[cfg(feature = "sim")]
         if crate::sim::is_on() {
             return None;

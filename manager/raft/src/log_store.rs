@@ -33,12 +33,12 @@ struct Memory {
     vote: Option<Vote>,
     purged: Option<LogId>,
     committed: Option<LogId>,
-    /// Approximate bytes of entries ever appended, including those found at the start.
+    /// Approximate bytes of entries ever appended, including those found at startup.
     written: u64,
 }
 
 impl LogStore {
-    /// Makes the log out of what was loaded. `snapshot` is the last entry that is in a snapshot.
+    /// Creates the log from what was loaded. `snapshot` is the last entry that is in a snapshot.
     pub(crate) fn new(
         loaded: LoadedLog,
         snapshot: Option<u64>,
@@ -84,8 +84,8 @@ impl LogReader {
         self.memory.read().written
     }
 
-    /// Returns the index up to which the log can be purged, so that about `kept` bytes of it stay;
-    /// `None` if it is that small. `snapshot` is the last entry that is in a snapshot.
+    /// Returns the index up to which the log can be purged so that about `kept` bytes remain;
+    /// `None` if it is already that small. `snapshot` is the last entry that is in a snapshot.
     pub(crate) fn purgeable(&self, snapshot: u64, kept: u64) -> Option<u64> {
         let memory = self.memory.read();
         let (first, _) = memory.entries.first_key_value()?;
@@ -119,12 +119,12 @@ impl RaftLogReader<TypeConfig> for LogReader {
     /// openraft limits a message by its number of entries only; this limits its bytes.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let memory = self.memory.read();
-        let (mut bytes, most) = (0, u64::try_from(APPEND_BYTES).unwrap_or(u64::MAX));
+        let (mut bytes, max_bytes) = (0, u64::try_from(APPEND_BYTES).unwrap_or(u64::MAX));
         let mut portion = Vec::new();
         for (_, entry) in memory.entries.range(start..end) {
             bytes += weight(entry);
             // The first entry is sent whatever its size, or replication would stall.
-            if bytes > most && !portion.is_empty() {
+            if bytes > max_bytes && !portion.is_empty() {
                 break;
             }
             portion.push(entry.clone());
@@ -161,10 +161,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        let begun = Instant::now();
+        let started = Instant::now();
         self.writer.write(vec![record_codec::vote_op(vote)]).await?;
         self.memory.write().vote = Some(*vote);
-        self.pause.vote_written(begun.elapsed(), vote.committed);
+        self.pause.vote_written(started.elapsed(), vote.committed);
         Ok(())
     }
 

@@ -4,8 +4,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use weft_proto::NodeId;
 
-/// Raft id of a member. Never reused within a cluster: a machine that lost its disk, or left and
-/// comes back, joins under a new id, because the votes it gave under the old one may be lost.
+/// Raft ID of a member. Never reused within a cluster: a machine that lost its disk, or left and
+/// rejoins, gets a new ID, because the votes it cast under the old one may be lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RaftId(pub u64);
 

@@ -1,5 +1,5 @@
-//! Changes the cluster's membership and transfers leadership. All of these are for the leader, and
-//! idempotent.
+//! Changes the cluster's membership and transfers leadership. All operations must be called on the
+//! leader, and are idempotent.
 
 use crate::error::MembershipError;
 use crate::member::{Member, RaftId};
@@ -15,10 +15,10 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// Maximum lag of a learner that may be promoted, in entries: the rest takes one message.
-const CAUGHT_UP: u64 = 64;
+const MAX_LAG: u64 = 64;
 
 /// Interval between two checks of a condition.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 type Change = ChangeMembers<RaftId, Peer>;
 
@@ -58,13 +58,13 @@ impl RaftNode {
             if Instant::now() >= deadline {
                 return Err(MembershipError::Behind { id, behind, waited: within });
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         self.change(Change::AddVoterIds(BTreeSet::from([id])), true).await
     }
 
-    /// Removes a member, voter or learner; does nothing if it is gone already. A leader may remove
-    /// itself: it steps down shortly after. The id must never be used again.
+    /// Removes a voter or learner; does nothing if it is already gone. A leader may remove itself,
+    /// and steps down shortly after. The ID must never be used again.
     #[boxed]
     pub async fn remove(&self, id: RaftId) -> Result<(), MembershipError> {
         let status = self.inner().status();
@@ -95,8 +95,8 @@ impl RaftNode {
         self.change(Change::SetNodes(nodes), true).await
     }
 
-    /// Transfers the leadership to a voter and waits until it leads. openraft stops accepting
-    /// writes at once and cannot take the order back, so the successor is checked first.
+    /// Transfers leadership to a voter and waits until it leads. openraft stops accepting writes
+    /// immediately and cannot cancel the transfer, so the successor is checked first.
     #[boxed]
     pub async fn transfer_leader(&self, to: RaftId) -> Result<(), MembershipError> {
         self.leading()?;
@@ -119,13 +119,13 @@ impl RaftNode {
         match timeout_at(limit, changes.wait_for(leads)).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) | Err(_) => Err(MembershipError::Unfinished {
-                reason: format!("member {to} has not taken the office yet"),
+                reason: format!("member {to} has not become the leader yet"),
             }),
         }
     }
 
-    /// Returns the best successor for a leadership transfer, if any voter is eligible and has the log
-    /// up to `last` on its disk.
+    /// Returns the best successor for a leadership transfer, if any voter is eligible and has the
+    /// log up to `last` on its disk.
     pub(crate) fn successor(&self, last: u64) -> Option<RaftId> {
         let status = self.inner().status();
         let now = Instant::now();
@@ -191,12 +191,12 @@ impl RaftNode {
                     return Err(MembershipError::Unfinished { reason: other.to_string() });
                 }
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-/// Returns the lag of a member in entries, if it is too large to vote. Pure.
+/// Returns a member's lag in entries, if it is too large for a voter.
 fn behind(status: &RaftStatus, id: RaftId) -> Option<u64> {
     if id == status.me.raft_id {
         return None;
@@ -206,11 +206,11 @@ fn behind(status: &RaftStatus, id: RaftId) -> Option<u64> {
         Some(matched) => status.last_log.saturating_sub(matched),
         None => return Some(status.last_log + 1),
     };
-    (behind > CAUGHT_UP).then_some(behind)
+    (behind > MAX_LAG).then_some(behind)
 }
 
-/// Checks that a member can take over the leadership now: a voter, in touch, with nearly all of the
-/// log. Pure.
+/// Checks that a member can become the leader now: it is a reachable voter with nearly all of the
+/// log.
 fn check_eligible(status: &RaftStatus, id: RaftId, now: Instant) -> Result<(), String> {
     if !status.voters.contains(&id) {
         return Err("it is not a voter".to_owned());
@@ -219,7 +219,7 @@ fn check_eligible(status: &RaftStatus, id: RaftId, now: Instant) -> Result<(), S
     let in_touch =
         follower.last_ack.is_some_and(|ack| now.saturating_duration_since(ack) < status.lease);
     if !in_touch {
-        return Err("it does not answer".to_owned());
+        return Err("it is not responding".to_owned());
     }
     match behind(status, id) {
         Some(behind) => Err(format!("it is {behind} entries behind")),

@@ -6,7 +6,7 @@ use crate::convert::{
 };
 use crate::member::RaftId;
 use crate::peers::{Peers, Purpose};
-use crate::runtime::with_own_limit;
+use crate::runtime::with_own_timeout;
 use crate::types::{Peer, RpcError, TypeConfig};
 use futures::Stream;
 use openraft::errors::{NetworkError, Unreachable};
@@ -19,13 +19,13 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
 use openraft_rt::{BoxFuture, BoxStream};
-use std::error::Error;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
+use weft_proto::error_chain::sources;
 use weft_proto::wire;
 use wire::raft_client::RaftClient;
 use wire::raft_transfer_reply::Refusal;
@@ -34,9 +34,9 @@ mod append;
 mod heartbeat;
 mod install;
 
-/// Timeout of a vote. It is answered when it is on the voter's disk, which may take a second, and as
-/// long again if a write is under way. An answer to an earlier candidacy is ignored.
-const VOTE: Duration = Duration::from_secs(5);
+/// Timeout of a vote. The reply is sent once the vote is on the voter's disk, which may take a
+/// second, or twice that if a write is in progress. Replies to an earlier candidacy are ignored.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates clients. Cheap: openraft asks for one per peer and vote, so the connections are pooled.
 #[derive(Clone, Debug)]
@@ -103,7 +103,7 @@ impl Client {
         let result = match timeout(limit, call).await {
             Ok(Ok(reply)) => Ok(reply.into_inner()),
             Ok(Err(status)) => Err(rpc_error(&status)),
-            Err(_) => Err(unreachable(format!("no answer within {limit:?}"))),
+            Err(_) => Err(unreachable(format!("no response within {limit:?}"))),
         };
         self.report(Purpose::Control, &result);
         result
@@ -120,7 +120,7 @@ impl Client {
 }
 
 impl NetVote<TypeConfig> for Client {
-    /// Waits for longer than openraft would, which expects an answer at the speed of the network.
+    /// Waits longer than openraft would, which expects a reply at network speed.
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
@@ -128,8 +128,8 @@ impl NetVote<TypeConfig> for Client {
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let mut client = self.connect(Purpose::Control)?;
         let request = self.vote_request(&rpc);
-        let call = self.unary(VOTE, client.vote(request));
-        vote_reply(with_own_limit(call).await?)
+        let call = self.unary(VOTE_TIMEOUT, client.vote(request));
+        vote_reply(with_own_timeout(call).await?)
     }
 
     /// Overrides openraft's default, which grants the pre-vote without asking anyone.
@@ -155,7 +155,7 @@ fn vote_reply(reply: wire::RaftVoteReply) -> Result<VoteResponse<TypeConfig>, Rp
 }
 
 impl NetTransferLeader<TypeConfig> for Client {
-    /// Overrides openraft's default, which reaches nobody.
+    /// Overrides openraft's default, which sends nothing.
     async fn transfer_leader(
         &mut self,
         req: TransferLeaderRequest<TypeConfig>,
@@ -223,8 +223,8 @@ fn append_request(
     }
 }
 
-/// Maps a gRPC status to openraft's error. openraft backs off from unreachable peers and retries a
-/// network error at once, so only a connection that worked and broke counts as the latter.
+/// Maps a gRPC status to openraft's error. openraft backs off from unreachable peers but retries a
+/// network error immediately, so only a working connection that broke counts as the latter.
 fn rpc_error(status: &Status) -> RpcError {
     match status.code() {
         Code::Internal | Code::Unknown | Code::Cancelled | Code::Aborted => broken(reason(status)),
@@ -244,10 +244,9 @@ fn rpc_error(status: &Status) -> RpcError {
     }
 }
 
-/// Returns the first cause of a failed call: what is around it only says that a call failed.
+/// Returns the root cause of a failed call. The errors that wrap it add no information.
 fn reason(status: &Status) -> String {
-    let causes = std::iter::successors(status.source(), |error| (*error).source());
-    causes.last().map(ToString::to_string).unwrap_or_else(|| status.message().to_owned())
+    sources(status).last().map(ToString::to_string).unwrap_or_else(|| status.message().to_owned())
 }
 
 fn unreachable(reason: impl ToString) -> RpcError {

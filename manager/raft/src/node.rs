@@ -39,16 +39,16 @@ use weft_proto::wire::raft_server::RaftServer;
 /// One member of the cluster. Clones are handles to the same member. Dropping them does not stop
 /// it: [`RaftNode::shutdown`] does.
 ///
-/// # A member's life
+/// # Life cycle
 ///
-/// 1. [`RaftNode::start`] from its data directory, serve [`RaftNode::service`].
-/// 2. The first member of a cluster: [`RaftNode::bootstrap`]. Any other: the leader calls
+/// 1. [`RaftNode::start`] it from its data directory, and serve [`RaftNode::service`].
+/// 2. The first member of a cluster calls [`RaftNode::bootstrap`]. For any other, the leader calls
 ///    [`RaftNode::add_learner`], then [`RaftNode::promote`].
-/// 3. [`RaftNode::propose`] on the leader; [`RaftNode::read_index`] on the leader and
-///    [`RaftNode::wait_applied`] anywhere, for reads that miss nothing.
-/// 4. Watch [`RaftNode::failed`]: when it resolves, the process must end.
-/// 5. To leave: the leader calls [`RaftNode::remove`]. The number and the directory are then
-///    never used again. To stop for a while: [`RaftNode::shutdown`].
+/// 3. Write with [`RaftNode::propose`] on the leader. For a linearizable read, call
+///    [`RaftNode::read_index`] on the leader and [`RaftNode::wait_applied`] anywhere.
+/// 4. Watch [`RaftNode::failed`]: when it resolves, the process must exit.
+/// 5. To leave, the leader calls [`RaftNode::remove`]; the ID and the directory are never used
+///    again. To stop temporarily, call [`RaftNode::shutdown`].
 #[derive(Clone)]
 pub struct RaftNode {
     inner: Arc<Inner>,
@@ -141,10 +141,10 @@ impl RaftNode {
             config.me.raft_id,
             config.cluster,
             Arc::clone(&dialer),
-            CheckQuorum::new(status.subscribe(), writer.pace().clone()),
+            CheckQuorum::new(status.subscribe(), writer.latency().clone()),
             Arc::clone(&marks),
             lease * 2,
-            writer.pace().clone(),
+            writer.latency().clone(),
         ));
         let pause = Arc::new(ElectionPause::default());
         let snapshot =
@@ -264,7 +264,8 @@ impl RaftNode {
                 BootstrapError::Stopped { reason: inner.stop_reason(&fatal) }
             }
         })?;
-        // Alone it is elected at once; if the disk is slow, the first proposal waits instead.
+        // A sole member is elected immediately; if the disk is slow, the first proposal waits
+        // instead.
         let mut status = self.status();
         let leading = status.wait_for(|status| status.is_leader);
         drop(timeout(inner.propose_timeout, leading).await);
@@ -277,14 +278,14 @@ impl RaftNode {
         self.inner.status.subscribe()
     }
 
-    /// Resolves with the reason when this member has failed, otherwise never. The process must then
-    /// end: the state of the disk is unknown until the next start.
+    /// Resolves with the reason if this member fails. The process must then exit: the state of the
+    /// disk is unknown until the next start.
     #[boxed]
     pub async fn failed(&self) -> String {
         self.inner.fault.reported().await
     }
 
-    /// Returns how long writes to the log took, with their syncs.
+    /// Returns the latency histogram of log writes, including their syncs.
     pub fn write_times(&self) -> &Histogram {
         self.inner.writer.times()
     }
@@ -304,7 +305,7 @@ impl RaftNode {
     /// see [`RaftStatus::snapshot`].
     #[boxed]
     pub async fn build_snapshot(&self) {
-        // An error means that the member has stopped, which the status says.
+        // An error means that the member has stopped, which the status reports.
         drop(self.inner.raft.trigger().snapshot().await);
     }
 

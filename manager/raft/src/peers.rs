@@ -1,14 +1,14 @@
-//! Keeps the other members' addresses, and a pool of connections to them.
+//! Tracks the other members' addresses, and pools connections to them.
 
 use crate::check_quorum::CheckQuorum;
 use crate::fast_election;
 use crate::log_reversion::{MatchIndexes, WatermarkTracker};
 use crate::member::{Member, RaftId};
 use crate::types::RpcError;
-use crate::writer::disk_pace::DiskPace;
-use absence::{Absences, Notice};
+use crate::writer::disk_latency::DiskLatency;
 use futures::future::BoxFuture;
 use heartbeat_acks::HeartbeatAcks;
+use outages::{Notice, Outages};
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,15 +19,15 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 use weft_proto::{ClusterId, wire};
 
-mod absence;
 mod heartbeat_acks;
+mod outages;
 
-/// Writes before entries are answered: one that is under way, their own, and one to spare.
+/// Number of writes before entries are acknowledged: one in progress, their own, and one to spare.
 const WRITES: u32 = 3;
 
-/// Time of consecutive failures after which a connection is dialled anew, instead of waiting for
-/// minutes until TCP gives it up. Longer than a pause of a busy machine.
-const GIVE_UP: Duration = Duration::from_secs(2);
+/// Duration of consecutive failures after which a connection is redialed, instead of waiting
+/// minutes for TCP to time out. Longer than the pauses of a busy machine.
+const REDIAL_AFTER: Duration = Duration::from_secs(2);
 
 /// Connects to other members.
 pub trait Dialer: Send + Sync + 'static {
@@ -61,7 +61,7 @@ pub(crate) struct Peers {
     dialer: Arc<dyn Dialer>,
     addresses: RwLock<BTreeMap<RaftId, Member>>,
     pool: Mutex<BTreeMap<(RaftId, Purpose), Pooled>>,
-    absences: Mutex<Absences>,
+    outages: Mutex<Outages>,
     pub(crate) check_quorum: CheckQuorum,
     /// Their replies to heartbeats, for linearizable reads.
     pub(crate) heartbeat_acks: HeartbeatAcks,
@@ -69,8 +69,8 @@ pub(crate) struct Peers {
     pub(crate) match_indexes: MatchIndexes,
     /// Their durable watermarks, as recorded in the log.
     pub(crate) marks: Arc<WatermarkTracker>,
-    patience: Duration,
-    pace: DiskPace,
+    reply_timeout: Duration,
+    latency: DiskLatency,
 }
 
 struct Pooled {
@@ -95,8 +95,8 @@ impl Peers {
         dialer: Arc<dyn Dialer>,
         check_quorum: CheckQuorum,
         marks: Arc<WatermarkTracker>,
-        patience: Duration,
-        pace: DiskPace,
+        reply_timeout: Duration,
+        latency: DiskLatency,
     ) -> Self {
         Peers {
             me,
@@ -104,20 +104,20 @@ impl Peers {
             dialer,
             addresses: RwLock::new(BTreeMap::new()),
             pool: Mutex::new(BTreeMap::new()),
-            absences: Mutex::default(),
+            outages: Mutex::default(),
             check_quorum,
             heartbeat_acks: HeartbeatAcks::default(),
             match_indexes: MatchIndexes::default(),
             marks,
-            patience,
-            pace,
+            reply_timeout,
+            latency,
         }
     }
 
-    /// Returns the timeout for a stream of entries without progress. Entries are answered when they
-    /// are on the peer's disk; sending them again would make a slow disk slower.
-    pub(crate) fn patience(&self) -> Duration {
-        self.patience.max(self.pace.slowest_write() * WRITES)
+    /// Returns the timeout for a stream of entries without progress. Entries are acknowledged once
+    /// they are on the peer's disk; resending them would make a slow disk slower.
+    pub(crate) fn reply_timeout(&self) -> Duration {
+        self.reply_timeout.max(self.latency.slowest_write() * WRITES)
     }
 
     /// Returns the header of a call to `to`.
@@ -133,7 +133,7 @@ impl Peers {
     }
 
     /// Records addresses. Clients live as long as a leader's term, so they look up their peer here
-    /// for every call instead of keeping the address they were made with.
+    /// for every call instead of caching its address.
     pub(crate) fn update_addresses<'a>(&self, members: impl IntoIterator<Item = &'a Member>) {
         for member in members {
             let known = self.addresses.read().get(&member.raft_id) == Some(member);
@@ -158,8 +158,8 @@ impl Peers {
         Some(channel)
     }
 
-    /// Records the outcome of a call, so that a dead connection is replaced, and the log says who is
-    /// away.
+    /// Records the outcome of a call, so that a dead connection is replaced and unreachable members
+    /// are logged.
     pub(crate) fn report(
         &self,
         id: RaftId,
@@ -167,9 +167,9 @@ impl Peers {
         failure: Option<&RpcError>,
         now: Instant,
     ) {
-        // Only these calls are made all the time, and have short timeouts.
+        // Only these calls are made continuously, and have short timeouts.
         if purpose == Purpose::Control {
-            self.log_absence(id, failure, now);
+            self.log_outage(id, failure, now);
         }
         let mut pool = self.pool.lock();
         let Some(pooled) = pool.get_mut(&(id, purpose)) else {
@@ -180,25 +180,30 @@ impl Peers {
             return;
         }
         let since = *pooled.failing_since.get_or_insert(now);
-        if now.saturating_duration_since(since) >= GIVE_UP {
+        if now.saturating_duration_since(since) >= REDIAL_AFTER {
             pool.remove(&(id, purpose));
         }
     }
 
-    fn log_absence(&self, id: RaftId, failure: Option<&RpcError>, now: Instant) {
-        let notice = self.absences.lock().record(id, failure.is_none(), now);
+    fn log_outage(&self, id: RaftId, failure: Option<&RpcError>, now: Instant) {
+        let notice = self.outages.lock().record(id, failure.is_none(), now);
         let Some(notice) = notice else {
             return;
         };
-        let manager = self.addresses.read().get(&id).map(Member::to_string);
-        let manager = manager.unwrap_or_else(|| format!("member {id}"));
+        let manager = self
+            .addresses
+            .read()
+            .get(&id)
+            .map_or_else(|| format!("member {id}"), Member::to_string);
         let why = failure.map(ToString::to_string).unwrap_or_default();
         match notice {
-            Notice::Away => tracing::warn!(%manager, %why, "another manager does not answer"),
-            Notice::StillAway => {
-                tracing::warn!(%manager, %why, "another manager still does not answer");
+            Notice::Unreachable => {
+                tracing::warn!(%manager, %why, "another manager is not responding")
             }
-            Notice::Back => tracing::info!(%manager, "the other manager answers again"),
+            Notice::StillUnreachable => {
+                tracing::warn!(%manager, %why, "another manager is still not responding");
+            }
+            Notice::Recovered => tracing::info!(%manager, "the other manager is responding again"),
         }
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// Interval between two attempts of a new leader that no majority has confirmed yet.
-const RETRY: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// A command that is committed and applied on this member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,9 +35,9 @@ impl RaftNode {
         self.write(command, None).await
     }
 
-    /// As [`RaftNode::propose`], but fenced: only while this member leads in `term`, so that what a
-    /// control loop decided in its term is not written in a later one. A
-    /// [`ProposeError::NotLeader`] that names this very member means a later term.
+    /// Like [`RaftNode::propose`], but fenced: it succeeds only while this member leads in `term`,
+    /// so that a control loop's decision is not written in a later term. A
+    /// [`ProposeError::NotLeader`] that names this member itself means a later term.
     #[boxed]
     pub async fn propose_in_term(
         &self,
@@ -61,8 +61,8 @@ impl RaftNode {
         })
     }
 
-    /// Retries while a new leader still waits for its confirmation by a majority, which takes some
-    /// milliseconds. A refused command was not written, so retrying is safe.
+    /// Retries while a new leader is still waiting for a majority to confirm it, which takes a few
+    /// milliseconds. A rejected command was not written, so retrying is safe.
     async fn write_once_confirmed(
         &self,
         command: Command,
@@ -77,7 +77,7 @@ impl RaftNode {
             if !self.inner().is_leader() || Instant::now() >= until {
                 return Err(refused);
             }
-            tokio::time::sleep(RETRY).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 

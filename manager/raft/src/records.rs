@@ -1,14 +1,14 @@
 //! Wraps everything on disk in an envelope: kind, version, checksum, protobuf body.
 //!
 //! ```text
-//! byte 0      what it is (a letter)
-//! byte 1      version of the body's layout; the highest bit says that what the record carries is
-//!             sealed: an entry's body, or the data that follows a snapshot's head
+//! byte 0      kind (a letter)
+//! byte 1      version of the body's layout; the highest bit is set if the payload is sealed:
+//!             an entry's body, or the data that follows a snapshot's header
 //! bytes 2..6  CRC-32C, little endian, of: byte 0, byte 1, position (u64, big endian), body
 //! bytes 6..   body
 //! ```
-//! The position (a log index, else 0) is part of the checksum but not stored: a record in another
-//! record's place does not pass.
+//! The position (a log index, or else 0) is part of the checksum but is not stored, so a record at
+//! the wrong position fails the check.
 
 use crate::convert::ConvertError;
 use crate::seal::SealError;
@@ -16,7 +16,7 @@ use prost::Message;
 
 const HEAD: usize = 6;
 
-/// The only layout so far. Any other is refused.
+/// The only layout so far. Any other is rejected.
 const VERSION: u8 = 1;
 
 const SEALED: u8 = 0x80;
@@ -28,7 +28,7 @@ pub(crate) enum Kind {
     Purged,
     Committed,
     Entry,
-    /// Head of a log segment.
+    /// Header of a log segment.
     Segment,
     /// Footer of a snapshot.
     SnapshotEnd,
@@ -51,13 +51,13 @@ impl Kind {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The record is truncated.
-    #[error("the record is cut off: {len} bytes")]
+    #[error("the record is truncated: {len} bytes")]
     Short {
         /// Number of bytes found.
         len: usize,
     },
     /// The bytes are another kind of record, or no record at all.
-    #[error("another kind of record: expected {expected:?}, found {found:?}")]
+    #[error("wrong kind of record: expected {expected:?}, found {found:?}")]
     Kind {
         /// Expected letter.
         expected: char,
@@ -66,7 +66,8 @@ pub enum RecordError {
     },
     /// The record was written by a newer release.
     #[error(
-        "the record has layout {found}, which this release is too old for: use the release that wrote it, or a newer one"
+        "the record has layout {found}, which this release is too old for: use the release that \
+         wrote it, or a newer one"
     )]
     Version {
         /// Version found.
@@ -78,15 +79,15 @@ pub enum RecordError {
     /// The content is encrypted, and this member was started without a key.
     #[error("the record is sealed, and no key was given")]
     NoKey,
-    /// The content is not encrypted, and this member was started with a key: somebody else wrote
-    /// it.
+    /// The content is not encrypted, but this member was started with a key, so something else
+    /// wrote it.
     #[error("the record is not sealed, though a key was given")]
     NotSealed,
-    /// The content is encrypted with another key, or for another place.
+    /// The content is encrypted with another key, or for another position.
     #[error("the record cannot be opened with the given key")]
     Unseal(#[source] SealError),
-    /// The checksum is right, the body is not understood.
-    #[error("the record's body is not understood")]
+    /// The checksum matches, but the body cannot be decoded.
+    #[error("the record's body cannot be decoded")]
     Decode(#[source] prost::DecodeError),
     /// A field of the body is missing or out of range.
     #[error("the record's body is incomplete")]
@@ -94,7 +95,7 @@ pub enum RecordError {
 }
 
 impl RecordError {
-    /// Reports whether the record is lost for good: no other release and no other key could read
+    /// Reports whether the record is permanently lost: no other release and no other key could read
     /// it.
     pub(crate) fn is_lasting(&self) -> bool {
         match self {
@@ -144,7 +145,8 @@ pub(crate) fn wrap(kind: Kind, position: u64, sealed: bool, body: &[u8]) -> Vec<
     record
 }
 
-/// Encodes an empty record at position 0 in another layout, which releases that do not know it refuse.
+/// Encodes an empty record at position 0 in another layout, which releases that do not know it
+/// reject.
 pub(crate) fn encode_in_layout(kind: Kind, layout: u8) -> Vec<u8> {
     let mut record = vec![kind.letter(), layout];
     record.extend(checksum(kind.letter(), layout, 0, &[]).to_le_bytes());
@@ -213,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn every_single_flipped_bit_is_noticed() {
+    fn every_single_flipped_bit_is_detected() {
         let sealed = encode(Kind::Vote, 0, &vote());
         for at in 0..sealed.len() * 8 {
             let mut damaged = sealed.clone();
@@ -226,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_layout_is_refused_by_name() {
+    fn a_newer_layout_is_rejected_with_its_number() {
         let mut sealed = encode(Kind::Vote, 0, &vote());
         sealed[1] = 2;
         assert_eq!(
@@ -236,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn any_cut_off_record_is_refused() {
+    fn any_truncated_record_is_rejected() {
         let sealed = encode(Kind::Vote, 0, &vote());
         for len in 0..sealed.len() {
             assert!(parse::<wire::RaftVote>(Kind::Vote, 0, &sealed[..len]).is_err());

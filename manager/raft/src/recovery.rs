@@ -1,4 +1,4 @@
-//! Recovers a cluster that has lost its quorum for good (disaster recovery).
+//! Recovers a cluster that has permanently lost its quorum (disaster recovery).
 
 use crate::config::RaftConfig;
 use crate::data_dir::{OpenedDir, open_dir};
@@ -15,10 +15,11 @@ use std::sync::Arc;
 /// Makes the member of a stopped data directory the only member of its cluster, keeping all its
 /// data.
 ///
-/// Only for when the quorum is lost for good and no other member will ever come back under the old
-/// membership: a majority that is alive elsewhere would continue as a second cluster (split brain).
-/// Entries that were not acknowledged by a majority become part of the state; entries that only
-/// lost members had are lost. Then start the member as usual; it elects itself. Blocks on the disk.
+/// Use this only when the quorum is permanently lost and no other member will ever return under the
+/// old membership: a majority that is alive elsewhere would continue as a second cluster (split
+/// brain). Entries that were not acknowledged by a majority become part of the state; entries that
+/// only lost members had are lost. Then start the member as usual; it elects itself. Blocks on the
+/// disk.
 pub fn force_new_cluster(config: &RaftConfig) -> Result<(), StartError> {
     let OpenedDir { mut engine, loaded, snapshots } = open_dir(config)?;
     let in_snapshot = snapshots.current().and_then(|s| s.meta.last_log_id);
@@ -51,7 +52,7 @@ pub fn new_cluster_with_state(
 ) -> Result<(), StartError> {
     let opened = open_dir(config)?;
     if opened.loaded.last().is_some() || opened.snapshots.current().is_some() {
-        return Err(StartError::Recover { reason: "the directory is in use already".to_owned() });
+        return Err(StartError::Recover { reason: "the directory is already in use".to_owned() });
     }
     let last = LogId { leader_id: LeaderId { term: 1, node_id: config.me.raft_id }, index };
     let meta = SnapshotMeta {

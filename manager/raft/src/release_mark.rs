@@ -1,8 +1,9 @@
-//! Marks a log that releases without a newer feature must not open, because they would misread its entries.
+//! Marks a log that older releases must not open, because they would misread entries that use a
+//! newer feature.
 //!
-//! The mark lies beside the log's segments. It looks like one, in a layout that those releases do not know. So
-//! they refuse the log before they write anything, and say that they are too old. Segments are counted from 1;
-//! the mark has number 0.
+//! The mark is stored next to the log's segments and looks like one, but in a layout that those
+//! releases do not know. So they reject the log before they write anything, and report that they
+//! are too old. Segments are numbered from 1; the mark has number 0.
 
 use crate::data_dir::WAL_DIR;
 use crate::disk::{Directory, Disk, read_all};
@@ -15,11 +16,11 @@ use std::path::Path;
 /// Number of the mark among the segments.
 pub(crate) const NUMBER: u64 = 0;
 
-/// What this release knows. Raise it with each feature that older managers would misread.
+/// This release's generation. Increase it with each feature that older managers would misread.
 pub(crate) const GENERATION: u8 = 2;
 
-/// Marks the log in `dir`, durably, so that releases before this generation refuse it. Does nothing if it is
-/// marked. Blocks on the disk.
+/// Marks the log in `dir`, durably, so that releases before this generation refuse it. Does nothing
+/// if it is marked. Blocks on the disk.
 ///
 /// # Errors
 /// The mark cannot be written.
@@ -58,7 +59,7 @@ pub(crate) fn check(disk: &dyn Disk) -> Result<(), StartError> {
             at: 0,
             source: Damage::Record(RecordError::Version { found }),
         }),
-        // No promise to other members depends on a damaged mark, and it is written anew.
+        // A damaged mark affects no guarantee to other members, and it is rewritten.
         Ok(_) | Err(_) => Ok(()),
     }
 }

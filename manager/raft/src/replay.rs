@@ -1,5 +1,5 @@
-//! Replays the log's segments at start, and tells a torn tail, which a crash may leave, from
-//! corruption.
+//! Replays the log's segments at startup, and distinguishes a torn tail, which a crash may leave,
+//! from corruption.
 
 use crate::disk::{Disk, read_all};
 use crate::error::{Damage, StartError};
@@ -27,21 +27,21 @@ pub(crate) struct Replayed {
     /// Only zeros follow, no torn tail.
     pub(crate) clean: bool,
     pub(crate) purged: Option<u64>,
-    pub(crate) unproven: Option<Unproven>,
+    pub(crate) unconfirmed: Option<UnconfirmedFrame>,
 }
 
-/// The last frame, where nothing proves that it was ever synced.
+/// The last frame, if nothing proves that it was ever synced.
 ///
-/// After a failed sync the page cache shows what the disk lacks, and a later sync succeeds without
-/// writing it. So this frame counts only once it was written anew.
+/// After a failed sync the page cache still shows data that the disk lacks, and a later sync
+/// succeeds without writing it. So this frame counts only once it has been rewritten.
 #[derive(Debug)]
-pub(crate) struct Unproven {
+pub(crate) struct UnconfirmedFrame {
     /// Its offset in the last segment.
     pub(crate) at: u64,
     pub(crate) ops: Vec<Op>,
 }
 
-/// A segment file with its decoded head.
+/// A segment file with its decoded header.
 struct Opened {
     head: Head,
     bytes: Vec<u8>,
@@ -73,7 +73,7 @@ pub(crate) fn replay(
     let Some(last) = files.last() else {
         return Ok(None);
     };
-    let Tail { end, clean, unproven } = replay.last(last)?;
+    let Tail { end, clean, unconfirmed } = replay.last(last)?;
     let Some(segment) = replay.segments.pop_back() else {
         return Ok(None);
     };
@@ -86,7 +86,7 @@ pub(crate) fn replay(
         next_sequence: replay.sequence,
         clean,
         purged: replay.purged,
-        unproven,
+        unconfirmed,
     }))
 }
 
@@ -95,7 +95,7 @@ struct Tail {
     /// End offset of its last complete frame.
     end: usize,
     clean: bool,
-    unproven: Option<Unproven>,
+    unconfirmed: Option<UnconfirmedFrame>,
 }
 
 /// Where reading a segment stopped.
@@ -202,18 +202,18 @@ impl Replay<'_> {
         }
         let tail = at + if mark.is_some() { frame::HEAD } else { 0 };
         let clean = file.bytes.get(tail..).unwrap_or_default();
-        // A mark is written after the sync; a segment gets its name after that of its first frame.
-        let unproven =
+        // A mark is written after the sync; a segment is renamed after its first frame is synced.
+        let unconfirmed =
             last.filter(|(at, _)| mark.is_none() && *at != file.begin).map(|(at, body)| {
                 let ops =
                     frame::decode(&body).ok_or_else(|| damaged(file, at, Damage::Unreadable))?;
                 let at = offset(at);
-                Ok(Unproven { at, ops })
+                Ok(UnconfirmedFrame { at, ops })
             });
         Ok(Tail {
             end: at,
             clean: clean.iter().all(|byte| *byte == 0),
-            unproven: unproven.transpose()?,
+            unconfirmed: unconfirmed.transpose()?,
         })
     }
 

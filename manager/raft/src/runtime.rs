@@ -1,4 +1,4 @@
-//! Adapts tokio for openraft: calls may have time limits of their own, and a simulation controls
+//! Adapts tokio for openraft: calls may have their own timeouts, and a simulation controls
 //! randomness.
 
 use openraft_rt::{AsyncRuntime, OptionalSend};
@@ -14,17 +14,17 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 thread_local! {
-    /// The call that was polled last is pending, and ends by itself.
-    static OWN_LIMIT: Cell<bool> = const { Cell::new(false) };
+    /// Set if the call that was polled last is pending and has its own timeout.
+    static OWN_TIMEOUT: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs a call that openraft must not end: [`Runtime::timeout`] waits for it. The call needs a time
-/// limit of its own.
-pub(crate) async fn with_own_limit<T>(call: impl Future<Output = T>) -> T {
+/// Runs a call that openraft must not cancel: [`Runtime::timeout`] waits for it. The call needs its
+/// own timeout.
+pub(crate) async fn with_own_timeout<T>(call: impl Future<Output = T>) -> T {
     let mut call = pin!(call);
     poll_fn(|cx| {
         let polled = call.as_mut().poll(cx);
-        OWN_LIMIT.set(polled.is_pending());
+        OWN_TIMEOUT.set(polled.is_pending());
         polled
     })
     .await
@@ -35,7 +35,7 @@ pub(crate) async fn with_own_limit<T>(call: impl Future<Output = T>) -> T {
 pub(crate) struct Runtime(TokioRuntime);
 
 pin_project! {
-    /// A call with openraft's time limit.
+    /// A call with openraft's timeout.
     pub(crate) struct Timeout<T> {
         #[pin]
         call: T,
@@ -44,13 +44,13 @@ pin_project! {
     }
 }
 
-/// The limit has passed.
+/// The timeout has elapsed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Elapsed;
 
 impl fmt::Display for Elapsed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("no answer in time")
+        f.write_str("timed out")
     }
 }
 
@@ -59,11 +59,11 @@ impl<T: Future> Future for Timeout<T> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        OWN_LIMIT.set(false);
+        OWN_TIMEOUT.set(false);
         if let Poll::Ready(result) = this.call.poll(cx) {
             return Poll::Ready(Ok(result));
         }
-        if OWN_LIMIT.take() {
+        if OWN_TIMEOUT.take() {
             return Poll::Pending;
         }
         ready!(this.limit.poll(cx));
@@ -147,12 +147,12 @@ mod tests {
     const LIMIT: Duration = Duration::from_millis(300);
 
     #[tokio::test(start_paused = true)]
-    async fn only_a_call_with_a_limit_of_its_own_outlasts_openrafts() {
+    async fn only_a_call_with_its_own_timeout_outlasts_openrafts() {
         assert_eq!(Runtime::timeout(LIMIT, sleep(LIMIT * 2)).await, Err(Elapsed));
-        let patient = with_own_limit(sleep(LIMIT * 2));
+        let patient = with_own_timeout(sleep(LIMIT * 2));
         assert_eq!(Runtime::timeout(LIMIT, patient).await, Ok(()));
         let both = async {
-            with_own_limit(sleep(LIMIT * 2)).await;
+            with_own_timeout(sleep(LIMIT * 2)).await;
             sleep(LIMIT).await;
         };
         assert_eq!(Runtime::timeout(LIMIT, both).await, Err(Elapsed));

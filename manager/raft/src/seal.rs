@@ -1,5 +1,5 @@
-//! Encrypts the data directory at rest. The cipher is a caller's choice; [`crate::DataKeys`] is
-//! ours.
+//! Encrypts the data directory at rest. The caller chooses the cipher; this crate provides
+//! [`crate::DataKeys`].
 
 use crate::records::RecordError;
 use std::borrow::Cow;
@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::{fmt, io};
 use weft_proto::wire;
 
-/// Encrypts everything that is written to the disk and decrypts it at start: commands, votes, log
-/// positions, snapshots. The owner of the directory stays readable.
+/// Encrypts everything that is written to the disk, and decrypts it at startup: commands, votes,
+/// log positions, snapshots. Only the identity of the directory's owner stays in plain text.
 ///
-/// Sealed bytes must identify their key, so that keys can be rotated while old records remain. A
-/// member with a sealer refuses unsealed data, and the reverse.
+/// Sealed data must identify its key, so that keys can be rotated while old records remain. A
+/// member with a sealer rejects unsealed data, and vice versa.
 pub trait Sealer: Send + Sync + 'static {
     /// Encrypts `plain`, authenticated together with its context. Called by several threads.
     fn seal(&self, context: &EncryptionContext, plain: &[u8]) -> Result<Vec<u8>, SealError>;
@@ -21,7 +21,7 @@ pub trait Sealer: Send + Sync + 'static {
     fn open(&self, context: &EncryptionContext, sealed: &[u8]) -> Result<Vec<u8>, SealError>;
 }
 
-/// Encryption context of sealed bytes: their owner, and their place in the data directory.
+/// Encryption context of sealed data: its owner, and its position in the data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncryptionContext {
     cluster: Arc<str>,

@@ -1,13 +1,13 @@
-//! Names the segment files of the log, and encodes their heads.
+//! Names the segment files of the log, and encodes their headers.
 //!
 //! ```text
-//! 00000007.log    a segment; 00000007.tmp while it is being made
-//! 00000000.log    no segment, but the mark of `release_mark`
+//! 00000007.log    a segment; 00000007.tmp while it is being created
+//! 00000000.log    not a segment, but the mark of `release_mark`
 //! bytes 0..8      "WEFTLOG1"
-//! bytes 8..12     length of the head's record, u32 LE
-//! record          kind, version, checksum, RaftSegmentHead (whose log, which file of it)
-//! frames          from the next multiple of eight bytes on; the first holds the single values
-//!                 as they were, so that older segments are only needed for their entries
+//! bytes 8..12     length of the header's record, u32 LE
+//! record          kind, version, checksum, RaftSegmentHead (owner, log and segment number)
+//! frames          from the next multiple of eight bytes; the first repeats the current metadata,
+//!                 so that older segments are only needed for their entries
 //! ```
 
 use crate::convert::required;
@@ -20,7 +20,7 @@ use weft_proto::wire;
 const MAGIC: [u8; 8] = *b"WEFTLOG1";
 const PREFIX: usize = 12;
 
-/// Head of a segment.
+/// Header of a segment.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Head {
     pub(crate) owner: wire::RaftIdentity,
@@ -63,7 +63,7 @@ pub(crate) fn parse_name(text: &str) -> Name {
     }
 }
 
-/// Encodes the head of a segment, up to its first frame.
+/// Encodes the header of a segment, up to its first frame.
 pub(crate) fn encode(head: &Head) -> Vec<u8> {
     let body = wire::RaftSegmentHead {
         owner: Some(head.owner.clone()),
@@ -86,7 +86,7 @@ fn with_magic(record: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// Encodes the mark of `release_mark`: a segment's head in another layout.
+/// Encodes the mark of `release_mark`: a segment header in another layout.
 pub(crate) fn encode_mark(layout: u8) -> Vec<u8> {
     with_magic(records::encode_in_layout(Kind::Segment, layout))
 }
@@ -97,7 +97,7 @@ pub(crate) fn decode_mark(bytes: &[u8]) -> Result<u8, RecordError> {
     records::layout(Kind::Segment, record)
 }
 
-/// Returns the record of a head, and the offset of the first frame.
+/// Returns the record of a header, and the offset of the first frame.
 fn head_record(bytes: &[u8]) -> Result<(&[u8], usize), RecordError> {
     let short = RecordError::Short { len: bytes.len() };
     let (prefix, rest) = bytes.split_first_chunk::<PREFIX>().ok_or_else(|| short.clone())?;
@@ -115,7 +115,7 @@ fn head_record(bytes: &[u8]) -> Result<(&[u8], usize), RecordError> {
     Ok((record, (PREFIX + len).next_multiple_of(8)))
 }
 
-/// Decodes the head of segment `number`, and returns it with the offset of the first frame.
+/// Decodes the header of segment `number`, and returns it with the offset of the first frame.
 pub(crate) fn decode(number: u64, bytes: &[u8]) -> Result<(Head, usize), RecordError> {
     let (record, begin) = head_record(bytes)?;
     let (_, body) = records::unwrap(Kind::Segment, number, record)?;

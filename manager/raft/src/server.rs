@@ -43,8 +43,8 @@ mod heartbeat_replies;
 /// limit on how much disk space a faulty sender can fill.
 const MAX_SNAPSHOT: u64 = 16 << 30;
 
-/// Timeout for a sender that sends nothing, so that another transfer can begin.
-const STALLED: Duration = Duration::from_secs(20);
+/// Timeout for a sender that sends nothing, so that another transfer can start.
+const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The Raft service of one member. Relies on its caller to admit managers only; checks itself that
 /// a call is meant for this member of this cluster.
@@ -74,7 +74,7 @@ pub(crate) struct ReversionCheck {
 }
 
 impl ReversionCheck {
-    /// Stops this member for good if its log ends before its durable watermark, which the caller
+    /// Stops this member permanently if its log ends before its durable watermark, which the caller
     /// knows from the log.
     fn check_watermark(&self, mark: Option<u64>) -> Result<(), Status> {
         let last = || self.last().map_or(0, |last| last.index);
@@ -90,7 +90,7 @@ impl ReversionCheck {
         self.log.vote_and_last().1.max(in_snapshot)
     }
 
-    /// Stops this member for good if it lacks entries that it had acknowledged to the leader.
+    /// Stops this member permanently if it lacks entries that it had acknowledged to the leader.
     fn check(
         &self,
         leader_vote: Option<&wire::RaftVote>,
@@ -109,7 +109,7 @@ impl ReversionCheck {
     fn stop_member(&self) -> Status {
         let what = Damage::LogReverted.to_string();
         if let Err(error) = log_reversion::mark_reverted(&self.dir) {
-            tracing::error!(%error, "the directory could not be marked as of no use");
+            tracing::error!(%error, "cannot mark the directory as unusable");
         }
         self.fault.report(what.clone());
         Status::data_loss(what)
@@ -178,7 +178,7 @@ impl Serving {
 
     /// Serves one append stream. The header comes with the first message, and an idle leader opens
     /// a stream long before it sends one.
-    async fn answer(
+    async fn respond(
         self: Arc<Self>,
         mut requests: Streaming<wire::RaftAppendRequest>,
     ) -> Result<BoxStream<'static, Result<wire::RaftAppendReply, Status>>, Status> {
@@ -196,7 +196,7 @@ impl Serving {
                 let serving = Arc::clone(&self);
                 async move {
                     let log = &serving.disk.log;
-                    heartbeat_replies::answer(&serving.raft, log, heartbeat)
+                    heartbeat_replies::respond(&serving.raft, log, heartbeat)
                         .await
                         .map(append_reply)
                         .map_err(stopped)
@@ -220,7 +220,7 @@ impl raft_server::Raft for RaftService {
         request: Request<Streaming<wire::RaftAppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
         let serving = Arc::clone(&self.serving);
-        let replies = stream::once(serving.answer(request.into_inner())).try_flatten();
+        let replies = stream::once(serving.respond(request.into_inner())).try_flatten();
         Ok(Response::new(Box::pin(replies)))
     }
 
@@ -248,7 +248,7 @@ impl raft_server::Raft for RaftService {
     ) -> Result<Response<wire::RaftSnapshotReply>, Status> {
         let mut parts = request.into_inner();
         let Some(Part::Head(mut head)) = parts.message().await?.and_then(|p| p.part) else {
-            return Err(Status::invalid_argument("a snapshot begins with its head"));
+            return Err(Status::invalid_argument("a snapshot must start with its header"));
         };
         self.serving.check(head.header.take())?;
         let Ok(_permit) = self.serving.installing.try_acquire() else {
@@ -291,7 +291,7 @@ impl raft_server::Raft for RaftService {
 }
 
 /// Writes the chunks of a snapshot to a file as they arrive, and verifies size and checksum against
-/// the head.
+/// the header.
 async fn receive(
     snapshots: Arc<SnapshotStore>,
     head: wire::RaftSnapshotHead,
@@ -299,7 +299,7 @@ async fn receive(
 ) -> Result<Snapshot, Status> {
     if head.size > MAX_SNAPSHOT {
         return Err(Status::invalid_argument(format!(
-            "a snapshot of {} bytes is refused",
+            "a snapshot of {} bytes is too large",
             head.size
         )));
     }
@@ -308,14 +308,14 @@ async fn receive(
     let mut writer =
         blocking(move || snapshots.begin(meta, Arc::new(marks))).await.map_err(not_stored)?;
     loop {
-        let Some(part) = timeout(STALLED, parts.message())
+        let Some(part) = timeout(STALL_TIMEOUT, parts.message())
             .await
             .map_err(|_| Status::deadline_exceeded("the transfer of a snapshot stalled"))??
         else {
             break;
         };
         let Some(Part::Chunk(chunk)) = part.part else {
-            return Err(Status::invalid_argument("a second head in a snapshot"));
+            return Err(Status::invalid_argument("a second header in a snapshot"));
         };
         writer = blocking(move || writer.write_all(&chunk).map(|()| writer))
             .await
@@ -379,12 +379,12 @@ fn refusal(error: &TransferLeaderError<TypeConfig>) -> Refusal {
     }
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "the shape `map_err` wants")]
+#[expect(clippy::needless_pass_by_value, reason = "the signature that `map_err` needs")]
 fn invalid(error: ConvertError) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "the shape `map_err` wants")]
+#[expect(clippy::needless_pass_by_value, reason = "the signature that `map_err` needs")]
 fn not_stored(error: io::Error) -> Status {
     Status::internal(format!("the snapshot cannot be stored: {error}"))
 }

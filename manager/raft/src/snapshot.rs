@@ -32,7 +32,7 @@ use weft_proto::wire;
 pub(crate) const MAGIC: [u8; 8] = *b"WEFTSNP2";
 const END: [u8; 8] = *b"WEFTSEND";
 pub(crate) const TAIL: u64 = 12;
-/// Size of the head of a piece, in bytes.
+/// Size of a piece's header, in bytes.
 pub(crate) const PIECE_HEAD: usize = 8;
 
 pub(crate) const CURRENT: &str = "current";

@@ -2,7 +2,6 @@
 
 use crate::blocking::blocking;
 use crate::log_reversion::{WatermarkTracker, Watermarks};
-use crate::member::RaftId;
 use crate::snapshot::{SnapshotFile, SnapshotStore};
 use crate::types::{LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use futures::{Stream, StreamExt};
@@ -17,7 +16,7 @@ use std::sync::Arc;
 use std::{fmt, io};
 use tokio::sync::watch;
 
-/// A captured state that serialises itself when called, piece by piece.
+/// A captured state that serializes itself when called, piece by piece.
 pub type Capture = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// The replicated state machine. Kept in memory: after a restart it is rebuilt from the last
@@ -36,19 +35,20 @@ pub trait StateMachine: Send + Sync + 'static {
     /// membership change), for callers that wait until an index is applied.
     fn advance(&self, index: u64);
 
-    /// Captures the current state in constant time; the returned function serialises it on another
-    /// thread while commands go on being applied. Its bytes need not be in memory all at once.
+    /// Captures the current state in constant time. The returned function serializes it on another
+    /// thread while commands continue to be applied. Its bytes need not all be in memory at the
+    /// same time.
     fn snapshot(&self) -> Capture;
 
-    /// Replaces the whole state by a snapshot of [`StateMachine::snapshot`], from this or another
-    /// member, which includes the entry at `index`. Called on a thread of its own, while nothing is
+    /// Replaces the whole state with a snapshot from [`StateMachine::snapshot`], of this or another
+    /// member, which includes the entry at `index`. Called on a dedicated thread, while nothing is
     /// applied. May leave the old state in place if it fails; the member then stops.
     fn restore(&self, index: u64, bytes: &mut dyn Read) -> Result<(), RestoreError>;
 }
 
 /// The snapshot cannot be decoded. The member cannot continue without it.
 #[derive(Debug, thiserror::Error)]
-#[error("the snapshot is not understood")]
+#[error("the snapshot cannot be decoded")]
 pub struct RestoreError(#[source] pub Box<dyn Error + Send + Sync>);
 
 /// Adapts a [`StateMachine`] to openraft.
@@ -83,7 +83,7 @@ impl Adapter {
         let index = log_id.index;
         let response = match payload {
             Payload::Normal(command) => {
-                self.marks.raise(command.marks.iter().map(copied));
+                self.marks.raise(command.marks.iter().map(|(&member, &index)| (member, index)));
                 catch_panic("apply", || self.app.apply(index, &command.bytes))?
             }
             Payload::Blank => {
@@ -107,10 +107,6 @@ impl Adapter {
             self.progress.send_replace(index);
         }
     }
-}
-
-fn copied((member, index): (&RaftId, &u64)) -> (RaftId, u64) {
-    (*member, *index)
 }
 
 /// Turns a panic into an error, which stops the member cleanly. openraft would continue without
@@ -162,9 +158,9 @@ impl RaftStateMachine<TypeConfig> for Adapter {
         let snapshots = Arc::clone(&self.snapshots);
         let app = Arc::clone(&self.app);
         let index = meta.last_log_id.map_or(0, |last| last.index);
-        self.marks.raise(snapshot.marks.iter().map(copied));
+        self.marks.raise(snapshot.marks.iter().map(|(&member, &index)| (member, index)));
         blocking(move || {
-            // At start, the file is itself the source of this call, and stays as it is.
+            // At startup, the snapshot is already the current file, and stays as it is.
             snapshots.install(&snapshot)?;
             let mut reader = snapshot.reader();
             catch_panic("restore", || app.restore(index, &mut reader))?
@@ -212,7 +208,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         blocking(move || {
             let mut writer = snapshots.begin(meta, marks)?;
             catch_panic("snapshot", || capture(&mut writer))??;
-            // If a snapshot that is as new was installed meanwhile, that one counts.
+            // If an equally new snapshot was installed meanwhile, that one is used.
             snapshots.install(&writer.finish()?)?;
             snapshots
                 .current()

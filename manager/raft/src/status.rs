@@ -57,7 +57,7 @@ pub struct RaftStatus {
     pub learners: BTreeSet<RaftId>,
     /// All members.
     pub members: BTreeMap<RaftId, Member>,
-    /// Joint consensus: a membership change is in progress and two sets of voters are in force.
+    /// Joint consensus: a membership change is in progress and two sets of voters are in effect.
     pub joint: bool,
     /// On the leader: time of the last confirmation by a majority.
     pub quorum_acked: Option<Instant>,
@@ -65,7 +65,7 @@ pub struct RaftStatus {
     pub followers: BTreeMap<RaftId, Follower>,
     /// Length of the leader's lease.
     pub lease: Duration,
-    /// Reason why this member has failed; its process must end.
+    /// Why this member has failed; its process must exit.
     pub fatal: Option<String>,
 }
 
@@ -94,7 +94,7 @@ impl RaftStatus {
     }
 
     /// Reports whether this member is the leader and was confirmed by a majority within the lease.
-    /// Depends on `now`, so it ends by itself when the leader is partitioned.
+    /// Depends on `now`, so it expires automatically when the leader is partitioned.
     pub fn holds_lease(&self, now: Instant) -> bool {
         let alone = self.voters.len() == 1 && self.voters.contains(&self.me.raft_id);
         let confirmed = |acked: Instant| now.saturating_duration_since(acked) < self.lease;
@@ -106,7 +106,7 @@ impl RaftStatus {
         !self.members.is_empty()
     }
 
-    /// Converts openraft's metrics. Pure.
+    /// Converts openraft's metrics.
     fn from_metrics(
         metrics: &Metrics,
         before: &RaftStatus,
@@ -215,15 +215,15 @@ impl Reporter {
         peers: Arc<Peers>,
         fault: Fault,
     ) -> Self {
-        // A reply means that openraft's loop runs; an error, that it ended, which the metrics
-        // report.
+        // A reply means that openraft's loop is running; an error means that it stopped, which the
+        // metrics report.
         drop(raft.with_raft_state(|_| ()).await);
         let reporter = Reporter { raft, status, peers, fault, clock: Clock::new() };
         reporter.refresh(&reporter.raft.metrics().borrow_watched());
         reporter
     }
 
-    /// Reports changes until openraft ends: leader and membership at once, progress every
+    /// Reports changes until openraft stops: leader and membership immediately, progress every
     /// [`PROGRESS`]. openraft notifies several times for each entry, and reporting each time would
     /// cost as much as the entry itself.
     pub(crate) async fn run(self) {
@@ -254,7 +254,7 @@ impl Reporter {
         }
         let last = metrics.borrow_watched().clone();
         self.refresh(&last);
-        // openraft has ended. If a fault was the cause and was reported last, publish it.
+        // openraft has stopped. If a fault was the cause and was reported last, publish it.
         if let Some(reason) = self.fault.get() {
             self.status.send_modify(|status| {
                 status.fatal = Some(reason);
@@ -276,7 +276,7 @@ impl Reporter {
         let reason = self.fault.get();
         self.status.send_if_modified(|status| {
             let next = RaftStatus::from_metrics(metrics, status, self.clock, reason);
-            // Every heartbeat changes these; that should wake nobody.
+            // Every heartbeat changes these, which should not wake subscribers.
             let mut quiet = next.clone();
             quiet.quorum_acked = status.quorum_acked;
             quiet.followers.clone_from(&status.followers);

@@ -1,11 +1,11 @@
-//! Tests that need to see inside: openraft's storage suite, damaged disks, failing disks.
+//! White-box tests: openraft's storage suite, damaged disks and failing disks.
 
 mod crash;
 mod damage;
 mod disk;
+mod hung_disk;
 mod mem_disk;
-mod power;
+mod power_failure;
 mod release_mark;
-mod slow;
 mod snapshots;
 mod suite;

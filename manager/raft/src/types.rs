@@ -20,7 +20,7 @@ pub(crate) struct Command {
     pub(crate) marks: Arc<Watermarks>,
 }
 
-/// Makes a command without watermarks.
+/// Creates a command without watermarks.
 impl From<Vec<u8>> for Command {
     fn from(bytes: Vec<u8>) -> Self {
         Command { bytes: bytes.into(), marks: Arc::default() }

@@ -1,14 +1,14 @@
 //! Writes the write-ahead log (WAL) to append-only segment files, with one fsync per batch.
 //!
-//! At most one frame is in flight to the disk at any time, and nothing is written behind it before
-//! it has been synced. So a torn tail, behind the last whole frame, was never acknowledged, and any
+//! At most one frame is in flight to the disk at any time, and nothing is written after it until it
+//! has been synced. So a torn tail after the last whole frame was never acknowledged, and any
 //! damage before a later frame or mark is corruption of acknowledged data.
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Damage, StartError};
 use crate::frame::SegmentId;
 use crate::log_engine::{Contents, LogEngine, Meta, Op};
-use crate::replay::{Replayed, Unproven};
+use crate::replay::{Replayed, UnconfirmedFrame};
 use crate::seal::{Part, Sealing};
 use crate::segment::Head;
 use crate::{frame, replay, segment};
@@ -23,8 +23,8 @@ use weft_proto::wire;
 pub(crate) struct Sizes {
     /// Size after which a new segment is started, in bytes.
     pub(crate) segment: u64,
-    /// Bytes of zeros by which a file grows at once (preallocation): writing over them changes
-    /// neither the file's length nor its blocks, which makes an fsync about half as long.
+    /// Number of zero bytes by which a file grows at a time (preallocation). Overwriting them
+    /// changes neither the file's length nor its blocks, which roughly halves the time of an fsync.
     pub(crate) ahead: u64,
 }
 
@@ -80,7 +80,7 @@ pub(crate) struct Active {
     pub(crate) file: Box<dyn DiskFile>,
     /// Offset of the next frame.
     pub(crate) end: u64,
-    /// Length of the file, with zeros behind `end`.
+    /// Length of the file, including the zeros after `end`.
     pub(crate) size: u64,
 }
 
@@ -120,7 +120,7 @@ impl Wal {
             next_sequence,
             clean,
             purged,
-            unproven,
+            unconfirmed,
         } = found;
         let file = disk.open(&segment::name(last.number)).map_err(io)?;
         // A killed process may leave a new name that is not synced yet.
@@ -144,7 +144,7 @@ impl Wal {
             lock: None,
         };
         let settle = |engine: &mut Wal| {
-            if let Some(last) = unproven {
+            if let Some(last) = unconfirmed {
                 engine.rewrite(last)?;
             } else if clean {
                 engine.mark()?;
@@ -189,11 +189,11 @@ impl Wal {
         SegmentId { log: self.log, segment: self.active.segment.number }
     }
 
-    /// Syncs the frame of all held changes (group commit), which is written first unless it is.
-    fn sync_group(&mut self) -> io::Result<()> {
+    /// Syncs the frame of all pending changes (group commit), writing it first if necessary.
+    fn sync_batch(&mut self) -> io::Result<()> {
         let Written { ops, end } = match self.written.take() {
             Some(written) => written,
-            None => self.write_group()?,
+            None => self.write_batch()?,
         };
         self.active.file.sync()?;
         self.active.end = end;
@@ -204,8 +204,8 @@ impl Wal {
         self.mark()
     }
 
-    /// Writes all held changes as one frame.
-    fn write_group(&mut self) -> io::Result<Written> {
+    /// Writes all pending changes as one frame.
+    fn write_batch(&mut self) -> io::Result<Written> {
         if self.active.end >= self.sizes.segment {
             self.roll(Vec::new())?;
         }
@@ -216,9 +216,9 @@ impl Wal {
         Ok(Written { ops, end })
     }
 
-    /// Writes a sync mark: what lies before it was synced, so it is corrupt if it cannot be read.
-    /// Not synced itself: the kernel writes it back within its usual half a minute, unless the next
-    /// frame replaces it.
+    /// Writes a sync mark: everything before it was synced, and so is corrupt if it cannot be read.
+    /// The mark itself is not synced: the kernel writes it back within its usual half a minute,
+    /// unless the next frame replaces it.
     fn mark(&self) -> io::Result<()> {
         let mark = frame::mark(self.segment_id(), self.sequence - 1, false);
         if self.active.end + length(&mark) > self.active.size {
@@ -252,8 +252,8 @@ impl Wal {
         }
     }
 
-    /// Writes the last frame anew, in a segment that replaces everything from its offset on.
-    fn rewrite(&mut self, last: Unproven) -> io::Result<()> {
+    /// Rewrites the last frame in a new segment, which replaces everything from its offset on.
+    fn rewrite(&mut self, last: UnconfirmedFrame) -> io::Result<()> {
         self.active.end = last.at;
         self.sequence -= 1;
         self.roll(last.ops)
@@ -283,7 +283,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Returns the metadata as changes, for the beginning of a segment.
+    /// Returns the metadata as changes, for the start of a segment.
     fn state(&self) -> Vec<Op> {
         self.metas
             .iter()
@@ -305,8 +305,8 @@ impl Wal {
         Ok(())
     }
 
-    /// Adds changes to the held ones. Of metadata changes that replace each other, only the last
-    /// one is kept.
+    /// Adds changes to the pending ones. Of metadata changes that replace each other, only the last
+    /// is kept.
     fn hold(&mut self, ops: Vec<Op>) {
         for op in ops {
             let replaced = match &op {
@@ -333,7 +333,7 @@ impl LogEngine for Wal {
         if !durable || (self.held.is_empty() && self.written.is_none()) {
             return Ok(());
         }
-        let result = self.sync_group().and_then(|()| self.reclaim());
+        let result = self.sync_batch().and_then(|()| self.reclaim());
         self.failed = result.is_err();
         result
     }
@@ -343,7 +343,7 @@ impl LogEngine for Wal {
         if self.held.is_empty() {
             return Ok(());
         }
-        let result = self.write_group();
+        let result = self.write_batch();
         self.failed = result.is_err();
         self.written = Some(result?);
         Ok(())
@@ -379,7 +379,7 @@ fn sealed_frame(
     sealing: &Sealing,
     ops: &[Op],
 ) -> io::Result<Vec<u8>> {
-    let too_long = || io::Error::other("a group of changes is too long");
+    let too_long = || io::Error::other("a batch of changes is too long");
     let body = frame::encode(ops).ok_or_else(too_long)?;
     let part = Part::Frame { log: segment_id.log, segment: segment_id.segment, sequence };
     let sealed = sealing.seal(part, &body)?;

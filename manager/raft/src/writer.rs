@@ -4,7 +4,7 @@
 use crate::fatal_error::Fault;
 use crate::log_engine::{LogEngine, Op};
 use crate::types::TypeConfig;
-use disk_pace::DiskPace;
+use disk_latency::DiskLatency;
 use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use std::io;
@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use weft_proto::metrics::Histogram;
 
-pub(crate) mod disk_pace;
+pub(crate) mod disk_latency;
 
 /// Maximum number of requests in a batch.
 const BATCH_REQUESTS: usize = 512;
@@ -23,7 +23,7 @@ const BATCH_REQUESTS: usize = 512;
 /// Approximate maximum size of a batch, in bytes: one batch must not take seconds.
 const BATCH_BYTES: usize = 8 << 20;
 
-/// Bounds for counting writes: from a fast disk to one that hangs.
+/// Histogram buckets for write latency, from a fast disk to a hung one.
 const WRITE_TIMES: &[Duration] = &[
     Duration::from_micros(500),
     Duration::from_millis(1),
@@ -44,8 +44,8 @@ pub(crate) enum Completion {
     Appended(IOFlushed<TypeConfig>),
     /// Replies to the caller.
     Reply(oneshot::Sender<io::Result<()>>),
-    /// Notifies nobody; losing the write in a crash is harmless, so it is written with the next
-    /// request that somebody waits for.
+    /// Notifies nobody. Losing the write in a crash is harmless, so it is written with the next
+    /// request that a caller waits for.
     Lazy,
 }
 
@@ -58,7 +58,7 @@ impl Completion {
     }
 
     fn finish(self, result: Result<(), &io::Error>) {
-        // `io::Error` cannot be cloned, and one failure answers a whole batch.
+        // `io::Error` cannot be cloned, and one failure applies to a whole batch.
         let result = result.map_err(|e| io::Error::new(e.kind(), e.to_string()));
         match self {
             Completion::Appended(callback) => callback.io_completed(result),
@@ -109,7 +109,7 @@ impl Queue {
     /// Stops the thread after all earlier requests.
     fn stop(&mut self) {
         let ops = std::mem::take(&mut self.lazy);
-        // An error means that it has ended already.
+        // An error means that the thread has already stopped.
         if !ops.is_empty() {
             let done = Completion::Lazy;
             drop(self.requests.send(Request::Write { ops, done }));
@@ -118,16 +118,16 @@ impl Queue {
     }
 }
 
-/// Handle of the writer thread. The thread ends when every handle is dropped, or at `stop`.
+/// Handle of the writer thread. The thread exits when every handle is dropped, or at `stop`.
 #[derive(Clone, Debug)]
 pub(crate) struct Writer {
     queue: Arc<Mutex<Queue>>,
     busy_since: Arc<Mutex<Option<Instant>>>,
-    pace: DiskPace,
+    latency: DiskLatency,
     times: Histogram,
     /// Wakes a simulated writer, which is a task and cannot block on its inbox.
     #[cfg(feature = "sim")]
-    bell: Arc<tokio::sync::Notify>,
+    wakeup: Arc<tokio::sync::Notify>,
 }
 
 impl Writer {
@@ -139,30 +139,30 @@ impl Writer {
     ) -> io::Result<(Writer, Option<JoinHandle<()>>)> {
         let (requests, inbox) = mpsc::channel();
         let busy_since = Arc::new(Mutex::new(None));
-        let pace = DiskPace::default();
+        let latency = DiskLatency::default();
         let times = Histogram::new(WRITE_TIMES);
         let worker = Worker {
             engine,
             inbox,
             busy_since: Arc::clone(&busy_since),
-            pace: pace.clone(),
+            latency: latency.clone(),
             times: times.clone(),
             fault,
         };
         #[cfg(feature = "sim")]
-        let bell = Arc::new(tokio::sync::Notify::new());
+        let wakeup = Arc::new(tokio::sync::Notify::new());
         let lazy = Vec::new();
         let writer = Writer {
             queue: Arc::new(Mutex::new(Queue { requests, lazy })),
             busy_since,
-            pace,
+            latency,
             times,
             #[cfg(feature = "sim")]
-            bell: Arc::clone(&bell),
+            wakeup: Arc::clone(&wakeup),
         };
         #[cfg(feature = "sim")]
         if crate::sim::is_on() {
-            tokio::spawn(worker.run_simulated(bell));
+            tokio::spawn(worker.run_simulated(wakeup));
             return Ok((writer, None));
         }
         let thread =
@@ -177,7 +177,7 @@ impl Writer {
             done.finish(Err(&stopped()));
         }
         #[cfg(feature = "sim")]
-        self.bell.notify_one();
+        self.wakeup.notify_one();
     }
 
     /// Queues `ops` and waits until they are durable.
@@ -192,12 +192,12 @@ impl Writer {
         *self.busy_since.lock()
     }
 
-    /// Returns how long the disk takes.
-    pub(crate) fn pace(&self) -> &DiskPace {
-        &self.pace
+    /// Returns the disk's estimated latency.
+    pub(crate) fn latency(&self) -> &DiskLatency {
+        &self.latency
     }
 
-    /// Returns how long writes took, with their syncs.
+    /// Returns the latency histogram of writes, including their syncs.
     pub(crate) fn times(&self) -> &Histogram {
         &self.times
     }
@@ -206,7 +206,7 @@ impl Writer {
     pub(crate) fn stop(&self) {
         self.queue.lock().stop();
         #[cfg(feature = "sim")]
-        self.bell.notify_one();
+        self.wakeup.notify_one();
     }
 }
 
@@ -218,7 +218,7 @@ struct Worker {
     engine: Box<dyn LogEngine>,
     inbox: mpsc::Receiver<Request>,
     busy_since: Arc<Mutex<Option<Instant>>>,
-    pace: DiskPace,
+    latency: DiskLatency,
     times: Histogram,
     fault: Fault,
 }
@@ -231,7 +231,7 @@ impl Worker {
     fn end_write(&self) {
         if let Some(since) = self.busy_since.lock().take() {
             let took = since.elapsed();
-            self.pace.record(took);
+            self.latency.record(took);
             self.times.observe(took);
         }
     }
@@ -243,7 +243,7 @@ impl Worker {
             let Batch { ops, waiting, stop } = self.next_batch(first);
             if failed.is_none() {
                 self.begin_write();
-                // Lazy requests wait for the next durable batch, but not for ever.
+                // Lazy requests wait for the next durable batch, but not forever.
                 let durable = stop || waiting.iter().any(Completion::needs_sync);
                 if let Err(error) = self.engine.commit(ops, durable) {
                     self.fault.report(format!("writing the log failed: {error}"));
@@ -263,13 +263,13 @@ impl Worker {
     /// As [`Worker::run`], in a task: data is written at once, and synced after the simulated
     /// duration.
     #[cfg(feature = "sim")]
-    async fn run_simulated(mut self, bell: Arc<tokio::sync::Notify>) {
+    async fn run_simulated(mut self, wakeup: Arc<tokio::sync::Notify>) {
         let mut failed: Option<io::Error> = None;
         loop {
             let first = match self.inbox.try_recv() {
                 Ok(first) => first,
                 Err(mpsc::TryRecvError::Empty) => {
-                    bell.notified().await;
+                    wakeup.notified().await;
                     continue;
                 }
                 Err(mpsc::TryRecvError::Disconnected) => return,
@@ -356,10 +356,10 @@ mod tests {
     use super::*;
 
     /// Operations, and whether they were to be durable.
-    type Given = Vec<(Vec<Op>, bool)>;
+    type Commits = Vec<(Vec<Op>, bool)>;
 
     /// Records its commits.
-    struct Recorder(Arc<Mutex<Given>>);
+    struct Recorder(Arc<Mutex<Commits>>);
 
     impl LogEngine for Recorder {
         fn commit(&mut self, ops: Vec<Op>, durable: bool) -> io::Result<()> {
@@ -374,8 +374,8 @@ mod tests {
 
     #[tokio::test]
     async fn lazy_writes_are_committed_with_the_next_durable_one() {
-        let told = Arc::default();
-        let engine = Recorder(Arc::clone(&told));
+        let commits = Arc::default();
+        let engine = Recorder(Arc::clone(&commits));
         let (writer, thread) = Writer::start(Box::new(engine), Fault::new()).unwrap();
         writer.submit(vec![purge(1)], Completion::Lazy);
         writer.submit(vec![purge(2)], Completion::Lazy);
@@ -383,12 +383,12 @@ mod tests {
         writer.submit(vec![purge(4)], Completion::Lazy);
         writer.stop();
         thread.unwrap().join().unwrap();
-        let told = std::mem::take(&mut *told.lock());
-        assert_eq!(told[0], (vec![purge(1), purge(2), purge(3)], true));
-        // The end takes the last along, or comes right behind it.
-        let rest: Vec<Op> = told[1..].iter().flat_map(|(ops, _)| ops.clone()).collect();
+        let commits = std::mem::take(&mut *commits.lock());
+        assert_eq!(commits[0], (vec![purge(1), purge(2), purge(3)], true));
+        // The last write is committed with the stop request, or right before it.
+        let rest: Vec<Op> = commits[1..].iter().flat_map(|(ops, _)| ops.clone()).collect();
         assert_eq!(rest, [purge(4)]);
-        assert!(told.last().unwrap().1, "the end is durable");
+        assert!(commits.last().unwrap().1, "the end is durable");
         assert!(writer.write(vec![purge(5)]).await.is_err(), "it has ended");
     }
 }

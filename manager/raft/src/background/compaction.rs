@@ -12,10 +12,10 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 /// Minimum growth of the log, in bytes, before a snapshot is taken. Beyond it, the log may grow by
 /// the size of the last snapshot, so that writing snapshots costs no more than writing the log.
-const GROWTH: u64 = 32 << 20;
+const MIN_GROWTH: u64 = 32 << 20;
 
-/// Bytes of the log kept behind a snapshot, for followers that lag a little.
-const KEPT: u64 = 16 << 20;
+/// Bytes of the log retained before a snapshot's end, for followers that lag slightly.
+const RETAINED_BYTES: u64 = 16 << 20;
 
 /// Growth of the log since the newest snapshot, or since one was last requested.
 #[derive(Debug, Default)]
@@ -25,13 +25,13 @@ struct LogGrowth {
 }
 
 impl LogGrowth {
-    /// Reports whether a snapshot is due. `written` is the number of bytes ever added to the log;
-    /// the newest snapshot ends at the entry `newest` and has `size` bytes.
+    /// Reports whether a snapshot is due. `written` is the total number of bytes ever appended to
+    /// the log; the newest snapshot ends at the entry `newest` and has `size` bytes.
     fn due(&mut self, written: u64, newest: Option<u64>, size: u64) -> bool {
         if newest != self.snapshot {
             (self.snapshot, self.from) = (newest, written);
         }
-        let due = written - self.from > size.max(GROWTH);
+        let due = written - self.from > size.max(MIN_GROWTH);
         if due {
             self.from = written;
         }
@@ -39,9 +39,9 @@ impl LogGrowth {
     }
 }
 
-/// Runs until the member is gone.
+/// Runs until the member is dropped.
 pub(crate) async fn run(inner: Weak<Inner>) {
-    // Entries in the log at the start are replayed by every start, so they count as growth.
+    // Entries that are in the log at startup are replayed on every start, so they count as growth.
     let mut counted =
         LogGrowth { snapshot: inner.upgrade().and_then(|inner| inner.status().snapshot), from: 0 };
     loop {
@@ -51,7 +51,7 @@ pub(crate) async fn run(inner: Weak<Inner>) {
         };
         let newest = inner.status().snapshot;
         if let Some(newest) = newest
-            && let Some(upto) = inner.log.purgeable(newest, KEPT)
+            && let Some(upto) = inner.log.purgeable(newest, RETAINED_BYTES)
             && inner.raft.trigger().purge_log(upto).await.is_err()
         {
             return;
@@ -72,10 +72,10 @@ mod tests {
     #[test]
     fn a_snapshot_is_due_when_the_log_grew_by_as_much_as_the_last_one_takes_and_32_mib() {
         let mut counted = LogGrowth::default();
-        assert!(!counted.due(GROWTH, None, 0));
-        assert!(counted.due(GROWTH + 1, None, 0));
-        assert!(!counted.due(GROWTH + 2, None, 0), "it was asked for");
-        let (made, size) = (2 * GROWTH, 3 * GROWTH);
+        assert!(!counted.due(MIN_GROWTH, None, 0));
+        assert!(counted.due(MIN_GROWTH + 1, None, 0));
+        assert!(!counted.due(MIN_GROWTH + 2, None, 0), "it was asked for");
+        let (made, size) = (2 * MIN_GROWTH, 3 * MIN_GROWTH);
         assert!(!counted.due(made, Some(7), size), "counted from the new one");
         assert!(!counted.due(made + size, Some(7), size));
         assert!(counted.due(made + size + 1, Some(7), size));

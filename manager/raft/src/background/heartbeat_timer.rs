@@ -1,17 +1,17 @@
 //! Triggers the leader's heartbeats more often than openraft would.
 //!
-//! openraft expects the reply to a heartbeat before the next one is due, a tenth of a second here.
-//! On busy machines replies arrive later than that, and a leader that everybody follows would
-//! believe that it has lost its quorum. So openraft is configured with a longer interval, within
-//! which replies count, and asked for a heartbeat in between.
+//! openraft expects the reply to a heartbeat before the next one is due, which is a tenth of a
+//! second here. On busy machines replies arrive later than that, and a healthy leader would believe
+//! it had lost its quorum. So openraft is configured with a longer interval, within which replies
+//! count, and this task triggers the heartbeats in between.
 
 use crate::node::Inner;
 use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-/// Runs until the member is gone. A member that does not lead sends nothing, nor does a leader that
-/// pauses: openraft would log each heartbeat that is held back.
+/// Runs until the member is dropped. Only a leader that is not paused sends heartbeats: openraft
+/// would log each one that is suppressed.
 pub(crate) async fn run(inner: Weak<Inner>, every: Duration) {
     let mut ticks = interval(every);
     // One heartbeat is enough after a pause.

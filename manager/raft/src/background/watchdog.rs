@@ -1,6 +1,7 @@
-//! Detects a hanging disk and transfers the leadership. A leader whose disk hangs keeps sending
-//! heartbeats and stays leader, while its log stands still. One whose disk is always slow keeps the
-//! office, as does one whose followers' disks are no faster: an election would cost several writes.
+//! Detects a hung disk and transfers leadership. A leader whose disk hangs would keep sending
+//! heartbeats and stay leader while its log makes no progress. A leader keeps its role if its disk
+//! is always slow, or if its followers' disks are no faster, because an election would cost several
+//! writes.
 
 use crate::node::{Inner, RaftNode};
 use std::sync::Weak;
@@ -10,14 +11,14 @@ use tokio::time::sleep;
 /// Interval between two checks.
 const PERIOD: Duration = Duration::from_millis(100);
 
-/// A disk hangs when a write takes this many times as long as the slowest of late.
-const UNUSUAL: u32 = 2;
+/// A disk counts as hung when a write takes this many times as long as the slowest recent one.
+const HUNG_FACTOR: u32 = 2;
 
-/// Runs until the member is gone. A write longer than `slow`, and than usual, makes a leader
-/// transfer its leadership, once per write; one longer than `dead` is a fault.
+/// Runs until the member is dropped. A write that takes longer than both `slow` and usual makes a
+/// leader transfer its leadership, once per write. One that takes longer than `dead` is fatal.
 pub(crate) async fn run(inner: Weak<Inner>, slow: Duration, dead: Duration) {
     let mut handed_over = None;
-    // The write that hangs, and the end of the log when that was noticed.
+    // The hung write, and the end of the log when it was detected.
     let mut hanging = None;
     loop {
         sleep(PERIOD).await;
@@ -32,7 +33,7 @@ pub(crate) async fn run(inner: Weak<Inner>, slow: Duration, dead: Duration) {
             inner.fault.report(format!("the disk has not finished a write in {busy:?}"));
             return;
         }
-        let slow = slow.max(inner.writer.pace().slowest_write() * UNUSUAL);
+        let slow = slow.max(inner.writer.latency().slowest_write() * HUNG_FACTOR);
         if busy >= slow && handed_over != Some(since) && inner.is_leader() {
             let last = match hanging {
                 Some((of, last)) if of == since => last,
@@ -46,9 +47,9 @@ pub(crate) async fn run(inner: Weak<Inner>, slow: Duration, dead: Duration) {
                 continue;
             };
             handed_over = Some(since);
-            tracing::warn!(?busy, %successor, "the disk is slow: handing the leader's office over");
+            tracing::warn!(?busy, %successor, "the disk is slow: transferring leadership");
             if let Err(error) = node.transfer_leader(successor).await {
-                tracing::warn!(%error, "handing the leader's office over failed");
+                tracing::warn!(%error, "failed to transfer leadership");
             }
         }
     }

@@ -20,10 +20,10 @@ use wire::raft_append_reply::Outcome;
 pub(super) type Input = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
 pub(super) type Reply = Result<StreamAppendResult<TypeConfig>, RpcError>;
 
-/// Backoff after a stream that could not be opened. openraft's own backoff delays the requests of a
-/// stream, and those are only asked for once it is open: without this delay it would retry in a
-/// busy loop for as long as the peer is away.
-const RETRY: Duration = Duration::from_millis(20);
+/// Backoff after a stream could not be opened. openraft's own backoff delays a stream's requests,
+/// which are only polled once it is open. Without this delay it would retry in a busy loop for as
+/// long as the peer is unreachable.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 pub(super) async fn run(
     client: &mut Client,
@@ -31,19 +31,19 @@ pub(super) async fn run(
     option: RPCOption,
 ) -> Result<BoxStream<'_, Reply>, RpcError> {
     match client.purpose {
-        // openraft drops a heartbeat after its time to live; ours must time out before, or a dead
+        // openraft drops a heartbeat after its time to live; ours must time out first, or a dead
         // connection would go unnoticed.
         Purpose::Control => {
             ensure_quorum_active(client)?;
             heartbeat::run(client, input, option.soft_ttl()).await
         }
         Purpose::Entries | Purpose::Bulk => {
-            let patience = client.peers.patience().max(option.hard_ttl());
-            let begun = begin(client, input, patience).await;
-            if begun.is_err() {
-                sleep(RETRY).await;
+            let reply_timeout = client.peers.reply_timeout().max(option.hard_ttl());
+            let started = begin(client, input, reply_timeout).await;
+            if started.is_err() {
+                sleep(RETRY_DELAY).await;
             }
-            begun
+            started
         }
     }
 }
@@ -52,37 +52,37 @@ fn ensure_quorum_active(client: &Client) -> Result<(), RpcError> {
     if client.peers.check_quorum.may_send(Instant::now()) {
         return Ok(());
     }
-    Err(unreachable("held back: no majority answers this leader"))
+    Err(unreachable("paused: this leader has no quorum"))
 }
 
 async fn begin(
     client: &mut Client,
     input: Input,
-    patience: Duration,
+    reply_timeout: Duration,
 ) -> Result<BoxStream<'_, Reply>, RpcError> {
     ensure_quorum_active(client)?;
     let purpose = client.purpose;
     let mut rpc = client.connect(purpose)?;
     let in_flight = Arc::new(InFlight::default());
     let requests = outbound(input, client, Arc::clone(&in_flight));
-    let opened = match timeout(patience, rpc.append(requests)).await {
+    let opened = match timeout(reply_timeout, rpc.append(requests)).await {
         Ok(Ok(replies)) => Ok(replies.into_inner()),
         Ok(Err(status)) => Err(rpc_error(&status)),
-        Err(_) => Err(unreachable(format!("no stream within {patience:?}"))),
+        Err(_) => Err(unreachable(format!("no stream within {reply_timeout:?}"))),
     };
     if opened.is_err() {
         client.report(purpose, &opened);
     }
-    let replies = Replies { client, replies: opened?, in_flight, patience };
+    let replies = Replies { client, replies: opened?, in_flight, reply_timeout };
     Ok(Box::pin(stream::unfold(Some(replies), Replies::step)))
 }
 
 /// Tracks the requests in flight.
 #[derive(Default)]
-struct InFlight(Mutex<Unanswered>);
+struct InFlight(Mutex<Outstanding>);
 
 #[derive(Default)]
-struct Unanswered {
+struct Outstanding {
     count: u64,
     /// When the oldest was sent, or the last reply arrived, whichever is later.
     since: Option<Instant>,
@@ -104,15 +104,15 @@ impl InFlight {
         in_flight.since = (in_flight.count > 0).then_some(now);
     }
 
-    /// Returns the time left for a reply: all of `patience` if nothing is in flight.
-    fn left(&self, patience: Duration, now: Instant) -> Duration {
+    /// Returns the time left for a reply: all of `reply_timeout` if nothing is in flight.
+    fn left(&self, reply_timeout: Duration, now: Instant) -> Duration {
         let waited = |since| now.saturating_duration_since(since);
-        patience.saturating_sub(self.0.lock().since.map_or(Duration::ZERO, waited))
+        reply_timeout.saturating_sub(self.0.lock().since.map_or(Duration::ZERO, waited))
     }
 }
 
-/// Encodes the requests. Ends when the leader pauses (check quorum): the peer answers what it has,
-/// and the next stream is refused.
+/// Encodes the requests. Ends when the leader pauses (check quorum): the peer replies to what it
+/// has received, and the next stream is refused.
 fn outbound(
     input: Input,
     client: &Client,
@@ -139,7 +139,7 @@ struct Replies<'s> {
     client: &'s mut Client,
     replies: Streaming<wire::RaftAppendReply>,
     in_flight: Arc<InFlight>,
-    patience: Duration,
+    reply_timeout: Duration,
 }
 
 impl<'s> Replies<'s> {
@@ -147,16 +147,16 @@ impl<'s> Replies<'s> {
     async fn step(state: Option<Replies<'s>>) -> Option<(Reply, Option<Replies<'s>>)> {
         let mut this = state?;
         let reply = loop {
-            let left = this.in_flight.left(this.patience, Instant::now());
+            let left = this.in_flight.left(this.reply_timeout, Instant::now());
             if left.is_zero() {
-                let patience = this.patience;
-                break Err(unreachable(format!("no reply within {patience:?}")));
+                let reply_timeout = this.reply_timeout;
+                break Err(unreachable(format!("no reply within {reply_timeout:?}")));
             }
             match timeout(left, this.replies.next()).await {
                 Ok(Some(Ok(reply))) => break decode(reply),
                 Ok(Some(Err(status))) => break Err(rpc_error(&status)),
                 Ok(None) => return None,
-                // Either the stream is idle, or `left` is zero in the next turn.
+                // Either the stream is idle, or `left` is zero in the next iteration.
                 Err(_) => {}
             }
         };
@@ -186,9 +186,10 @@ impl Client {
             {
                 tracing::error!(
                     %target, missing = at.index,
-                    "a follower's disk was rolled back: acknowledged log entries are missing; it will stop"
+                    "a follower's disk was rolled back: acknowledged log entries are missing; it \
+                     will stop"
                 );
-                return Err(unreachable("its log went back"));
+                return Err(unreachable("its log was rolled back"));
             }
             Ok(Ok(_) | Err(_)) | Err(_) => {}
         }

@@ -1,9 +1,9 @@
-//! Sends heartbeats: one request, one reply, over a stream that stays open in between.
+//! Sends heartbeats: one request and one reply at a time, over a stream that stays open in between.
 //!
 //! Every linearizable read waits for the reply to a heartbeat, and a new stream would cost more
 //! than the message: a call's headers, its authorization and a task on the other side. A stream is
-//! reused only after its last request was answered, so a reply always belongs to the request before
-//! it: a late one would confirm a leader that may have been replaced since.
+//! reused only after its last request got a reply, so a reply always belongs to the preceding
+//! request. A late one could confirm a leader that has since been replaced.
 
 use super::append::{Input, Reply, decode};
 use super::{Client, append_request, broken, rpc_error, unreachable};
@@ -21,7 +21,7 @@ use weft_proto::wire;
 
 /// An open stream without requests in flight.
 pub(super) struct HeartbeatStream {
-    /// Holds one request at most, since each is answered before the next is sent.
+    /// Holds at most one request, since each gets its reply before the next is sent.
     requests: UnboundedSender<wire::RaftAppendRequest>,
     replies: Streaming<wire::RaftAppendReply>,
 }
@@ -32,13 +32,13 @@ impl fmt::Debug for HeartbeatStream {
     }
 }
 
-/// Sends the one request of `input`, and returns its reply within `patience`.
+/// Sends the single request of `input`, and returns its reply within `reply_timeout`.
 pub(super) async fn run(
     client: &mut Client,
     mut input: Input,
-    patience: Duration,
+    reply_timeout: Duration,
 ) -> Result<BoxStream<'_, Reply>, RpcError> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + reply_timeout;
     let Some(rpc) = input.next().await else {
         return Ok(Box::pin(stream::empty()));
     };
@@ -49,13 +49,13 @@ pub(super) async fn run(
     let exchanged = timeout_at(deadline, exchange(client, rpc.vote, open, request))
         .await
         .unwrap_or_else(|_| {
-            let late = format!("no reply within {patience:?}");
+            let late = format!("no reply within {reply_timeout:?}");
             Err(unreachable(late))
         });
     client.report(Purpose::Control, &exchanged);
     let (reply, stream) = exchanged?;
     let reply = client.track_match_index(rpc.vote, decode(reply));
-    // A follower that lacks an entry still recognises the leader.
+    // A follower that lacks an entry still recognizes the leader.
     if let Ok(Ok(_) | Err(StreamAppendError::Conflict(_))) = &reply {
         let term = rpc.vote.leader_id.term;
         client.peers.heartbeat_acks.record(client.target, term, sent);
@@ -99,16 +99,14 @@ async fn exchange(
 
 impl HeartbeatStream {
     async fn ask(self, request: wire::RaftAppendRequest) -> Exchanged {
-        self.requests
-            .unbounded_send(request)
-            .map_err(|_| broken("the stream of heartbeats ended"))?;
+        self.requests.unbounded_send(request).map_err(|_| broken("the heartbeat stream ended"))?;
         self.reply().await
     }
 
     async fn reply(mut self) -> Exchanged {
         match self.replies.message().await {
             Ok(Some(reply)) => Ok((reply, self)),
-            Ok(None) => Err(broken("the stream of heartbeats ended")),
+            Ok(None) => Err(broken("the heartbeat stream ended")),
             Err(status) => Err(rpc_error(&status)),
         }
     }

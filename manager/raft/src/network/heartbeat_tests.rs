@@ -5,7 +5,7 @@ use crate::member::{Member, RaftId};
 use crate::peers::{Dialer, Peers};
 use crate::status::RaftStatus;
 use crate::types::TypeConfig;
-use crate::writer::disk_pace::DiskPace;
+use crate::writer::disk_latency::DiskLatency;
 use openraft::raft::AppendEntriesRequest;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,12 +20,12 @@ use wire::raft_append_reply::Outcome;
 use wire::raft_server;
 use wire::raft_server::RaftServer;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// In this term a follower has nothing at the index of the same number.
 const LOST: u64 = 99;
 
-/// Answers with the term it was asked in, `each` times per stream; then the stream ends.
+/// Replies with the request's term, `each` times per stream; then the stream ends.
 #[derive(Clone)]
 struct Follower {
     streams: Arc<AtomicUsize>,
@@ -33,7 +33,7 @@ struct Follower {
     mute: bool,
 }
 
-fn answer(term: u64) -> wire::RaftAppendReply {
+fn reply_for(term: u64) -> wire::RaftAppendReply {
     let log_id = wire::RaftLogId { term, node: 1, index: term };
     let outcome = match term {
         LOST => Outcome::Conflict(log_id),
@@ -58,7 +58,7 @@ impl raft_server::Raft for Follower {
             .map(move |(at, request)| {
                 let request = request?;
                 assert_eq!(request.header.is_some(), at == 0, "the first one says whose");
-                Ok(answer(request.vote.unwrap_or_default().term))
+                Ok(reply_for(request.vote.unwrap_or_default().term))
             })
             .filter(move |_| std::future::ready(!mute));
         Ok(Response::new(Box::pin(answers.take(self.each))))
@@ -117,16 +117,16 @@ async fn client(each: usize, mute: bool) -> (Client, Arc<AtomicUsize>) {
         .serve_with_incoming(TcpIncoming::from(listener));
     tokio::spawn(serving);
     let me = member(1, addr);
-    let (_, status) = watch::channel(RaftStatus::initial(me, PATIENCE));
+    let (_, status) = watch::channel(RaftStatus::initial(me, TIMEOUT));
     let cluster = ClusterId::from_entropy(1);
     let peers = Peers::new(
         me.raft_id,
         cluster,
         Arc::new(Dial),
-        CheckQuorum::new(status, DiskPace::default()),
+        CheckQuorum::new(status, DiskLatency::default()),
         Arc::default(),
-        PATIENCE,
-        DiskPace::default(),
+        TIMEOUT,
+        DiskLatency::default(),
     );
     peers.update_addresses([&member(2, addr)]);
     let client = Client {
@@ -143,7 +143,7 @@ fn leader_vote(term: u64) -> Vote {
 }
 
 /// Sends a heartbeat of a term, and returns the reply.
-async fn reply(client: &mut Client, term: u64, patience: Duration) -> Reply {
+async fn reply(client: &mut Client, term: u64, reply_timeout: Duration) -> Reply {
     let request: AppendEntriesRequest<TypeConfig> = AppendEntriesRequest {
         vote: leader_vote(term),
         prev_log_id: None,
@@ -151,7 +151,7 @@ async fn reply(client: &mut Client, term: u64, patience: Duration) -> Reply {
         leader_commit: None,
     };
     let input: Input = Box::pin(stream::iter([request]));
-    let replies: Vec<Reply> = run(client, input, patience).await?.collect().await;
+    let replies: Vec<Reply> = run(client, input, reply_timeout).await?.collect().await;
     assert_eq!(replies.len(), 1);
     replies.into_iter().next().unwrap()
 }
@@ -160,9 +160,9 @@ async fn reply(client: &mut Client, term: u64, patience: Duration) -> Reply {
 async fn send_heartbeat(
     client: &mut Client,
     term: u64,
-    patience: Duration,
+    reply_timeout: Duration,
 ) -> Result<u64, RpcError> {
-    let matched = reply(client, term, patience).await?.unwrap();
+    let matched = reply(client, term, reply_timeout).await?.unwrap();
     Ok(matched.unwrap().leader_id.term)
 }
 
@@ -170,7 +170,7 @@ async fn send_heartbeat(
 async fn heartbeats_share_a_stream_and_each_has_its_own_reply() {
     let (mut client, streams) = client(usize::MAX, false).await;
     for term in 1..=20 {
-        assert_eq!(send_heartbeat(&mut client, term, PATIENCE).await.unwrap(), term);
+        assert_eq!(send_heartbeat(&mut client, term, TIMEOUT).await.unwrap(), term);
     }
     assert_eq!(streams.load(Ordering::SeqCst), 1);
 }
@@ -179,7 +179,7 @@ async fn heartbeats_share_a_stream_and_each_has_its_own_reply() {
 async fn a_stream_that_ended_is_followed_by_another_within_the_same_heartbeat() {
     let (mut client, streams) = client(3, false).await;
     for term in 1..=9 {
-        assert_eq!(send_heartbeat(&mut client, term, PATIENCE).await.unwrap(), term);
+        assert_eq!(send_heartbeat(&mut client, term, TIMEOUT).await.unwrap(), term);
     }
     assert_eq!(streams.load(Ordering::SeqCst), 3);
 }
@@ -199,9 +199,9 @@ async fn an_unanswered_heartbeat_leaves_no_stream_behind() {
 #[tokio::test]
 async fn a_conflict_below_the_match_index_is_reported_as_an_error() {
     let (mut client, _) = client(usize::MAX, false).await;
-    let behind = reply(&mut client, LOST, PATIENCE).await;
+    let behind = reply(&mut client, LOST, TIMEOUT).await;
     assert!(matches!(behind, Ok(Err(_))), "it was never further");
     let known = Arc::clone(&client.peers);
     known.match_indexes.record(RaftId(2), leader_vote(LOST), LOST);
-    assert!(reply(&mut client, LOST, PATIENCE).await.is_err());
+    assert!(reply(&mut client, LOST, TIMEOUT).await.is_err());
 }

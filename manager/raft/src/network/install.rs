@@ -1,4 +1,4 @@
-//! Sends a snapshot to a follower: a head, then chunks, over a connection of its own.
+//! Sends a snapshot to a follower over a dedicated connection: a header, then chunks.
 
 use super::{Client, broken, rpc_error, unreachable};
 use crate::blocking::blocking;
@@ -18,11 +18,11 @@ use tokio::time::timeout;
 use weft_proto::wire;
 use wire::raft_snapshot_part::Part;
 
-/// Timeout for a transfer that moves no chunk; openraft starts another.
-const STALLED: Duration = Duration::from_secs(10);
+/// Timeout for a transfer that makes no progress; openraft then starts another.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for the receiver to store and restore the snapshot, after the last chunk.
-const INSTALLING: Duration = Duration::from_secs(60);
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl NetSnapshot<TypeConfig> for Client {
     type SnapshotData = SnapshotFile;
@@ -100,12 +100,12 @@ fn parts(
 async fn stalled(mut progress: watch::Receiver<Progress>) {
     loop {
         let complete = progress.borrow_and_update().complete;
-        let patience = if complete { INSTALLING } else { STALLED };
-        match timeout(patience, progress.changed()).await {
+        let limit = if complete { INSTALL_TIMEOUT } else { STALL_TIMEOUT };
+        match timeout(limit, progress.changed()).await {
             Ok(Ok(())) => {}
             // All parts were sent and their stream is gone.
             Ok(Err(_)) => {
-                tokio::time::sleep(INSTALLING).await;
+                tokio::time::sleep(INSTALL_TIMEOUT).await;
                 return;
             }
             Err(_) => return,

@@ -17,15 +17,15 @@ use tokio::sync::watch;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LogicalTime(u64);
 
-/// For each follower: the latest term in which it recognised this member as the leader, and when
-/// the heartbeat was sent that it replied to.
-type Recognised = BTreeMap<RaftId, (u64, LogicalTime)>;
+/// For each follower: the latest term in which it recognized this member as the leader, and when
+/// the heartbeat that it replied to was sent.
+type Recognized = BTreeMap<RaftId, (u64, LogicalTime)>;
 
 /// The followers' replies to this leader's heartbeats.
 #[derive(Debug, Default)]
 pub(crate) struct HeartbeatAcks {
     moments: AtomicU64,
-    recognised: watch::Sender<Recognised>,
+    recognized: watch::Sender<Recognized>,
 }
 
 impl HeartbeatAcks {
@@ -34,11 +34,11 @@ impl HeartbeatAcks {
         LogicalTime(self.moments.fetch_add(1, Ordering::SeqCst))
     }
 
-    /// Records that `follower` recognised the leader of `term`, in reply to a heartbeat sent at
+    /// Records that `follower` recognized the leader of `term`, in reply to a heartbeat sent at
     /// `sent`.
     pub(crate) fn record(&self, follower: RaftId, term: u64, sent: LogicalTime) {
-        self.recognised.send_modify(|recognised| {
-            let last = recognised.entry(follower).or_insert((term, sent));
+        self.recognized.send_modify(|recognized| {
+            let last = recognized.entry(follower).or_insert((term, sent));
             *last = (*last).max((term, sent));
         });
     }
@@ -51,8 +51,8 @@ impl HeartbeatAcks {
         since: LogicalTime,
         voters: &[BTreeSet<RaftId>],
     ) {
-        let mut recognised = self.recognised.subscribe();
-        let confirmed = recognised.wait_for(|by| {
+        let mut recognized = self.recognized.subscribe();
+        let confirmed = recognized.wait_for(|by| {
             let recognises = |id: &RaftId| {
                 let last = by.get(id);
                 *id == me || last.is_some_and(|(of, sent)| *of == term && *sent > since)
@@ -79,14 +79,14 @@ mod tests {
         ids.iter().copied().map(RaftId).collect()
     }
 
-    /// Whether a read that began at `since` is confirmed by now.
+    /// Whether a read that started at `since` is confirmed by now.
     fn is_confirmed(by: &HeartbeatAcks, since: LogicalTime, voters: &[BTreeSet<RaftId>]) -> bool {
         let confirmed = by.majority(ME, TERM, since, voters).now_or_never();
         confirmed.is_some()
     }
 
     #[test]
-    fn only_heartbeats_sent_after_a_read_began_confirm_it() {
+    fn only_heartbeats_sent_after_a_read_started_confirm_it() {
         let (by, three) = (HeartbeatAcks::default(), [voters(&[1, 2, 3])]);
         let before = by.now();
         let read = by.now();

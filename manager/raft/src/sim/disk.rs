@@ -1,6 +1,7 @@
-//! Simulates a disk with a page cache in front of it, which is slow, and fails, as instructed.
+//! Simulates a disk behind a page cache, with configurable latency and failures.
 //!
-//! Names are durable at once; the tests of the log cut the power between them.
+//! Directory entries are durable immediately; the log's own tests cover power failures between
+//! them.
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::StartError;
@@ -66,7 +67,7 @@ impl SimDisk {
         self.0.lock().sync_time = Some(time);
     }
 
-    /// Makes every sync fail, or none. As on ext4 and XFS, a failed sync gives up what was written,
+    /// Makes every sync fail, or none. As on ext4 and XFS, a failed sync discards what was written,
     /// while the page cache still shows it.
     pub fn set_failing(&self, fails: bool) {
         self.0.lock().fails = fails;
@@ -78,7 +79,7 @@ impl SimDisk {
         self.0.lock().lies = lies;
     }
 
-    /// Ends the member's process: what it wrote stays in the page cache.
+    /// Kills the member's process: what it wrote stays in the page cache.
     pub fn end_process(&self) {
         let mut disk = self.0.lock();
         disk.life += 1;
@@ -245,7 +246,7 @@ fn put(file: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     file[at..end].copy_from_slice(bytes);
 }
 
-/// The log, with the disk's pace.
+/// The log, with the disk's latency.
 struct SimEngine {
     wal: Wal,
     disk: SimDisk,
@@ -296,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_failed_sync_gave_up_is_seen_until_power_fails() {
+    fn data_discarded_by_a_failed_sync_is_visible_until_power_fails() {
         let disk = SimDisk::new();
         let file = disk.mount().create("it").unwrap();
         file.write_at(0, b"it").unwrap();
@@ -311,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lying_disk_loses_what_it_called_synced() {
+    fn a_lying_disk_loses_data_that_it_reported_as_synced() {
         let disk = SimDisk::new();
         let file = disk.mount().create("it").unwrap();
         disk.set_lying(true);

@@ -80,7 +80,7 @@ async fn run(disk: Disk, dir: &std::path::Path) -> (RaftNode, Arc<Seen>) {
     let mut config = config(dir);
     config.snapshot_every = 7;
     config.keep_entries = 2;
-    // Alone, it has nobody to wait for.
+    // A sole member has no peers to wait for.
     config.timing = Timing {
         heartbeat: Duration::from_millis(5),
         election_min: Duration::from_millis(10),
@@ -101,7 +101,8 @@ async fn after_a_power_cut_at_any_write_every_acknowledged_command_is_there() {
     let disk = Disk::default();
     let (node, _) = run(disk.clone(), dir.path()).await;
     node.bootstrap().await.unwrap();
-    // After so many commits, the command was acknowledged; and the snapshot file of then.
+    // For each command: the number of commits at its acknowledgement, and the snapshot file at that
+    // time.
     let snapshot = dir.path().join("snapshot/current");
     let mut acknowledged = Vec::new();
     for command in 0..COMMANDS {

@@ -1,10 +1,10 @@
 //! Tests that corruption of acknowledged data is detected, wherever it is.
 
 use super::mem_disk::{DiskImage, MemDisk};
-use super::power::{open, owner, sealed};
 use crate::error::{Damage, StartError};
 use crate::log_engine::{Contents, LogEngine, Op};
 use crate::seal::Sealing;
+use crate::tests::power_failure::{open, owner, sealed};
 use crate::types::{Entry, LeaderId, LogId, Payload, Vote};
 use crate::wal::{Sizes, Wal};
 use crate::{RaftId, RecordError, loaded_log, record_codec};
@@ -76,19 +76,20 @@ fn flip_everything(sealing: &Sealing) -> [usize; 3] {
 }
 
 #[test]
-fn a_flipped_bit_is_noticed_or_harmless_wherever_it_is() {
+fn a_flipped_bit_is_detected_or_harmless_wherever_it_is() {
     let [bytes, noticed, harmless] = flip_everything(&Sealing::default());
     println!(
         "{bytes} bytes, 3 bits each: {noticed} refused, {harmless} harmless, 0 silently different"
     );
     let [bytes, noticed, harmless] = flip_everything(&sealed());
     println!(
-        "sealed, {bytes} bytes, 3 bits each: {noticed} refused, {harmless} harmless, 0 silently different"
+        "sealed, {bytes} bytes, 3 bits each: {noticed} refused, {harmless} harmless, 0 silently \
+         different"
     );
 }
 
 #[test]
-fn a_missing_file_is_noticed_whichever_it_is() {
+fn any_missing_file_is_detected() {
     let (image, _) = written(&Sealing::default());
     for name in names(&image) {
         let mut without = image.clone();
@@ -127,7 +128,7 @@ fn a_hole_before_later_writes_is_damage_and_not_a_torn_write() {
 }
 
 #[test]
-fn files_and_groups_in_each_others_places_are_refused() {
+fn swapped_files_and_frames_are_rejected() {
     for sealing in [Sealing::default(), sealed()] {
         let (image, _) = written(&sealing);
         let names = names(&image);
@@ -135,7 +136,7 @@ fn files_and_groups_in_each_others_places_are_refused() {
         swapped.insert(names[0].clone(), image[&names[1]].clone());
         swapped.insert(names[1].clone(), image[&names[0]].clone());
         assert!(load(swapped, &sealing).unwrap_err().is_damage());
-        // A group over the one before it: same length, both whole.
+        // A frame written over its predecessor: same length, both intact.
         let file = &image[&names[1]];
         let starts: Vec<usize> =
             (0..file.len() - 4).filter(|at| file[*at..].starts_with(b"WFRM")).collect();
@@ -169,7 +170,7 @@ fn a_segment_of_another_log_or_member_is_refused() {
     let stranger = weft_proto::wire::RaftIdentity { raft_id: 2, ..owner() };
     let error = load(other(&stranger, [9; 16]), &sealed()).unwrap_err();
     assert!(matches!(error, StartError::OtherOwner { .. }), "{error:?}");
-    // Even with the checksums made right, what another member sealed does not open.
+    // Even with corrected checksums, data sealed by another member does not open.
     let mut renamed = other(&stranger, [9; 16]);
     for (name, file) in &mut renamed {
         let (head, begin) = crate::segment::decode(name[..8].parse().unwrap(), file).unwrap();
@@ -195,7 +196,7 @@ fn an_older_vote_does_not_pass_for_the_newest_one() {
     let (old, mut now) = (before[&name].clone(), disk.live());
     let starts: Vec<usize> =
         (0..old.len() - 4).filter(|at| old[*at..].starts_with(b"WFRM")).collect();
-    // The group of the first vote in the place of the second: equally long, and rightly sealed.
+    // The first vote's frame in place of the second's: same length, and validly sealed.
     let (first, second) = (starts[1], starts[2]);
     if let Some(file) = now.get_mut(&name) {
         let group = old[first..second].to_vec();

@@ -39,7 +39,7 @@ async fn start(config: RaftConfig) -> Result<RaftNode, StartError> {
     RaftNode::start(config, Arc::new(Nothing), Arc::new(NoPeers)).await
 }
 
-/// A founded cluster of one with some entries, shut down.
+/// Bootstraps a cluster of one, writes some entries and shuts it down.
 async fn written(dir: &TempDir) -> u64 {
     let node = start(config(dir.path())).await.unwrap();
     node.bootstrap().await.unwrap();
@@ -147,7 +147,7 @@ fn a_log_whose_snapshot_was_removed_is_refused() {
 }
 
 #[test]
-fn a_log_that_a_crash_left_half_created_is_created_anew() {
+fn a_log_that_a_crash_left_half_created_is_recreated() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("wal.new")).unwrap();
     std::fs::write(dir.path().join("wal.new/00000001.log"), b"half").unwrap();
@@ -170,7 +170,7 @@ async fn a_directory_of_another_member_or_cluster_is_refused() {
     assert!(matches!(error, StartError::OtherOwner { .. }), "{error:?}");
 }
 
-/// Passes everything on until told to fail, or to hang.
+/// Delegates to the real engine until it is set to fail or hang.
 pub(super) struct Failing {
     pub(super) inner: Box<dyn LogEngine>,
     pub(super) fail: Arc<AtomicBool>,
@@ -239,7 +239,7 @@ async fn a_disk_that_hangs_too_long_is_a_fault() {
     node.shutdown().await;
 }
 
-/// Not a cipher: enough to see whether every byte goes through it and for which place.
+/// Not a real cipher: enough to check that every byte is sealed, and with which context.
 struct Xor(u8);
 
 impl Sealer for Xor {
@@ -257,7 +257,7 @@ impl Sealer for Xor {
     }
 }
 
-/// A state of one text, to see it in snapshots.
+/// A state that is one known string, to search for in snapshots.
 struct Canary;
 
 const CANARY: &[u8] = b"canary-canary-canary";
@@ -282,10 +282,7 @@ pub(super) fn files_under(dir: &Path) -> Vec<std::path::PathBuf> {
     std::fs::read_dir(dir)
         .unwrap()
         .map(|e| e.unwrap().path())
-        .flat_map(|path| match path.is_dir() {
-            true => files_under(&path),
-            false => vec![path],
-        })
+        .flat_map(|path| if path.is_dir() { files_under(&path) } else { vec![path] })
         .collect()
 }
 
@@ -327,7 +324,7 @@ async fn a_sealed_directory_shows_nothing_and_opens_only_with_its_key() {
 }
 
 #[tokio::test]
-async fn a_log_that_begins_with_a_state_goes_on_from_there() {
+async fn a_log_created_from_a_state_continues_from_there() {
     let dir = tempfile::tempdir().unwrap();
     let begin = 1 << 40;
     let new = config(&dir.path().join("raft"));

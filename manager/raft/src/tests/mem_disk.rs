@@ -1,9 +1,10 @@
-//! Simulates a disk in memory that records every operation, so that power can fail between any two.
+//! Simulates an in-memory disk that records every operation, so that power can fail between any
+//! two.
 //!
-//! A failed sync is as on ext4 and XFS: it gives up what was written, and the page cache still shows
-//! it. So a process that starts again reads what the disk does not have, and a later sync that
-//! succeeds says nothing about it (Rebello et al., "Can Applications Recover from fsync Failures?",
-//! USENIX ATC 2020).
+//! A failed sync behaves as on ext4 and XFS: it discards what was written, while the page cache
+//! still shows it. So a restarted process reads data that the disk does not have, and a later
+//! successful sync proves nothing about it (Rebello et al., "Can Applications Recover from fsync
+//! Failures?", USENIX ATC 2020).
 
 use crate::disk::{Disk, DiskFile};
 use parking_lot::Mutex;
@@ -28,16 +29,16 @@ enum Event {
     SyncNames,
 }
 
-/// Selects the unsynced writes and names that reached the disk anyway.
+/// Selects which unsynced writes and directory entries survive a power failure.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Luck {
+pub(super) enum Survival {
     Nothing,
     Everything,
-    /// Everything, but of the last write only so many bytes from its beginning.
+    /// Everything, but only this many leading bytes of the last write.
     Prefix(usize),
-    /// Everything, but of the last write not the first so many bytes.
+    /// Everything, except this many leading bytes of the last write.
     Suffix(usize),
-    /// Each sector of each write and each name by itself, by this seed.
+    /// Each sector of each write and each directory entry independently, by this seed.
     Random(u64),
 }
 
@@ -61,7 +62,7 @@ struct MemFile {
 }
 
 /// A small seeded random number generator, so that the cases are the same in every run.
-pub(super) fn chance(seed: &mut u64) -> u64 {
+pub(super) fn next_random(seed: &mut u64) -> u64 {
     *seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
     let mixed = *seed ^ (*seed >> 29);
     mixed.wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 16
@@ -102,14 +103,17 @@ impl MemDisk {
     }
 
     /// Returns what is left after a power failure after `upto` operations.
-    pub(super) fn after_cut(&self, upto: usize, luck: Luck) -> DiskImage {
+    pub(super) fn after_cut(&self, upto: usize, survival: Survival) -> DiskImage {
         let state = self.0.lock();
         let events = &state.events[..upto];
         let mut files: Vec<Vec<u8>> = state.base.values().cloned().collect();
         let mut names: BTreeMap<String, usize> = state.base.keys().cloned().zip(0..).collect();
-        let mut seed = match luck {
-            Luck::Random(seed) => seed,
-            Luck::Nothing | Luck::Everything | Luck::Prefix(_) | Luck::Suffix(_) => 0,
+        let mut seed = match survival {
+            Survival::Random(seed) => seed,
+            Survival::Nothing
+            | Survival::Everything
+            | Survival::Prefix(_)
+            | Survival::Suffix(_) => 0,
         };
         let last = events.len().wrapping_sub(1);
         let synced = synced(events);
@@ -118,18 +122,21 @@ impl MemDisk {
                 Event::Write { file, at, bytes } => {
                     let contents = &mut files[*file];
                     for (offset, part) in (0..).step_by(SECTOR).zip(bytes.chunks(SECTOR)) {
-                        let kept = match luck {
+                        let kept = match survival {
                             _ if synced => 0..part.len(),
-                            Luck::Nothing => 0..0,
-                            Luck::Prefix(len) if n == last => {
+                            Survival::Nothing => 0..0,
+                            Survival::Prefix(len) if n == last => {
                                 0..len.saturating_sub(offset).min(part.len())
                             }
-                            Luck::Suffix(from) if n == last => {
+                            Survival::Suffix(from) if n == last => {
                                 from.saturating_sub(offset).min(part.len())..part.len()
                             }
-                            Luck::Everything | Luck::Prefix(_) | Luck::Suffix(_) => 0..part.len(),
-                            Luck::Random(_) => {
-                                0..part.len() * usize::from(chance(&mut seed).is_multiple_of(2))
+                            Survival::Everything | Survival::Prefix(_) | Survival::Suffix(_) => {
+                                0..part.len()
+                            }
+                            Survival::Random(_) => {
+                                0..part.len()
+                                    * usize::from(next_random(&mut seed).is_multiple_of(2))
                             }
                         };
                         put(contents, at + offset + kept.start, &part[kept]);
@@ -140,10 +147,10 @@ impl MemDisk {
                     if files.len() <= *file {
                         files.resize(file + 1, Vec::new());
                     }
-                    apply_name(event, synced, luck, &mut seed, &mut names);
+                    apply_name(event, synced, survival, &mut seed, &mut names);
                 }
                 Event::Rename { .. } | Event::Remove { .. } => {
-                    apply_name(event, synced, luck, &mut seed, &mut names);
+                    apply_name(event, synced, survival, &mut seed, &mut names);
                 }
             }
         }
@@ -189,7 +196,7 @@ impl MemDisk {
     }
 }
 
-/// Returns the events that a later sync made durable. A failed sync between them gives a write up.
+/// Returns the events that a later sync made durable. A failed sync in between discards a write.
 fn synced(events: &[Event]) -> Vec<bool> {
     let (mut files, mut names) = (BTreeSet::new(), false);
     let mut synced: Vec<bool> = events
@@ -220,15 +227,15 @@ fn put(contents: &mut Vec<u8>, at: usize, bytes: &[u8]) {
 fn apply_name(
     event: &Event,
     synced: bool,
-    luck: Luck,
+    survival: Survival,
     seed: &mut u64,
     names: &mut BTreeMap<String, usize>,
 ) {
-    let kept = match luck {
+    let kept = match survival {
         _ if synced => true,
-        Luck::Nothing => false,
-        Luck::Everything | Luck::Prefix(_) | Luck::Suffix(_) => true,
-        Luck::Random(_) => chance(seed).is_multiple_of(2),
+        Survival::Nothing => false,
+        Survival::Everything | Survival::Prefix(_) | Survival::Suffix(_) => true,
+        Survival::Random(_) => next_random(seed).is_multiple_of(2),
     };
     if !kept {
         return;

@@ -1,10 +1,10 @@
 //! Tests that older releases refuse a marked log, and that this one opens it.
 
 use super::mem_disk::MemDisk;
-use super::power::open;
 use crate::disk::Disk;
 use crate::release_mark::{GENERATION, NUMBER, mark};
 use crate::seal::Sealing;
+use crate::tests::power_failure::open;
 use crate::{RecordError, segment};
 
 #[test]
@@ -27,7 +27,7 @@ fn the_release_that_marked_a_log_opens_it_and_a_newer_mark_is_refused() {
 }
 
 #[test]
-fn a_release_that_takes_the_mark_for_a_segment_says_that_it_is_too_old() {
+fn a_release_that_reads_the_mark_as_a_segment_reports_that_it_is_too_old() {
     let mark = segment::encode_mark(GENERATION);
     let refused = segment::decode(NUMBER, &mark).unwrap_err();
     assert_eq!(refused, RecordError::Version { found: GENERATION });

@@ -1,9 +1,9 @@
 //! Tests snapshot files: power failures while one replaces another, corruption, and memory use.
 
-use super::mem_disk::{DiskImage, Luck, MemDisk};
-use super::power::{owner, sealed};
+use super::mem_disk::{DiskImage, MemDisk, Survival};
 use crate::seal::Sealing;
 use crate::snapshot::SnapshotStore;
+use crate::tests::power_failure::{owner, sealed};
 use crate::types::{LeaderId, LogId, SnapshotMeta};
 use crate::{RaftId, StartError};
 use std::io::{Read, Write};
@@ -51,18 +51,18 @@ fn a_power_cut_leaves_the_old_snapshot_or_the_new_one() {
     let mut cases = 0;
     for upto in 0..=disk.events() {
         let least = done.iter().rev().find(|(at, _)| *at <= upto).map_or(0, |(_, index)| *index);
-        for luck in [
-            Luck::Nothing,
-            Luck::Everything,
-            Luck::Random(1),
-            Luck::Random(2),
-            Luck::Prefix(100),
-            Luck::Suffix(100),
+        for survival in [
+            Survival::Nothing,
+            Survival::Everything,
+            Survival::Random(1),
+            Survival::Random(2),
+            Survival::Prefix(100),
+            Survival::Suffix(100),
         ] {
-            let after = MemDisk::of(disk.after_cut(upto, luck));
+            let after = MemDisk::of(disk.after_cut(upto, survival));
             let found = current(&store(&after, &sealed()).unwrap());
             let index = found.as_ref().map_or(0, |(index, _)| *index);
-            assert!(index >= least && index <= least + 1, "{upto} {luck:?}");
+            assert!(index >= least && index <= least + 1, "{upto} {survival:?}");
             assert!(found.is_none_or(|(index, bytes)| bytes == content(index, LEN)));
             cases += 1;
         }
@@ -87,7 +87,7 @@ fn an_older_snapshot_never_replaces_a_newer_one_and_readers_keep_theirs() {
 }
 
 #[test]
-fn every_damaged_byte_of_a_snapshot_is_noticed() {
+fn every_damaged_byte_of_a_snapshot_is_detected() {
     for sealing in [Sealing::default(), sealed()] {
         let disk = MemDisk::default();
         put(&store(&disk, &sealing).unwrap(), 9, 700);
@@ -112,13 +112,13 @@ fn every_damaged_byte_of_a_snapshot_is_noticed() {
 }
 
 #[test]
-fn pieces_of_a_sealed_snapshot_do_not_pass_in_each_others_places() {
+fn swapped_pieces_of_a_sealed_snapshot_are_rejected() {
     const LEN: usize = 600_000;
     let disk = MemDisk::default();
     put(&store(&disk, &sealed()).unwrap(), 9, LEN);
     let mut image = disk.live();
     let file = image.get_mut("current").unwrap();
-    // Two whole pieces of 256 KiB follow the magic; change their places, checksums made right.
+    // Two whole pieces of 256 KiB follow the magic; swap them and correct their checksums.
     let piece = |file: &[u8], at: usize| {
         let len = u32::from_le_bytes(file[at..at + 4].try_into().unwrap());
         file[at + 8..at + 8 + usize::try_from(len).unwrap()].to_vec()
@@ -133,5 +133,5 @@ fn pieces_of_a_sealed_snapshot_do_not_pass_in_each_others_places() {
         file[at + 8..at + 8 + bytes.len()].copy_from_slice(bytes);
     }
     let error = store(&MemDisk::of(image), &sealed()).unwrap_err();
-    assert!(error.to_string().contains("refused"), "{error:?}");
+    assert!(error.to_string().contains("invalid"), "{error:?}");
 }

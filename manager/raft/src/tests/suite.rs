@@ -13,7 +13,7 @@ use std::thread::JoinHandle;
 use tempfile::TempDir;
 use tokio::sync::watch;
 
-/// Applies nothing; the suite looks at indices only.
+/// Applies nothing; the suite only checks indices.
 pub(super) struct Nothing;
 
 impl StateMachine for Nothing {
@@ -31,7 +31,7 @@ impl StateMachine for Nothing {
 
 struct OnFiles;
 
-/// Keeps the directory until the writer has left it.
+/// Keeps the directory alive until the writer has stopped.
 struct Guard {
     writer: Writer,
     thread: Option<JoinHandle<()>>,

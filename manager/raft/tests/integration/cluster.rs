@@ -1,6 +1,6 @@
 //! Tests three members over real connections: writes, failures, restarts, membership changes.
 
-use crate::fixture::{CEILING, Cluster, eventually, id};
+use crate::fixture::{Cluster, TIMEOUT, eventually, id};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Code;
@@ -101,7 +101,7 @@ async fn a_learner_joins_by_snapshot_is_promoted_and_can_be_removed() {
     eventually("the snapshot at the learner", || joined.borrow().snapshot).await;
     assert!(cluster.node(1).status().borrow().voters.contains(&id(2)));
 
-    let stranger = cluster.node(1).promote(id(9), CEILING).await;
+    let stranger = cluster.node(1).promote(id(9), TIMEOUT).await;
     assert_eq!(stranger, Err(MembershipError::Unknown { id: id(9) }));
     cluster.node(1).remove(id(2)).await.unwrap();
     cluster.node(1).remove(id(2)).await.unwrap();
@@ -126,7 +126,7 @@ async fn a_leader_transfers_its_leadership_on_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_leader_without_majority_stops_answering_and_says_why() {
+async fn a_leader_without_a_majority_stops_serving_and_reports_why() {
     let mut cluster = Cluster::of_three(10_000).await;
     let leader = cluster.leader().await;
     for number in cluster.alive() {
@@ -265,7 +265,7 @@ async fn a_follower_whose_disk_was_rolled_back_stops_and_never_votes_again() {
     copy_all(&copy, &dir).unwrap();
     cluster.start(follower).await.unwrap();
     let why =
-        tokio::time::timeout(CEILING, cluster.node(follower).failed()).await.expect("it stops");
+        tokio::time::timeout(TIMEOUT, cluster.node(follower).failed()).await.expect("it stops");
     assert!(why.contains("rolled back"), "{why}");
     cluster.kill(follower);
     let again = cluster.start(follower).await.unwrap_err();
@@ -308,7 +308,7 @@ async fn a_disk_that_was_rolled_back_is_detected_though_every_member_was_restart
             cluster.start(*number).await.unwrap();
         }
         let why =
-            tokio::time::timeout(CEILING, cluster.node(victim).failed()).await.expect("it stops");
+            tokio::time::timeout(TIMEOUT, cluster.node(victim).failed()).await.expect("it stops");
         assert!(why.contains("rolled back"), "{why}");
         cluster.kill(victim);
         let again = cluster.start(victim).await.unwrap_err();

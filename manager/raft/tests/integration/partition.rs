@@ -1,10 +1,10 @@
 //! Tests network partitions: members that receive nothing, send nothing, or come and go.
 
-use crate::fixture::{CEILING, Cluster, eventually};
+use crate::fixture::{Cluster, TIMEOUT, eventually};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Somebody other than `old` leads, and has committed something new.
+/// Waits until a member other than `old` leads and has committed something new.
 async fn successor(cluster: &Cluster, old: u64) -> u64 {
     let next = eventually("a successor", || {
         let now = Instant::now();
@@ -24,7 +24,7 @@ async fn a_partitioned_leader_is_replaced(mute: bool, deaf: bool) {
     let old = cluster.leader().await;
     cluster.write("before", "x").await;
     cluster.cut(old, mute, deaf);
-    // Entries that wait for an answer must not keep the followers' leases alive.
+    // Unacknowledged entries must not keep the followers' leases alive.
     let pending = tokio::spawn({
         let node = cluster.node(old).clone();
         async move { node.propose(b"pending=x".to_vec()).await }
@@ -33,10 +33,10 @@ async fn a_partitioned_leader_is_replaced(mute: bool, deaf: bool) {
     let next = successor(&cluster, old).await;
     let gap = cut_at.elapsed();
     println!("cut leader (mute {mute}, deaf {deaf}): successor after {gap:?}");
-    // Theory says under 2 s; without holding a deaf leader back, 6 s were seen.
+    // In theory under 2 s. Without check quorum, a leader that receives nothing can take 6 s.
     assert!(gap < Duration::from_secs(5), "{gap:?}");
     if deaf {
-        let read = timeout(CEILING, cluster.node(old).read_index()).await;
+        let read = timeout(TIMEOUT, cluster.node(old).read_index()).await;
         assert!(read.unwrap().is_err(), "a deaf leader answered a read");
     }
     cluster.wires.heal();
@@ -54,7 +54,7 @@ async fn a_partitioned_leader_is_replaced(mute: bool, deaf: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_isolated_leader_is_replaced_and_answers_nothing() {
+async fn an_isolated_leader_is_replaced_and_serves_nothing() {
     a_partitioned_leader_is_replaced(true, true).await;
 }
 
@@ -69,12 +69,12 @@ async fn an_isolated_leader_refuses_every_read_before_it_has_a_successor_and_aft
     let old = cluster.leader().await;
     cluster.write("before", "x").await;
     cluster.cut(old, true, true);
-    // From the first moment on, while it still takes itself for the leader.
+    // From the first moment, while it still believes that it is the leader.
     let reads = || async {
         let node = cluster.node(old).clone();
         let all = (0..20).map(|_| {
             let node = node.clone();
-            tokio::spawn(async move { timeout(CEILING, node.read_index()).await })
+            tokio::spawn(async move { timeout(TIMEOUT, node.read_index()).await })
         });
         for read in all.collect::<Vec<_>>() {
             let read = read.await.unwrap().expect("it is refused, not left waiting");
@@ -91,7 +91,7 @@ async fn an_isolated_leader_refuses_every_read_before_it_has_a_successor_and_aft
 
 /// Simulates a leader that was paused for long, and finds old replies waiting when it resumes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_from_before_a_read_confirm_no_leader() {
+async fn replies_from_before_a_read_confirm_no_leader() {
     let cluster = Cluster::of_three(10_000).await;
     let old = cluster.leader().await;
     let others: Vec<u64> = cluster.alive().into_iter().filter(|n| *n != old).collect();
@@ -107,16 +107,17 @@ async fn answers_from_before_a_read_confirm_no_leader() {
         let status = cluster.node(*other).status();
         eventually("the entry", || (status.borrow().last_log >= entry).then_some(())).await;
     }
-    // Nobody hears of the read. Their answers to the entry arrive one after the other, so that the
-    // leader has told the second of the commit when it gets to its answer.
+    // The read's heartbeats reach no follower. Their replies to the entry arrive one after the
+    // other, so the leader has announced the commit to the second follower by the time it processes
+    // that reply.
     cluster.cut(old, true, false);
     let read = tokio::spawn(async move { node.read_index().await });
     sleep(Duration::from_millis(30)).await;
-    cluster.wires.mend(others[0], old);
+    cluster.wires.reconnect(others[0], old);
     // Committed, unless the machine was so busy that the leader has a successor by now.
     drop(write.await.unwrap());
     sleep(Duration::from_millis(30)).await;
-    cluster.wires.mend(others[1], old);
+    cluster.wires.reconnect(others[1], old);
     let read = read.await.unwrap();
     assert!(read.is_err(), "nobody has heard of it: {read:?}");
 }
@@ -166,24 +167,24 @@ async fn a_snapshot_transfer_survives_cut_wires() {
         tokio::time::sleep(Duration::from_millis(400)).await;
         cluster.wires.heal();
     }
-    cluster.node(1).promote(member.raft_id, CEILING).await.unwrap();
+    cluster.node(1).promote(member.raft_id, TIMEOUT).await.unwrap();
     cluster.settle().await;
     cluster.assert_same_everywhere();
     assert_eq!(cluster.get(2, "k99"), Some(value));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_that_answer_later_than_the_next_heartbeat_keep_their_leader() {
+async fn members_that_reply_later_than_the_next_heartbeat_keep_their_leader() {
     let cluster = Cluster::of_three(10_000).await;
     let leader = cluster.leader().await;
     cluster.write("before", "x").await;
     let term = cluster.node(leader).status().borrow().term;
-    // There and back is longer than lies between two heartbeats, and shorter than a lease.
+    // The round trip is longer than the heartbeat interval, and shorter than a lease.
     cluster.wires.delay(Duration::from_millis(70));
     let end = Instant::now() + Duration::from_secs(5);
     let (mut asked, mut answered) = (0, 0);
     while Instant::now() < end {
-        let read = timeout(CEILING, cluster.node(leader).read_index()).await;
+        let read = timeout(TIMEOUT, cluster.node(leader).read_index()).await;
         asked += 1;
         answered += u32::from(read.unwrap().is_ok());
     }

@@ -1,7 +1,7 @@
 //! Tests the log's files against a power failure at every operation: everything acknowledged is
 //! there afterwards, and of the rest, a prefix.
 
-use super::mem_disk::{Luck, MemDisk, chance};
+use super::mem_disk::{MemDisk, Survival, next_random};
 use crate::error::StartError;
 use crate::log_engine::{Contents, LogEngine, Meta, Op};
 use crate::seal::{EncryptionContext, SealError, Sealer, Sealing};
@@ -39,7 +39,7 @@ impl Member {
     }
 
     fn below(&mut self, limit: u64) -> u64 {
-        chance(&mut self.seed) % limit
+        next_random(&mut self.seed) % limit
     }
 
     fn bytes(&mut self) -> Vec<u8> {
@@ -47,7 +47,7 @@ impl Member {
         (0..len).map(|_| u8::try_from(self.below(251) + 1).unwrap()).collect()
     }
 
-    /// One request of the log, and whether somebody waits for it.
+    /// Returns one request to the log, and whether a caller waits for it.
     fn request(&mut self) -> (Vec<Op>, bool) {
         match self.below(10) {
             0 if self.next > self.first => {
@@ -135,24 +135,25 @@ impl History {
     }
 
     /// Returns the request that `contents` is the result of.
-    fn request(&self, contents: &Contents, (first, last): (usize, usize)) -> Option<usize> {
-        (first..=last).find(|n| self.states[*n] == *contents)
+    fn request(&self, contents: &Contents, bounds: (usize, usize)) -> Option<usize> {
+        (bounds.0..=bounds.1).find(|n| self.states[*n] == *contents)
     }
 }
 
-/// Every luck to try with a cut after `upto` operations; `step` is between two torn writes.
-fn lucks(disk: &MemDisk, upto: usize, step: usize, seeds: u64) -> Vec<Luck> {
-    let mut lucks = vec![Luck::Nothing, Luck::Everything];
-    lucks.extend((0..seeds).map(|seed| Luck::Random(seed + 1)));
+/// Returns every outcome to try for a power failure after `upto` operations; `step` is the distance
+/// between two torn writes.
+fn survivals(disk: &MemDisk, upto: usize, step: usize, seeds: u64) -> Vec<Survival> {
+    let mut survivals = vec![Survival::Nothing, Survival::Everything];
+    survivals.extend((0..seeds).map(|seed| Survival::Random(seed + 1)));
     if let Some(len) = disk.torn_write(upto) {
-        lucks.extend((1..len).step_by(step).map(Luck::Prefix));
-        lucks.extend((1..len).step_by(step).map(Luck::Suffix));
+        survivals.extend((1..len).step_by(step).map(Survival::Prefix));
+        survivals.extend((1..len).step_by(step).map(Survival::Suffix));
     }
-    lucks
+    survivals
 }
 
-/// Opens the log on `disk` and goes on: it must be one that `history` allows, must still be the same
-/// after a power cut at any operation of this start, and must take another request.
+/// Opens the log on `disk` and continues. The log must be one that `history` allows, must stay the
+/// same after a power failure at any operation of this startup, and must accept another request.
 fn check(
     history: &History,
     bounds: (usize, usize),
@@ -160,7 +161,7 @@ fn check(
     sealing: &Sealing,
     twice: bool,
 ) -> usize {
-    let begun = disk.events();
+    let started = disk.events();
     let (mut engine, contents) = open(disk, sealing).unwrap();
     let n = history
         .request(&contents, bounds)
@@ -171,19 +172,19 @@ fn check(
     after.apply(vote.clone());
     engine.commit(vec![vote], true).unwrap();
     let mut cases = 1;
-    let cuts = if twice { begun } else { disk.events() };
+    let cuts = if twice { started } else { disk.events() };
     for upto in cuts..=disk.events() {
-        for luck in [Luck::Nothing, Luck::Everything, Luck::Random(7)] {
-            let (_, again) = open(&MemDisk::of(disk.after_cut(upto, luck)), sealing).unwrap();
+        for survival in [Survival::Nothing, Survival::Everything, Survival::Random(7)] {
+            let (_, again) = open(&MemDisk::of(disk.after_cut(upto, survival)), sealing).unwrap();
             let allowed = if upto == disk.events() {
                 again == after
             } else if upto >= opened {
-                // What was shown once must stay.
+                // Data that was visible once must remain.
                 again == contents || again == after
             } else {
                 history.request(&again, bounds).is_some()
             };
-            assert!(allowed, "request {n}, second cut after {upto} ({luck:?})");
+            assert!(allowed, "request {n}, second cut after {upto} ({survival:?})");
             cases += 1;
         }
     }
@@ -200,14 +201,14 @@ fn cut_everywhere(
     let history = history(seed, requests, sealing);
     let (mut firsts, mut seconds) = (0_usize, 0);
     for upto in 0..=history.disk.events() {
-        for luck in lucks(&history.disk, upto, step, seeds) {
-            let image = history.disk.after_cut(upto, luck);
+        for survival in survivals(&history.disk, upto, step, seeds) {
+            let image = history.disk.after_cut(upto, survival);
             if image.is_empty() {
                 // Before the log had a name there was nothing to acknowledge.
                 continue;
             }
-            // Recoveries differ little between torn writes; a few of those are cut in turn.
-            let twice = firsts.is_multiple_of(29) || matches!(luck, Luck::Random(1));
+            // Recoveries differ little between torn writes, so only a few are interrupted again.
+            let twice = firsts.is_multiple_of(29) || matches!(survival, Survival::Random(1));
             let disk = MemDisk::of(image);
             seconds += check(&history, history.bounds(upto), &disk, sealing, twice);
             firsts += 1;
@@ -227,15 +228,17 @@ fn a_power_cut_at_any_operation_loses_nothing_acknowledged() {
     }
     let [events, firsts, seconds] = sums;
     println!(
-        "{HISTORIES} histories of 60 requests: {events} operations, {firsts} power cuts, {seconds} recoveries with second cuts"
+        "{HISTORIES} histories of 60 requests: {events} operations, {firsts} power cuts, \
+         {seconds} recoveries with second cuts"
     );
 }
 
 #[test]
-fn a_write_torn_at_any_byte_is_cut_off_whole() {
+fn a_write_torn_at_any_byte_is_discarded_entirely() {
     let [events, firsts, seconds] = cut_everywhere(99, 16, 1, 2, &Sealing::default());
     println!(
-        "torn at every byte: {events} operations, {firsts} power cuts, {seconds} recoveries with second cuts"
+        "torn at every byte: {events} operations, {firsts} power cuts, {seconds} recoveries with \
+         second cuts"
     );
 }
 
@@ -275,7 +278,8 @@ fn a_log_whose_data_keys_change_all_the_time_survives_the_same_power_cuts() {
         Sealing::with(Arc::new(Changing { keys: keys.collect(), sealed: AtomicUsize::new(0) }));
     let [events, firsts, seconds] = cut_everywhere(11, 30, 37, 4, &sealing);
     println!(
-        "changing keys: {events} operations, {firsts} power cuts, {seconds} recoveries with second cuts"
+        "changing keys: {events} operations, {firsts} power cuts, {seconds} recoveries with \
+         second cuts"
     );
 }
 
@@ -304,7 +308,7 @@ fn after_any_failed_operation_nothing_is_acknowledged_and_nothing_lost() {
             disk.fail_at(None);
             let vote = Op::Meta { name: Meta::Vote, record: vec![1] };
             assert!(sent == 40 || engine.commit(vec![vote], true).is_err());
-            let cut = MemDisk::of(disk.after_cut(disk.events(), Luck::Nothing));
+            let cut = MemDisk::of(disk.after_cut(disk.events(), Survival::Nothing));
             // The machine lost power, or only the process ended and the page cache is still there.
             for disk in [cut, disk] {
                 let bounds = (acknowledged, sent);

@@ -1,5 +1,5 @@
-//! Tests that a leader with a hanging disk transfers its leadership: it keeps sending heartbeats,
-//! so nobody else would replace it.
+//! Tests that a leader with a hung disk transfers its leadership: it keeps sending heartbeats, so
+//! no other member would replace it.
 
 use super::disk::Failing;
 use super::suite::Nothing;
@@ -45,7 +45,7 @@ async fn member(number: u64, dir: &TempDir, hang: &Arc<AtomicBool>) -> RaftNode 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_with_a_hanging_disk_transfers_its_leadership() {
-    const CEILING: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let (hang, never) = (Arc::default(), Arc::default());
     let leader = member(1, &dirs[0], &hang).await;
@@ -54,16 +54,16 @@ async fn a_leader_with_a_hanging_disk_transfers_its_leadership() {
     for (number, dir) in (2..).zip(&dirs[1..]) {
         let other = member(number, dir, &never).await;
         leader.add_learner(other.me()).await.unwrap();
-        leader.promote(other.me().raft_id, CEILING).await.unwrap();
+        leader.promote(other.me().raft_id, TIMEOUT).await.unwrap();
         others.push(other);
     }
     hang.store(true, Ordering::SeqCst);
     let write = leader.propose(vec![1]);
-    let acknowledged = timeout(CEILING, write).await.unwrap();
+    let acknowledged = timeout(TIMEOUT, write).await.unwrap();
     assert!(acknowledged.is_ok(), "the followers' disks are a majority");
     let mut status = others[0].status();
     let succeeded = status.wait_for(|s| s.leader.is_some_and(|l| l.raft_id != RaftId(1)));
-    let next = timeout(CEILING, succeeded).await.unwrap().unwrap().leader;
+    let next = timeout(TIMEOUT, succeeded).await.unwrap().unwrap().leader;
     let next = others.iter().find(|n| Some(n.me()) == next).unwrap();
     next.propose(vec![2]).await.unwrap();
     hang.store(false, Ordering::SeqCst);
