@@ -1,7 +1,6 @@
 //! Defines why a task's command could not be executed; shown to the user as the task's error.
 
 use crate::cgroup::CgroupError;
-use std::error::Error;
 use std::io;
 
 /// Errors of setting up a task, one variant per kind of advice to the user.
@@ -54,14 +53,7 @@ pub(super) enum SetupError {
 impl SetupError {
     /// Formats the error with its causes in one line.
     pub(super) fn message(&self) -> String {
-        let mut text = self.to_string();
-        let mut cause = self.source();
-        while let Some(error) = cause {
-            text.push_str(": ");
-            text.push_str(&error.to_string());
-            cause = error.source();
-        }
-        text
+        weft_proto::error_chain(self)
     }
 }
 
