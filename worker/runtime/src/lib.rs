@@ -44,6 +44,7 @@ pub mod shim;
 mod task_dir;
 mod task_file;
 mod task_port;
+mod task_table;
 
 pub use access::{AccessError, FilesOrder, OpenProgram, Program, ProgramEvent, TaskAccess};
 pub use error::RuntimeError;

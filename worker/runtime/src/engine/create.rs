@@ -3,7 +3,7 @@
 use crate::engine::client::{Engine, EngineError, EngineState};
 use crate::engine::container::{is_conflict, remove_container};
 use crate::engine::image::ImageFacts;
-use crate::engine::registry::Entry;
+use crate::engine::task_entry::Entry;
 use crate::engine::{ImageLaunch, Preparation, Shared, body, client, image};
 use crate::{RuntimeError, TaskLaunch, TaskObservation};
 use bollard::models::ContainerCreateBody;
@@ -92,7 +92,7 @@ impl Shared {
     pub(super) fn tell(&self, task: TaskId, cancel: &CancellationToken, message: String) {
         let preparation = Preparation { message, cancel: cancel.clone() };
         self.preparing.lock().insert(task, preparation);
-        self.registry.announce();
+        self.tasks.notify();
     }
 
     pub(super) async fn unless_stopped<T>(

@@ -37,7 +37,7 @@ const HANG_UP: Duration = Duration::from_secs(2);
 #[async_trait]
 impl TaskAccess for EngineRuntime {
     async fn exec(&self, task: TaskId, order: &ExecOrder) -> Result<OpenProgram, AccessError> {
-        let container = self.shared.registry.get(task).map_err(AccessError::new)?.container;
+        let container = self.shared.tasks.get(task).map_err(AccessError::new)?.container;
         let engine = client::ready(&self.shared.state).await.map_err(AccessError::new)?;
         let refused = |error| AccessError::new(EngineError::of(error, &engine.socket));
         let exec = engine.docker.create_exec(&container, create(order)).await.map_err(refused)?.id;
@@ -65,7 +65,7 @@ impl TaskAccess for EngineRuntime {
     }
 
     async fn files(&self, task: TaskId, order: &FilesOrder) -> Result<OpenProgram, AccessError> {
-        let entry = self.shared.registry.get(task).map_err(AccessError::new)?;
+        let entry = self.shared.tasks.get(task).map_err(AccessError::new)?;
         let TaskObservation::Running { pid, .. } = entry.observation else {
             return Err(AccessError::new("the task does not run"));
         };
@@ -83,7 +83,7 @@ impl TaskAccess for EngineRuntime {
     }
 
     fn is_of_task(&self, task: TaskId, pid: u32) -> bool {
-        let entry = self.shared.registry.get(task);
+        let entry = self.shared.tasks.get(task);
         let launch = entry.ok().and_then(|entry| entry.launch);
         runs_in(pid, launch.and_then(|launch| launch.netns.clone()).as_deref())
     }

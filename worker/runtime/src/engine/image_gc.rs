@@ -94,7 +94,7 @@ impl Shared {
     async fn collect_images(&self, engine: &Engine, mut pressure: Pressure) -> usize {
         let _turn = self.collecting.lock().await;
         let (now, limits) = ((self.config.now)(), self.config.image_limits);
-        let launches = self.registry.launches();
+        let launches = self.tasks.launches();
         let in_use = launches
             .iter()
             .filter_map(|launch| Some(launch.image.as_ref()?.image.pinned_name()))

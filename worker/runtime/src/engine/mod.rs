@@ -29,10 +29,10 @@ mod launch;
 mod logs;
 pub mod oci;
 mod pulled_images;
-mod registry;
 mod setup;
 mod state;
 mod support;
+mod task_entry;
 mod volume;
 mod watch;
 
@@ -50,10 +50,11 @@ use crate::engine::container::{kill, remove_container, start_container, stop_sig
 use crate::engine::exec::CheckError;
 use crate::engine::files::TaskFiles;
 use crate::engine::pulled_images::PulledImages;
-use crate::engine::registry::{Entry, Registry};
 use crate::engine::setup::SetupRecord;
+use crate::engine::task_entry::Entry;
 use crate::process::open_ports;
 use crate::shim::Clock;
+use crate::task_table::TaskTable;
 use crate::{
     Exit, ExitReason, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess,
     TaskLaunch, TaskObservation,
@@ -119,7 +120,7 @@ struct Shared {
     config: EngineConfig,
     files: TaskFiles,
     record: SetupRecord,
-    registry: Registry,
+    tasks: TaskTable<Entry>,
     pulled: PulledImages,
     images: ImageLink,
     /// Held while old images are removed: one question to the managers at a time.
@@ -147,7 +148,7 @@ impl EngineRuntime {
         let record = SetupRecord::at(config.record.clone());
         let shared = Arc::new(Shared {
             files,
-            registry: Registry::default(),
+            tasks: TaskTable::new(),
             pulled: PulledImages::open(config.images.clone()),
             images: ImageLink::default(),
             collecting: tokio::sync::Mutex::default(),
@@ -231,7 +232,7 @@ impl Shared {
             };
             let entry =
                 Entry { container, launch: Some(Arc::new(launch)), health: None, observation };
-            self.registry.insert(task, entry);
+            self.tasks.insert(task, entry);
         }
     }
 
@@ -254,7 +255,7 @@ impl Shared {
         {
             warn!(%task, %error, "the secrets of a task that has ended cannot be removed");
         }
-        self.registry.set(task, seen);
+        self.tasks.set(task, seen);
     }
 
     fn failed(&self, task: TaskId, engine: &Engine, error: Error) -> RuntimeError {
@@ -279,7 +280,7 @@ impl Runtime for EngineRuntime {
         let Some(container) = launch.image.as_deref() else {
             return Err(RuntimeError::UnknownTask(task));
         };
-        if let Ok(entry) = shared.registry.get(task) {
+        if let Ok(entry) = shared.tasks.get(task) {
             return match entry.launch.is_some_and(|known| *known == launch.without_files()) {
                 true => Ok(()),
                 false => Err(RuntimeError::Conflict(task)),
@@ -288,14 +289,14 @@ impl Runtime for EngineRuntime {
         let engine =
             shared.engine_for(task).await.map_err(|why| RuntimeError::Engine { task, why })?;
         let entry = shared.create(&engine, &launch, container).await?;
-        shared.registry.insert(task, entry);
+        shared.tasks.insert(task, entry);
         Ok(())
     }
 
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
         let shared = &self.shared;
-        if shared.registry.begin_start(task)? {
-            let container = shared.registry.get(task)?.container;
+        if shared.tasks.begin_start(task)? {
+            let container = shared.tasks.get(task)?.container;
             let seen = match self.engine(task).await {
                 Ok(engine) => {
                     let cancel = CancellationToken::new();
@@ -310,13 +311,13 @@ impl Runtime for EngineRuntime {
             match seen {
                 Ok(seen) => shared.set(task, seen),
                 Err(error) => {
-                    shared.registry.set(task, TaskObservation::Prepared);
+                    shared.tasks.set(task, TaskObservation::Prepared);
                     return Err(error);
                 }
             }
         }
         let started = |seen: &TaskObservation| *seen != TaskObservation::Starting;
-        shared.registry.wait(task, started).await
+        shared.tasks.wait(task, started).await
     }
 
     async fn stop(
@@ -329,13 +330,13 @@ impl Runtime for EngineRuntime {
             preparation.cancel.cancel();
             return Ok(shared.not_started("it was stopped before it started".to_owned()));
         }
-        let entry = shared.registry.get(task)?;
+        let entry = shared.tasks.get(task)?;
         match entry.observation {
             TaskObservation::Exited(_) => return Ok(entry.observation),
             TaskObservation::Prepared => {
                 let why = "it was stopped before it started".to_owned();
                 shared.set(task, shared.not_started(why));
-                return Ok(shared.registry.get(task)?.observation);
+                return Ok(shared.tasks.get(task)?.observation);
             }
             TaskObservation::Starting | TaskObservation::Running { .. } => {}
         }
@@ -345,11 +346,11 @@ impl Runtime for EngineRuntime {
             .await
             .map_err(|error| shared.failed(task, &engine, error))?;
         kill(shared, &engine, task, &entry.container, &signal).await?;
-        if let Ok(seen) = timeout(policy.grace, shared.registry.wait(task, ended)).await {
+        if let Ok(seen) = timeout(policy.grace, shared.tasks.wait(task, ended)).await {
             return seen;
         }
         kill(shared, &engine, task, &entry.container, "SIGKILL").await?;
-        match timeout(KILL_TIMEOUT, shared.registry.wait(task, ended)).await {
+        match timeout(KILL_TIMEOUT, shared.tasks.wait(task, ended)).await {
             Ok(seen) => seen,
             Err(_) => Err(RuntimeError::Unkillable { task, waited_s: KILL_TIMEOUT.as_secs() }),
         }
@@ -357,7 +358,7 @@ impl Runtime for EngineRuntime {
 
     async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {
         let shared = &self.shared;
-        if let Ok(entry) = shared.registry.get(task) {
+        if let Ok(entry) = shared.tasks.get(task) {
             match self.engine(task).await {
                 Ok(engine) => remove_container(&engine, &entry.container)
                     .await
@@ -372,7 +373,7 @@ impl Runtime for EngineRuntime {
             path: shared.config.files_dir.clone(),
             source,
         })?;
-        shared.registry.remove(task);
+        shared.tasks.remove(task);
         Ok(())
     }
 
@@ -382,8 +383,7 @@ impl Runtime for EngineRuntime {
         command: &[String],
         timeout: Duration,
     ) -> Result<(), String> {
-        let container =
-            self.shared.registry.get(task).map_err(|error| error.to_string())?.container;
+        let container = self.shared.tasks.get(task).map_err(|error| error.to_string())?.container;
         loop {
             let engine = client::answering(&self.shared.state).await;
             match exec::check(&engine, &container, command, timeout).await {
@@ -405,28 +405,28 @@ impl Runtime for EngineRuntime {
     }
 
     fn image_health(&self, task: TaskId) -> Option<HealthCheck> {
-        self.shared.registry.get(task).ok()?.health?
+        self.shared.tasks.get(task).ok()?.health?
     }
 
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {
-        match self.shared.registry.get(task).map(|entry| entry.observation) {
+        match self.shared.tasks.get(task).map(|entry| entry.observation) {
             Ok(TaskObservation::Running { pid, .. }) => open_ports(pid),
             Ok(_) | Err(_) => BTreeSet::new(),
         }
     }
 
     fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
-        self.shared.registry.observe()
+        self.shared.tasks.observe()
     }
 
     fn usage(&self) -> BTreeMap<TaskId, Usage> {
-        let tasks = self.shared.registry.tasks();
+        let tasks = self.shared.tasks.ids();
         if tasks.is_empty() {
             return BTreeMap::new();
         }
         let groups = ContainerGroups::find();
         let usage = tasks.into_iter().filter_map(|task| {
-            let entry = self.shared.registry.get(task).ok()?;
+            let entry = self.shared.tasks.get(task).ok()?;
             match entry.observation {
                 TaskObservation::Running { pid, .. } => {
                     Some((task, groups.usage(&entry.container, pid)))
@@ -440,7 +440,7 @@ impl Runtime for EngineRuntime {
     }
 
     fn changes(&self) -> channel::Receiver<u64> {
-        self.shared.registry.changes()
+        self.shared.tasks.changes()
     }
 
     async fn volumes(&self) -> Option<BTreeSet<String>> {
@@ -455,7 +455,7 @@ impl Runtime for EngineRuntime {
     }
 
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {
-        let container = self.shared.registry.get(task)?.container;
+        let container = self.shared.tasks.get(task)?.container;
         let engine = self.engine(task).await?;
         Ok(logs::stream(engine, &container, task, query))
     }

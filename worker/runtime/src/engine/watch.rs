@@ -7,9 +7,9 @@
 use crate::engine::body::{NODE_LABEL, TASK_LABEL};
 use crate::engine::client::{Engine, EngineError, EngineKind, EngineState, connect, status};
 use crate::engine::files::RunningRecord;
-use crate::engine::registry::Entry;
 use crate::engine::setup::Setup;
 use crate::engine::state::{health_check, observation};
+use crate::engine::task_entry::Entry;
 use crate::engine::{Shared, firewall, setup};
 use crate::{Exit, ExitReason, TaskObservation};
 use bollard::errors::Error;
@@ -85,7 +85,7 @@ fn verdict(why: &EngineError, had_engine: bool, silent_for: Duration) -> Option<
 
 /// Connects to an engine, and sets it up. `heard`: when one answered last.
 async fn find(shared: &Shared, heard: Instant) -> Result<(Engine, Setup), EngineError> {
-    let waits = heard.elapsed() < GONE_AFTER || shared.registry.runs_any();
+    let waits = heard.elapsed() < GONE_AFTER || shared.tasks.any_running();
     let tasks_at = shared.record.socket().filter(|_| waits);
     let socket = shared.config.choice.socket(tasks_at);
     let engine = connect(&socket.ok_or(EngineError::Missing)?).await?;
@@ -141,7 +141,7 @@ fn closed() -> Error {
     std::io::Error::other("the connection was closed").into()
 }
 
-/// Compares all containers of this node with the registry.
+/// Compares all containers of this node with the task table.
 async fn sync(shared: &Shared, engine: &Engine, label: &str) -> Result<(), Error> {
     let filters = HashMap::from([("label", vec![label])]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
@@ -153,8 +153,8 @@ async fn sync(shared: &Shared, engine: &Engine, label: &str) -> Result<(), Error
         }
     }
     // Those that the engine does not list have been removed.
-    for task in shared.registry.tasks() {
-        if let Ok(entry) = shared.registry.get(task)
+    for task in shared.tasks.ids() {
+        if let Ok(entry) = shared.tasks.get(task)
             && !seen.contains(&entry.container)
         {
             look(shared, engine, &entry.container).await?;
@@ -193,14 +193,14 @@ async fn look(shared: &Shared, engine: &Engine, container: &str) -> Result<(), E
 
 /// Ends the task of a container that somebody removed. One that was only prepared is prepared again.
 fn removed(shared: &Shared, container: &str) {
-    for task in shared.registry.tasks() {
-        match shared.registry.get(task) {
+    for task in shared.tasks.ids() {
+        match shared.tasks.get(task) {
             Ok(entry) if entry.container != container => {}
             Ok(entry) if entry.observation == TaskObservation::Prepared => {
                 if let Err(error) = shared.files.remove(task) {
                     warn!(%task, %error, "the files of a removed container cannot be removed");
                 }
-                shared.registry.remove(task);
+                shared.tasks.remove(task);
             }
             Ok(_) => shared.set(task, shared.lost("its container was removed")),
             Err(_) => {}
@@ -217,7 +217,7 @@ async fn update(
         return Ok(());
     };
     shared.record_running(task, &seen);
-    let Ok(entry) = shared.registry.get(task) else {
+    let Ok(entry) = shared.tasks.get(task) else {
         let launch = shared.files.launch(task).map(Arc::new);
         let observation = match launch {
             Some(_) => seen,
@@ -229,14 +229,14 @@ async fn update(
             health: Some(image_health(engine, found.image.as_deref()).await?),
             observation,
         };
-        shared.registry.insert(task, entry);
+        shared.tasks.insert(task, entry);
         return Ok(());
     };
     // An earlier daemon recorded its name only.
-    shared.registry.identify(task, id);
+    shared.tasks.set_container_id(task, id);
     if entry.health.is_none() {
         let health = image_health(engine, found.image.as_deref()).await?;
-        shared.registry.set_health(task, health);
+        shared.tasks.set_health(task, health);
     }
     // Whoever starts it knows more.
     if entry.observation != TaskObservation::Starting || seen != TaskObservation::Prepared {
@@ -296,8 +296,8 @@ impl Shared {
 
     /// Ends the tasks whose processes have ended while there is no engine to tell it.
     fn end_lost_tasks(&self) {
-        for task in self.registry.tasks() {
-            let Ok(entry) = self.registry.get(task) else {
+        for task in self.tasks.ids() {
+            let Ok(entry) = self.tasks.get(task) else {
                 continue;
             };
             let netns = entry.launch.and_then(|launch| launch.netns.clone());

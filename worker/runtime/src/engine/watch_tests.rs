@@ -62,7 +62,7 @@ async fn a_container_is_known_by_its_id_and_made_again_if_it_was_removed_before_
     engine.start();
     let runtime = engine.runtime();
     client::answering(&runtime.shared.state).await;
-    let entry = runtime.shared.registry.get(here).unwrap();
+    let entry = runtime.shared.tasks.get(here).unwrap();
     assert_eq!(entry.container, "c1");
     assert!(matches!(entry.observation, TaskObservation::Running { pid: 7, .. }));
 

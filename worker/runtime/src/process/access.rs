@@ -13,19 +13,19 @@ use weft_proto::access::ExecOrder;
 #[async_trait]
 impl TaskAccess for ProcessRuntime {
     async fn exec(&self, task: TaskId, order: &ExecOrder) -> Result<OpenProgram, AccessError> {
-        let dir = self.shared.registry.dir(task).map_err(AccessError::new)?;
+        let dir = self.shared.tasks.dir(task).map_err(AccessError::new)?;
         let order = HelperOrder::Exec { dir: dir.path().to_owned(), order: order.clone() };
         session_process::start(&self.shared.config.shim_program, order).await
     }
 
     async fn files(&self, task: TaskId, order: &FilesOrder) -> Result<OpenProgram, AccessError> {
-        let dir = self.shared.registry.dir(task).map_err(AccessError::new)?;
+        let dir = self.shared.tasks.dir(task).map_err(AccessError::new)?;
         let order = files(&dir, task, order.clone()).map_err(AccessError::new)?;
         session_process::start(&self.shared.config.shim_program, order).await
     }
 
     fn greeting(&self, task: TaskId, port: u16) -> Vec<u8> {
-        let launch = self.shared.registry.launch(task);
+        let launch = self.shared.tasks.launch(task);
         match launch.is_some_and(|launch| launch.proxy_protocol_ports.contains(&port)) {
             true => proxy_protocol_header(),
             false => Vec::new(),

@@ -1,7 +1,7 @@
 //! Adopts running tasks when the daemon starts, from the records in their directories.
 
 use super::Shared;
-use super::registry::Entry;
+use super::task_entry::Entry;
 use crate::cgroup::Group;
 use crate::task_dir::TaskDir;
 use crate::{Exit, ExitReason, Limits, RuntimeError, TaskLaunch, TaskObservation};
@@ -139,7 +139,7 @@ impl Shared {
         };
         let living =
             matches!(observation, TaskObservation::Starting | TaskObservation::Running { .. });
-        self.registry.insert(task, Entry::new(dir, Arc::new(launch), observation));
+        self.tasks.insert(task, Entry::new(dir, Arc::new(launch), observation));
         Ok(living)
     }
 

@@ -24,7 +24,7 @@ impl Shared {
         command: &[String],
         timeout: Duration,
     ) -> Result<(), String> {
-        let dir = self.registry.dir(task).map_err(|error| error.to_string())?;
+        let dir = self.tasks.dir(task).map_err(|error| error.to_string())?;
         let mut exec = Command::new(&self.config.shim_program);
         exec.arg0("weft")
             .arg(TASK_EXEC)

@@ -31,7 +31,7 @@ impl Shared {
     /// Observes a running task; `None` if that is not possible, such as at its end.
     pub(super) fn activity(&self, task: TaskId, pid: u32) -> Option<Activity> {
         let processes = self.cgroups.processes(Group::Task(task)).ok()?.len();
-        let own_network = self.registry.launch(task)?.netns.is_some();
+        let own_network = self.tasks.launch(task)?.netns.is_some();
         Some(Activity {
             processes,
             connections: ports::connections(pid, own_network).ok()?,

@@ -7,14 +7,15 @@ mod end_turns;
 mod health_command;
 mod idle;
 mod ports;
-mod registry;
 mod start_turns;
 mod stop;
 mod supervise;
+mod task_entry;
 
 use crate::cgroup::{Cgroups, Group, Usage};
 use crate::shim::Clock;
 use crate::task_dir::LaunchRecord;
+use crate::task_table::TaskTable;
 use crate::{
     LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess, TaskLaunch,
     TaskObservation, log,
@@ -23,7 +24,6 @@ use async_recursion::async_recursion as boxed;
 use async_trait::async_trait;
 use end_turns::EndTurns;
 use parking_lot::Mutex;
-use registry::{Entry, Registry};
 use start_turns::StartTurns;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -31,6 +31,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
+use task_entry::Entry;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -95,7 +96,7 @@ impl Watchers {
 struct Shared {
     config: ProcessRuntimeConfig,
     cgroups: Cgroups,
-    registry: Registry,
+    tasks: TaskTable<Entry>,
     ends: EndTurns,
 }
 
@@ -108,7 +109,7 @@ impl ProcessRuntime {
         let shared = Arc::new(Shared {
             config,
             cgroups,
-            registry: Registry::default(),
+            tasks: TaskTable::new(),
             ends: EndTurns::default(),
         });
         let runtime = Self {
@@ -138,10 +139,10 @@ impl Runtime for ProcessRuntime {
     }
 
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
-        let registry = &self.shared.registry;
+        let tasks = &self.shared.tasks;
         let started = |seen: &TaskObservation| *seen != TaskObservation::Starting;
         let turn = self.starts.next().await;
-        if registry.begin_start(task)? {
+        if tasks.begin_start(task)? {
             let (shared, watchers) = (Arc::clone(&self.shared), Arc::clone(&self.watchers));
             // All of it on the other thread, which ends its work even if this future is dropped: a
             // supervisor that nobody watches would leave the task starting for ever.
@@ -152,17 +153,17 @@ impl Runtime for ProcessRuntime {
                     Ok(())
                 }
                 Err(error) => {
-                    shared.registry.set(task, TaskObservation::Prepared);
+                    shared.tasks.set(task, TaskObservation::Prepared);
                     Err(error)
                 }
             })
             .await?;
         }
-        if let Ok(seen) = timeout(START_TURN, registry.wait(task, started)).await {
+        if let Ok(seen) = timeout(START_TURN, tasks.wait(task, started)).await {
             return seen;
         }
         drop(turn);
-        registry.wait(task, started).await
+        tasks.wait(task, started).await
     }
 
     async fn stop(
@@ -187,25 +188,25 @@ impl Runtime for ProcessRuntime {
     }
 
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {
-        match self.shared.registry.observe().get(&task) {
+        match self.shared.tasks.observe().get(&task) {
             Some(TaskObservation::Running { pid, .. }) => open_ports(*pid),
             Some(_) | None => BTreeSet::new(),
         }
     }
 
     fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
-        self.shared.registry.observe()
+        self.shared.tasks.observe()
     }
 
     fn usage(&self) -> BTreeMap<TaskId, Usage> {
-        let seen = self.shared.registry.observe().into_iter();
+        let seen = self.shared.tasks.observe().into_iter();
         let running = seen.filter(|(_, seen)| matches!(seen, TaskObservation::Running { .. }));
         let usage = |task| self.shared.cgroups.usage(Group::Task(task));
         running.map(|(task, _)| (task, usage(task))).collect()
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
-        self.shared.registry.changes()
+        self.shared.tasks.changes()
     }
 
     fn access(&self, _: TaskId) -> Option<&dyn TaskAccess> {
@@ -213,7 +214,7 @@ impl Runtime for ProcessRuntime {
     }
 
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {
-        let dir = self.shared.registry.dir(task)?;
+        let dir = self.shared.tasks.dir(task)?;
         log::stream(task, dir, query).await.map_err(|source| RuntimeError::Logs { task, source })
     }
 }
@@ -222,9 +223,9 @@ impl Shared {
     fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError> {
         let task = launch.id;
         launch.check().map_err(|source| RuntimeError::Launch { task, source })?;
-        if let Some(known) = self.registry.launch(task) {
+        if let Some(known) = self.tasks.launch(task) {
             return if *known == launch.without_files() {
-                self.registry.hold_files(task, launch.files);
+                self.tasks.hold_files(task, launch.files);
                 Ok(())
             } else {
                 Err(RuntimeError::Conflict(task))
@@ -252,8 +253,8 @@ impl Shared {
             return Err(error);
         }
         let launch = Arc::new(record.launch);
-        self.registry.insert(task, Entry::new(dir, launch, TaskObservation::Prepared));
-        self.registry.hold_files(task, files);
+        self.tasks.insert(task, Entry::new(dir, launch, TaskObservation::Prepared));
+        self.tasks.hold_files(task, files);
         Ok(())
     }
 }

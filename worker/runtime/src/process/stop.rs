@@ -35,13 +35,13 @@ impl Shared {
         policy: StopPolicy,
     ) -> Result<TaskObservation, RuntimeError> {
         if self.cancel_prepared(task).await? {
-            return self.registry.observation(task);
+            return self.tasks.observation(task);
         }
         match timeout(policy.grace, self.stop_gracefully(task, policy.signal)).await {
             Ok(Ok(Some(ended))) => return Ok(ended),
             // Its start may have failed meanwhile.
             Ok(Ok(None)) if self.cancel_prepared(task).await? => {
-                return self.registry.observation(task);
+                return self.tasks.observation(task);
             }
             Ok(Ok(None)) => {}
             Ok(Err(error)) => return Err(error),
@@ -53,7 +53,7 @@ impl Shared {
     }
 
     pub(super) async fn remove(self: &Arc<Self>, task: TaskId) -> Result<(), RuntimeError> {
-        if self.registry.observation(task).is_err() {
+        if self.tasks.observation(task).is_err() {
             return Ok(());
         }
         let unstarted = self.cancel_prepared(task).await?;
@@ -63,7 +63,7 @@ impl Shared {
         }
         let shared = Arc::clone(self);
         self.ends.run(move || shared.discard(task)).await?;
-        self.registry.remove(task);
+        self.tasks.remove(task);
         Ok(())
     }
 
@@ -75,10 +75,10 @@ impl Shared {
             at: (self.config.now)(),
         };
         let ended = TaskObservation::Exited(exit.clone());
-        if !self.registry.replace_prepared(task, ended)? {
+        if !self.tasks.replace_prepared(task, ended)? {
             return Ok(false);
         }
-        let dir = self.registry.dir(task)?;
+        let dir = self.tasks.dir(task)?;
         self.ends
             .run(move || {
                 record(&dir, task, &exit);
@@ -96,10 +96,10 @@ impl Shared {
     ) -> Result<Option<TaskObservation>, RuntimeError> {
         // A task that is being started gets the signal as soon as it runs.
         let started = |seen: &TaskObservation| *seen != TaskObservation::Starting;
-        let TaskObservation::Running { pid, .. } = self.registry.wait(task, started).await? else {
+        let TaskObservation::Running { pid, .. } = self.tasks.wait(task, started).await? else {
             return Ok(None);
         };
-        let ended = self.registry.wait(task, |seen| seen.exit().is_some());
+        let ended = self.tasks.wait(task, |seen| seen.exit().is_some());
         let idle = async {
             let mut before = None;
             // Asked again and again: a program that is still starting sets its handler later.
@@ -125,7 +125,7 @@ impl Shared {
         let failed = |source| RuntimeError::Signal { task, signal, source };
         let named = Signal::from_named_raw(signal)
             .ok_or_else(|| failed(io::Error::from(io::ErrorKind::InvalidInput)))?;
-        let record = self.registry.dir(task)?.running().map_err(failed)?;
+        let record = self.tasks.dir(task)?.running().map_err(failed)?;
         let Some(process) = record
             .map(|record| Process::reopen(record.process))
             .transpose()
@@ -150,7 +150,7 @@ impl Shared {
         for _ in 0..rounds {
             let shared = Arc::clone(self);
             self.ends.run(move || Ok(shared.cgroups.kill_all(Group::Task(task))?)).await?;
-            let exited = self.registry.wait(task, |seen| seen.exit().is_some());
+            let exited = self.tasks.wait(task, |seen| seen.exit().is_some());
             if let Ok(ended) = timeout(KILL_ROUND, exited).await {
                 return ended;
             }
@@ -163,12 +163,12 @@ impl Shared {
     async fn kill_supervisor(self: &Arc<Self>, task: TaskId) -> Result<(), RuntimeError> {
         let signal = Signal::KILL.as_raw();
         let failed = |source| RuntimeError::Signal { task, signal, source };
-        if let Some(record) = self.registry.dir(task)?.shim().map_err(failed)?
+        if let Some(record) = self.tasks.dir(task)?.shim().map_err(failed)?
             && let Some(process) = Process::reopen(record).map_err(failed)?
         {
             process.signal(Signal::KILL).map_err(failed)?;
         }
-        let exited = self.registry.wait(task, |seen| seen.exit().is_some());
+        let exited = self.tasks.wait(task, |seen| seen.exit().is_some());
         match timeout(KILL_DEADLINE, exited).await {
             Ok(ended) => ended.map(|_| ()),
             Err(_) => Err(RuntimeError::Unkillable { task, waited_s: KILL_DEADLINE.as_secs() }),

@@ -29,8 +29,8 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Spawns the supervisor of a task.
 pub(super) fn spawn(shared: &Shared, task: TaskId) -> Result<Process, RuntimeError> {
     let program = &shared.config.shim_program;
-    let dir = shared.registry.dir(task)?;
-    let files = shared.registry.take_files(task);
+    let dir = shared.tasks.dir(task)?;
+    let files = shared.tasks.take_files(task);
     let spawned = || -> io::Result<Process> {
         let stderr =
             OpenOptions::new().create(true).append(true).mode(0o600).open(dir.shim_stderr())?;
@@ -105,7 +105,7 @@ async fn wait_for_supervisor(
             let pid = running.process.pid;
             info!(%task, pid, "task runs");
             let started_at = running.started_at;
-            shared.registry.set(task, TaskObservation::Running { pid, started_at });
+            shared.tasks.set(task, TaskObservation::Running { pid, started_at });
         }
     }
     ended.await
@@ -143,7 +143,7 @@ async fn record_exit(shared: &Arc<Shared>, task: TaskId, dir: &TaskDir) {
         match shared.ends.run(move || worker.end(&of, task)).await {
             Ok(exit) => {
                 info!(%task, %exit, "task ended");
-                return shared.registry.set(task, TaskObservation::Exited(exit));
+                return shared.tasks.set(task, TaskObservation::Exited(exit));
             }
             Err(error) => {
                 let error = &error as &(dyn Error + 'static);

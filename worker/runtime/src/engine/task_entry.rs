@@ -1,0 +1,59 @@
+//! Defines what the task table stores about a container.
+//!
+//! While the engine is unresponsive, its containers keep their last known state.
+
+use crate::task_table::{TaskEntry, TaskTable};
+use crate::{RuntimeError, TaskLaunch, TaskObservation};
+use std::sync::Arc;
+use weft_proto::TaskId;
+use weft_proto::spec::HealthCheck;
+
+/// The record of a task's container.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    /// The container's ID, or its name until the engine has reported the ID.
+    pub(super) container: String,
+    /// Launch configuration; `None` after a reboot.
+    pub(super) launch: Option<Arc<TaskLaunch>>,
+    /// The image's health check; `None` until the image has been inspected.
+    pub(super) health: Option<Option<HealthCheck>>,
+    /// Last known state.
+    pub(super) observation: TaskObservation,
+}
+
+impl TaskEntry for Entry {
+    fn observation(&self) -> &TaskObservation {
+        &self.observation
+    }
+
+    fn set_observation(&mut self, observation: TaskObservation) {
+        self.observation = observation;
+    }
+}
+
+impl TaskTable<Entry> {
+    pub(super) fn get(&self, task: TaskId) -> Result<Entry, RuntimeError> {
+        self.with_entry(task, |entry| entry.clone())
+    }
+
+    /// Sets the ID of a container that was only known by its name.
+    pub(super) fn set_container_id(&self, task: TaskId, container: String) {
+        let _ = self.with_entry(task, |entry| entry.container = container);
+    }
+
+    /// Sets the health check of a task's image.
+    pub(super) fn set_health(&self, task: TaskId, health: Option<HealthCheck>) {
+        let _ = self.with_entry(task, |entry| entry.health = Some(health));
+        self.notify();
+    }
+
+    /// Returns true if any task was last seen running.
+    pub(super) fn any_running(&self) -> bool {
+        self.observe().values().any(|state| matches!(state, TaskObservation::Running { .. }))
+    }
+
+    /// Returns the launch configurations of all tasks.
+    pub(super) fn launches(&self) -> Vec<Arc<TaskLaunch>> {
+        self.filter_map(|entry| entry.launch.clone())
+    }
+}
