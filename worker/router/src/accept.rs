@@ -1,4 +1,4 @@
-//! Accepts connections, and finds out what each one is: HTTP, HTTPS, or TLS that a task ends.
+//! Accepts connections and dispatches each as plain HTTP, HTTPS or TLS passthrough.
 
 use crate::filter::Clients;
 use crate::metrics::ConnectionCounts;
@@ -27,34 +27,35 @@ use tracing::debug;
 use weft_proto::assignment::HttpRouterRecord;
 use weft_routes::{Scheme, Table};
 
-/// Time limit for the handshake of TLS, with what comes before it.
+/// Timeout for the TLS handshake, including the wait for the ClientHello.
 const HANDSHAKE: Duration = Duration::from_secs(10);
-/// Time limit for the first byte from a trusted proxy. Some open connections before they need them.
+/// Timeout for the first byte from a trusted proxy. Some proxies open connections ahead of time.
 const FIRST_BYTE: Duration = Duration::from_secs(60);
-/// Time for the first request of clients that have just connected: an idle connection is closed at the end.
+/// At shutdown, how long newly connected clients get to send their first request before idle
+/// connections are closed.
 const FIRST_REQUEST: Duration = Duration::from_secs(1);
-/// Pause when the machine has no descriptors or memory for another connection.
+/// Backoff after `accept` fails for lack of file descriptors or memory.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Answer to clients that speak HTTP where HTTPS is expected.
+/// Response to clients that send plain HTTP to the HTTPS port.
 const PLAIN_HTTP: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
     content-type: text/plain\r\ncontent-length: 36\r\n\r\nThis port expects HTTPS, not HTTP.\r\n";
 
-/// What all threads share.
+/// State shared by all threads.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// Replaced as a whole when routes change.
+    /// Swapped atomically when routes change.
     pub(crate) state: Arc<ArcSwap<State>>,
-    /// Replaced as a whole when they change.
+    /// Swapped atomically when certificates change.
     pub(crate) certificates: Arc<ArcSwap<Certificates>>,
     pub(crate) tls: Arc<ServerConfig>,
     clients: Arc<Clients>,
-    /// Room for more connections. Without any, clients wait in the queue of the kernel.
+    /// Connection permits. When none are left, clients wait in the kernel's listen backlog.
     pub(crate) room: Arc<Semaphore>,
     pub(crate) connections: ConnectionCounts,
 }
 
 impl Shared {
-    /// Without any routes yet. `room`: most connections.
+    /// Creates the shared state with an empty routing table.
     pub(crate) fn new(room: usize) -> Result<Self, rustls::Error> {
         let state = State {
             revision: 0,
@@ -80,7 +81,7 @@ impl Shared {
     }
 }
 
-/// The connections of one thread.
+/// Accepts and serves the connections of one thread.
 pub(crate) struct Edge {
     shared: Arc<Shared>,
     worker: Rc<Worker>,
@@ -105,7 +106,7 @@ impl Edge {
         }
     }
 
-    /// Accepts connections until it is dropped.
+    /// Accepts connections until the future is dropped.
     pub(crate) async fn accept(self: Rc<Self>, scheme: Scheme, socket: TcpListener) {
         while let Ok(room) = Arc::clone(&self.shared.room).acquire_owned().await {
             match socket.accept().await {
@@ -129,7 +130,7 @@ impl Edge {
         }
     }
 
-    /// Ends connections after their current requests, and returns when none is left.
+    /// Closes connections after their in-flight requests, and returns once all are closed.
     pub(crate) async fn finish(&self) {
         self.open.close();
         if timeout(FIRST_REQUEST, self.open.wait()).await.is_err() {
@@ -191,7 +192,7 @@ impl Edge {
         let stream = timeout_at(limit, acceptor.accept(io)).await??;
         let protocol = stream.get_ref().1.alpn_protocol();
         if protocol == Some(ACME_TLS) {
-            // The handshake was all that the certificate authority wanted.
+            // A TLS-ALPN-01 validation is complete after the handshake.
             return Ok(());
         }
         let connection = Connection {

@@ -1,7 +1,7 @@
-//! Writes the access log: a line of JSON for each request, in `access.log` in the router's directory.
+//! Writes the access log: one JSON line per request, to `access.log` in the router's directory.
 //!
-//! Threads collect lines, and one thread of its own writes them. Where the disk is slower than requests
-//! come, lines are lost, never requests, and the log says how many.
+//! Worker threads buffer lines and a dedicated thread writes them. If the disk cannot keep up,
+//! lines are dropped instead of delaying requests, and the log reports how many.
 
 mod line;
 
@@ -23,20 +23,20 @@ use std::{fs, io, thread};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-/// Size of the log, in bytes, at which a new one begins, and how many older ones are kept. They are in
-/// memory: the router's directory is below `/run`.
+/// Size in bytes at which the log is rotated, and the number of rotated files to keep. They take up
+/// memory, because the router's directory is under `/run`.
 const SIZE_MAX: u64 = 16 << 20;
 const OLDER: u32 = 1;
-/// Bytes that a thread collects, and how long, before it hands them over.
+/// How many bytes a thread buffers, and for how long, before it passes them to the writer.
 const BATCH: usize = 32 << 10;
 const DELAY: Duration = Duration::from_millis(200);
-/// Room for a line, which few exceed.
+/// Capacity reserved for a line; few are longer.
 const LINE: usize = 1 << 10;
-/// Batches that wait for the disk.
+/// Maximum number of batches queued for the writer.
 const WAITING: usize = 256;
-/// How long the writer lets more of them gather: each time it wakes up takes time from requests.
+/// How long the writer sleeps to let batches accumulate. Every wakeup takes CPU time from requests.
 const GATHER: Duration = Duration::from_millis(10);
-/// Niceness of the thread that writes: where the processors are busy, requests come first, and lines wait.
+/// Nice value of the writer thread: on busy CPUs, requests take priority over logging.
 const NICENESS: i32 = 10;
 
 /// The thread that writes the log.
@@ -65,7 +65,7 @@ impl AccessLog {
         Ok(Self { batches, lost, clock, writer })
     }
 
-    /// Returns what collects the lines of one thread.
+    /// Returns a line buffer for one worker thread.
     pub(crate) fn lines(&self) -> Lines {
         Lines {
             batch: RefCell::default(),
@@ -77,20 +77,20 @@ impl AccessLog {
         }
     }
 
-    /// Returns the count of lost lines.
+    /// Returns the counter of dropped lines.
     pub(crate) fn lost(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.lost)
     }
 
-    /// Returns when the last line is written.
+    /// Stops the writer and blocks until the last line is written.
     pub(crate) fn end(self) {
         let _ = self.batches.send(None);
-        // It has no way to fail.
+        // The writer does not panic.
         let _ = self.writer.join();
     }
 }
 
-/// Collects the lines of one thread.
+/// Buffers the log lines of one thread.
 #[derive(Debug)]
 pub(crate) struct Lines {
     batch: RefCell<Batch>,
@@ -119,7 +119,7 @@ impl Lines {
         }
     }
 
-    /// Hands over lines that have waited for others, until it is dropped.
+    /// Flushes partial batches after a delay, until the future is dropped.
     pub(crate) async fn write_when_due(&self) {
         loop {
             self.due.notified().await;
@@ -143,7 +143,8 @@ impl Drop for Lines {
     }
 }
 
-/// The time as text. Most lines have that of the one before, or differ by milliseconds only.
+/// Caches the formatted time. Most lines have the same timestamp as the previous one, or differ
+/// only in the milliseconds.
 #[derive(Debug, Default)]
 struct Stamp {
     millisecond: u64,
@@ -172,7 +173,7 @@ fn time(now: SystemTime) -> String {
 }
 
 fn write(path: PathBuf, batches: &mpsc::Receiver<Option<Batch>>, lost: &AtomicU64, clock: Clock) {
-    // This needs no privilege.
+    // Lowering the priority needs no privileges.
     let _ = setpriority_process(None, NICENESS);
     let mut log = LogFile { path, file: None };
     let mut told = 0;
@@ -203,7 +204,7 @@ fn next(batches: &mpsc::Receiver<Option<Batch>>) -> Result<Option<Batch>, mpsc::
     }
 }
 
-/// The log's file. Others may move it away, too.
+/// The open log file. External tools may rotate it too.
 struct LogFile {
     path: PathBuf,
     file: Option<File>,

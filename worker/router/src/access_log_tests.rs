@@ -28,7 +28,7 @@ fn read(path: &Path) -> Vec<serde_json::Value> {
 }
 
 #[test]
-fn each_request_has_a_line_once_the_log_has_ended() {
+fn every_request_is_logged_by_shutdown() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("access.log");
     let log = AccessLog::start(path.clone(), now).unwrap();
@@ -45,7 +45,7 @@ fn each_request_has_a_line_once_the_log_has_ended() {
 }
 
 #[test]
-fn requests_come_before_the_lines_about_them() {
+fn the_writer_has_a_lower_priority_than_requests() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("access.log");
     let write = || {
@@ -58,7 +58,7 @@ fn requests_come_before_the_lines_about_them() {
 }
 
 #[test]
-fn a_full_log_makes_room_for_a_new_one_and_the_oldest_goes() {
+fn a_full_log_is_rotated_and_the_oldest_file_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("access.log");
     let mut log = LogFile { path: path.clone(), file: None };
@@ -76,7 +76,7 @@ fn a_full_log_makes_room_for_a_new_one_and_the_oldest_goes() {
 }
 
 #[test]
-fn a_log_that_was_moved_away_begins_anew() {
+fn a_log_that_was_moved_away_is_recreated() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("access.log");
     let mut log = LogFile { path: path.clone(), file: None };
@@ -87,7 +87,7 @@ fn a_log_that_was_moved_away_begins_anew() {
 }
 
 #[test]
-fn lost_lines_are_counted_and_told() {
+fn dropped_lines_are_counted_and_reported() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("access.log");
     let (batches, waiting) = mpsc::sync_channel(1);
@@ -101,7 +101,7 @@ fn lost_lines_are_counted_and_told() {
         clock: now,
     };
     for _ in 0..3 {
-        // The second and the third find no room.
+        // The queue is full for the second and third line.
         lines.add(&exchange("/"));
         lines.hand_over();
     }
@@ -114,7 +114,7 @@ fn lost_lines_are_counted_and_told() {
 }
 
 #[test]
-fn times_have_their_milliseconds_within_and_after_a_second() {
+fn cached_timestamps_are_correct_within_and_across_seconds() {
     let mut stamp = Stamp::default();
     for (milliseconds, text) in [
         (1_999, "1970-01-01T00:00:01.999Z"),

@@ -1,7 +1,7 @@
-//! Speaks with the node's daemon over the control socket.
+//! Communicates with the node's daemon over the control socket.
 //!
-//! The daemon sends `Assignments`, the router answers with `RouterReport`. Each message is in the
-//! protobuf format, after its length as a varint.
+//! The daemon sends `Assignments` and the router responds with `RouterReport`. Messages are
+//! protobuf, each prefixed with its length as a varint.
 
 use prost::Message;
 use std::io;
@@ -14,9 +14,9 @@ use weft_proto::assignment::Assignments;
 use weft_proto::wire;
 use zeroize::Zeroizing;
 
-/// Largest message in bytes: thousands of services, each with a certificate.
+/// Maximum message size in bytes: enough for thousands of services, each with a certificate.
 const MESSAGE_MAX: u64 = 256 << 20;
-/// Reports that wait for a daemon to read them, before it is disconnected.
+/// Number of unread reports after which the daemon is disconnected.
 const UNREAD_MAX: usize = 64;
 
 /// A connection to the daemon.
@@ -39,7 +39,7 @@ impl Daemon {
             };
             match ended {
                 Ok(()) => info!("the daemon disconnected"),
-                Err(error) => warn!(%error, "the connection to the daemon broke"),
+                Err(error) => warn!(%error, "lost the connection to the daemon"),
             }
         };
         Self { updates, reports, connection: AbortOnDropHandle::new(tokio::spawn(connection)) }
@@ -50,15 +50,15 @@ impl Daemon {
         self.updates.recv().await
     }
 
-    /// Sends a report. Returns false if the daemon does not read them.
+    /// Sends a report. Returns false if the daemon has stopped reading reports.
     pub(crate) fn report(&self, report: wire::RouterReport) -> bool {
         self.reports.try_send(report).is_ok()
     }
 
-    /// Disconnects after the last report.
+    /// Disconnects once all queued reports are sent.
     pub(crate) async fn disconnect(self) {
         drop(self.reports);
-        // It ends with the last report, or was broken before.
+        // The task finishes after the last report, unless the connection has already failed.
         let _ = self.connection.await;
     }
 }
@@ -118,7 +118,7 @@ pub(crate) async fn read_frame(
     }
     Err(io::Error::new(
         io::ErrorKind::InvalidData,
-        "a message is longer than any that a daemon sends",
+        "the message from the daemon is too large",
     ))
 }
 
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_message_comes_after_its_length() {
+    async fn messages_are_length_prefixed() {
         let report = wire::RouterReport {
             revision: 7,
             ports: vec![wire::RouterPort::default(); 200],
@@ -146,14 +146,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_message_that_is_cut_off_or_too_long_is_an_error() {
+    async fn a_truncated_or_oversized_message_is_an_error() {
         for damaged in [&[0x80][..], &[2, 1], &[0xff; 9], b"GET / HTTP/1.1\r\n\r\n"] {
             assert!(read(damaged).await.is_err(), "{damaged:?}");
         }
     }
 
     #[tokio::test]
-    async fn a_foreign_message_ends_the_connection() {
+    async fn an_invalid_message_closes_the_connection() {
         let (mut here, there) = UnixStream::pair().unwrap();
         let mut daemon = Daemon::new(there);
         here.write_all(&[3, 0xff, 0xff, 0xff]).await.unwrap();
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_report_arrives_before_the_end() {
+    async fn the_last_report_is_sent_before_disconnecting() {
         let (mut here, there) = UnixStream::pair().unwrap();
         let daemon = Daemon::new(there);
         assert!(daemon.report(wire::RouterReport { revision: 3, ..Default::default() }));

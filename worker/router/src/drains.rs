@@ -1,36 +1,38 @@
-//! Finds out when no request is open any more to tasks that are gone from the routes.
+//! Tracks connection draining: detects when tasks that were removed from the routes have no
+//! requests in flight.
 
 use crate::state::Backend;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// How long requests may stay open to a task that is gone, before it counts as drained all the same.
+/// How long to wait for requests to a removed task before reporting it as drained anyway.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// How long a thread may take from choosing a task by the earlier state to counting the request.
+/// How long a thread may take between picking a task from the previous state and counting the
+/// request.
 const SETTLE: Duration = Duration::from_millis(20);
 
-/// Tasks that get no new requests, and may have open ones.
+/// Tasks that get no new requests but may still have some in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Drains(Vec<Gone>);
 
 #[derive(Debug)]
 struct Gone {
     task: Arc<Backend>,
-    /// The first revision without it.
+    /// The first revision without the task.
     revision: u64,
     since: Instant,
 }
 
 impl Drains {
-    /// Takes note of tasks that are gone from a revision on.
+    /// Starts draining the tasks that were removed in `revision`.
     pub(crate) fn add(&mut self, tasks: Vec<Arc<Backend>>, revision: u64, now: Instant) {
         let gone = |task| Gone { task, revision, since: now };
         self.0.extend(tasks.into_iter().map(gone));
     }
 
-    /// Returns the last revision whose gone tasks have no open requests. `alone`: no earlier process
-    /// serves requests of its own any more.
+    /// Returns the latest revision whose removed tasks have all drained. `alone` is true if no
+    /// previous router process is still serving requests.
     pub(crate) fn drained(&mut self, revision: u64, alone: bool, now: Instant) -> u64 {
         self.0.retain(|gone| {
             let idle = alone && gone.task.open.load(Ordering::SeqCst) == 0;
@@ -40,7 +42,7 @@ impl Drains {
         self.0.iter().map(|gone| gone.revision.saturating_sub(1)).min().unwrap_or(revision)
     }
 
-    /// Returns after what time to look again; `None`: all tasks are drained.
+    /// Returns the delay until the next check; `None` if all tasks have drained.
     pub(crate) fn look_again(&self) -> Option<Duration> {
         (!self.0.is_empty()).then_some(SETTLE)
     }
@@ -62,14 +64,14 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_is_drained_when_the_requests_to_its_gone_tasks_have_ended() {
+    fn a_revision_is_drained_when_requests_to_its_removed_tasks_complete() {
         let begin = Instant::now();
         let (busy, idle) = (task(1), task(0));
         let mut drains = Drains::default();
         assert_eq!(drains.drained(4, true, begin), 4);
         drains.add(vec![idle], 5, begin);
         drains.add(vec![Arc::clone(&busy)], 7, begin);
-        // A thread may just be about to send the idle one a request.
+        // A thread may be about to send a request to the idle task.
         assert_eq!(drains.drained(8, true, begin), 4);
         assert_eq!(drains.drained(8, true, begin + SETTLE), 6);
         busy.open.store(0, Ordering::SeqCst);
@@ -78,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_does_not_end_is_not_waited_for_longer_than_promised() {
+    fn draining_times_out_if_a_request_never_completes() {
         let begin = Instant::now();
         let mut drains = Drains::default();
         drains.add(vec![task(1)], 5, begin);
@@ -87,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_of_an_earlier_process_are_waited_for_although_nobody_counts_them() {
+    fn draining_waits_for_the_uncounted_requests_of_a_previous_process() {
         let begin = Instant::now();
         let mut drains = Drains::default();
         drains.add(vec![task(0)], 5, begin);

@@ -1,45 +1,43 @@
-//! Describes an answered request, for the access log and the metrics.
+//! Describes a completed request for the access log and the metrics.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// A request with its answer.
+/// A request and its response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Exchange<'a> {
-    /// The client's address, as far as proxies in front can be trusted.
+    /// The client's address, taking trusted proxies into account.
     pub(crate) client: IpAddr,
-    /// Came by HTTPS.
+    /// True if the request arrived over HTTPS.
     pub(crate) tls: bool,
     /// `HTTP/1.1` or `HTTP/2.0`.
     pub(crate) version: &'a str,
-    /// Method.
     pub(crate) method: &'a str,
-    /// Host name, as the client wrote it.
+    /// Host name as sent by the client.
     pub(crate) host: &'a str,
-    /// Path and query, as the client wrote them.
+    /// Path and query as sent by the client.
     pub(crate) target: &'a str,
-    /// Status of the answer.
+    /// Response status code.
     pub(crate) status: u16,
-    /// Bytes of the answer's body.
+    /// Size of the response body in bytes.
     pub(crate) sent: u64,
-    /// From the first byte of the request to the last byte of the answer.
+    /// Time from the first byte of the request to the last byte of the response.
     pub(crate) duration: Duration,
-    /// From the request to the task until the headers of its answer; `None`: no task was asked.
+    /// Time from forwarding the request to receiving the response headers; `None` if it was not
+    /// forwarded.
     pub(crate) task_duration: Option<Duration>,
-    /// The service; `None`: no route took the request.
+    /// The service's name; `None` if no route matched.
     pub(crate) service: Option<&'a str>,
-    /// The task that answered, as in `web.1`.
+    /// The task that responded, such as `web.1`.
     pub(crate) task: Option<&'a str>,
-    /// Request ID.
     pub(crate) request_id: &'a str,
-    /// Why the router answered itself; empty: it did not.
+    /// Why the router generated the response itself; empty if it did not.
     pub(crate) error: &'a str,
-    /// It belongs into the access log.
+    /// True if the request should be written to the access log.
     pub(crate) logged: bool,
 }
 
-/// Takes note of answered requests. One for each thread.
+/// Records completed requests. Each thread has its own.
 pub(crate) trait Recorder {
-    /// Takes note of a request.
     fn record(&self, exchange: &Exchange<'_>);
 }

@@ -1,4 +1,4 @@
-//! Makes assignments for tests.
+//! Builds assignments for tests.
 
 use std::net::Ipv4Addr;
 use weft_proto::assignment::{
@@ -20,7 +20,7 @@ pub(crate) fn settings(service_cluster: Option<&str>) -> Assignment {
     })
 }
 
-/// A service with a number, `s1`, and tasks on this machine with numbers of their own.
+/// A service named after its number, such as `s1`, with numbered tasks on localhost.
 pub(crate) fn service(number: u128, labels: &[(&str, &str)], tasks: &[u128]) -> HttpServiceRecord {
     let task = |task: &u128| HttpBackend {
         task: TaskId::from_entropy(*task),
@@ -38,7 +38,7 @@ pub(crate) fn service(number: u128, labels: &[(&str, &str)], tasks: &[u128]) -> 
     }
 }
 
-/// What a service says of a secret that it uses.
+/// A service's reference to a secret.
 pub(crate) fn named(name: &str, version: u64) -> HttpSecret {
     HttpSecret { name: name.to_owned(), id: id(name), version }
 }

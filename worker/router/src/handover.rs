@@ -1,7 +1,8 @@
-//! Hands the listening sockets from one router process to the next, so that no connection is refused.
+//! Passes the listening sockets from one router process to the next, so that no connection is
+//! refused (hot restart).
 //!
-//! The next process asks for them once it has its routes. The earlier one serves until then, and stops
-//! accepting when the next one says that it has begun.
+//! The new process requests the sockets once it has its routes. The old one keeps serving until
+//! then, and stops accepting when the new one confirms that it has started.
 
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
@@ -18,33 +19,33 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-/// Sockets in one message.
+/// Maximum number of sockets per message.
 const BATCH: usize = 32;
-/// What a message says: sockets, the end of the sockets, or that they were taken over.
+/// Message types: a batch of sockets, the end of the sockets, and the confirmation of the takeover.
 const SOCKETS: u8 = b's';
 const LAST: u8 = b'l';
 const TAKEN: u8 = b't';
-/// Time limit for the other process, which does nothing else meanwhile.
+/// Timeout for the peer process, which does nothing else during the handover.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The process that served before this one, and may still have open connections.
+/// The previous router process, which may still have open connections.
 #[derive(Debug)]
 pub(crate) struct Predecessor(UnixStream);
 
 impl Predecessor {
-    /// Tells it to stop accepting.
+    /// Confirms the takeover, so that the previous process stops accepting.
     pub(crate) async fn relieve(&mut self) -> io::Result<()> {
         self.0.write_all(&[TAKEN]).await
     }
 
-    /// Returns when it has ended.
+    /// Waits for the previous process to exit.
     pub(crate) async fn ended(&mut self) {
-        // An error is an end, too.
+        // A read error also means that it has exited.
         while self.0.read(&mut [0]).await.is_ok_and(|read| read > 0) {}
     }
 }
 
-/// Asks the process that listens at `path` for its sockets; `None`: there is none.
+/// Requests the sockets of the process listening at `path`; `None` if there is no such process.
 pub(crate) async fn take(path: &Path) -> io::Result<Option<(Vec<TcpListener>, Predecessor)>> {
     let stream = match UnixStream::connect(path).await {
         Ok(stream) => stream,
@@ -69,9 +70,9 @@ pub(crate) async fn take(path: &Path) -> io::Result<Option<(Vec<TcpListener>, Pr
     Ok(Some((sockets, Predecessor(stream))))
 }
 
-/// Gives sockets to the next process. Returns when that one accepts connections.
+/// Sends the sockets to the next process, and waits until it accepts connections.
 pub(crate) async fn give(next: &mut UnixStream, sockets: &[BorrowedFd<'_>]) -> io::Result<()> {
-    // So few bytes always fit into the buffer of a new connection.
+    // These few bytes always fit into the send buffer of a new connection.
     for batch in sockets.chunks(BATCH) {
         send(next, SOCKETS, batch)?;
     }
@@ -124,7 +125,7 @@ mod tests {
     use tokio::net::UnixListener;
 
     #[tokio::test]
-    async fn sockets_go_over_in_several_messages_and_keep_their_ports() {
+    async fn sockets_are_sent_in_batches_and_keep_their_ports() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("h.sock");
         let listener = UnixListener::bind(&path).unwrap();
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_an_earlier_process_there_is_nothing_to_take() {
+    async fn without_a_previous_process_there_are_no_sockets() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("h.sock");
         assert!(take(&path).await.unwrap().is_none());

@@ -1,4 +1,11 @@
-//! Routes HTTP requests to the tasks of services: the process beside each node's daemon.
+//! The HTTP router: a reverse proxy that routes requests to the tasks of services.
+//!
+//! It runs as a separate process next to each node's daemon, and keeps serving while the daemon
+//! restarts. The daemon sends it routes, backends and certificates over a control socket
+//! (`control`, `services`). One thread per core accepts connections (`threads`, `accept`) and
+//! terminates TLS (`tls`). For each request, `proxy` matches a route, applies its filters
+//! (`filter`), picks a task (`balance`) and forwards the request over a pooled connection
+//! (`upstream`).
 #![forbid(unsafe_code)]
 
 mod accept;

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use weft_routes::{Action, Scheme};
 
-/// Bounds of the duration's buckets, in milliseconds.
+/// Upper bounds of the duration histogram's buckets, in milliseconds.
 const BOUNDS_MS: [u64; 12] = [1, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
 const BUCKETS: usize = BOUNDS_MS.len() + 1;
 
@@ -20,7 +20,7 @@ pub(crate) struct RequestCounts(Arc<Mutex<BTreeMap<String, ServiceCounts>>>);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct ServiceCounts {
-    /// By the first digit of the status, from 1 to 5.
+    /// Counts by status class, from 1xx to 5xx.
     statuses: [u64; 5],
     durations: [u64; BUCKETS],
     time: Duration,
@@ -39,14 +39,14 @@ impl RequestCounts {
         counts.add(exchange);
     }
 
-    /// Forgets services that are gone.
+    /// Drops the counters of removed services.
     pub(crate) fn retain(&self, services: &HashSet<&str>) {
         let stays = |name: &str| name.is_empty() || services.contains(name);
         self.lock().retain(|name, _| stays(name));
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, ServiceCounts>> {
-        // The counts are whole at any moment.
+        // A panic cannot leave the counters inconsistent.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -64,7 +64,7 @@ impl ServiceCounts {
         }
         self.time += exchange.duration;
         self.sent += exchange.sent;
-        // The router answers instead of a task that cannot be reached or breaks off.
+        // The router responds on behalf of a task that is unreachable or resets the connection.
         self.failed += u64::from(exchange.status >= 500 && !exchange.error.is_empty());
     }
 
@@ -80,7 +80,7 @@ impl ServiceCounts {
     }
 }
 
-/// Counts connections by the port that they came to.
+/// Counts connections by listening port.
 #[derive(Debug, Default)]
 pub(crate) struct ConnectionCounts {
     http: PortCounts,
@@ -96,7 +96,7 @@ struct PortCounts {
 }
 
 impl ConnectionCounts {
-    /// Counts a connection, which is open until the result is dropped.
+    /// Counts a connection as open until the returned guard is dropped.
     pub(crate) fn open(&self, scheme: Scheme) -> impl Drop {
         let port = self.port(scheme);
         port.ever.fetch_add(1, Ordering::Relaxed);
@@ -104,12 +104,12 @@ impl ConnectionCounts {
         Open(&port.open)
     }
 
-    /// Counts a connection that ended before its first request.
+    /// Counts a connection that failed before its first request.
     pub(crate) fn fail(&self, scheme: Scheme) {
         self.port(scheme).failed.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts bytes that tasks sent through whole TLS connections.
+    /// Counts bytes that tasks sent over TLS passthrough connections.
     pub(crate) fn sent(&self, bytes: u64) {
         self.passed.fetch_add(bytes, Ordering::Relaxed);
     }
@@ -130,7 +130,7 @@ impl Drop for Open<'_> {
     }
 }
 
-/// All that there is to tell.
+/// The sources of the router's metrics.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     pub(crate) shared: Arc<Shared>,
@@ -139,7 +139,7 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    /// Writes all metrics.
+    /// Renders all metrics.
     pub(crate) fn page(&self) -> String {
         let mut page = Page::default();
         self.requests(&mut page);
@@ -148,7 +148,7 @@ impl Metrics {
         page.begin(
             "weft_http_certificate_expiry_timestamp_seconds",
             "gauge",
-            "When the certificate for a host expires, in seconds since 1970.",
+            "Expiry time of a host's certificate, in seconds since the Unix epoch.",
         );
         for (host, expires) in self.shared.certificates.load().expiry() {
             page.sample("", &[("host", host)], expires);
@@ -156,7 +156,7 @@ impl Metrics {
         page.begin(
             "weft_http_access_log_lost_lines_total",
             "counter",
-            "Lines of the access log that the disk was too slow for.",
+            "Access log lines dropped because the disk was too slow.",
         );
         page.sample("", &[], self.lost_lines.load(Ordering::Relaxed));
         page.text
@@ -175,7 +175,7 @@ impl Metrics {
         page.begin(
             "weft_http_requests_total",
             "counter",
-            "Answered requests, by the first digit of their status. No service: no route took them.",
+            "Completed requests by status class. Those without a service matched no route.",
         );
         for (name, counts) in &services {
             for (status, count) in ["1xx", "2xx", "3xx", "4xx", "5xx"].iter().zip(counts.statuses) {
@@ -187,7 +187,7 @@ impl Metrics {
         page.begin(
             "weft_http_request_duration_seconds",
             "histogram",
-            "Time from the first byte of a request to the last byte of its answer.",
+            "Time from the first byte of a request to the last byte of its response.",
         );
         for (name, counts) in &services {
             let mut sum = 0;
@@ -200,14 +200,14 @@ impl Metrics {
             page.sample("_sum", &[("service", name)], counts.time.as_secs_f64());
             page.sample("_count", &[("service", name)], sum);
         }
-        page.begin("weft_http_response_bytes_total", "counter", "Bytes in the bodies of answers.");
+        page.begin("weft_http_response_bytes_total", "counter", "Bytes sent in response bodies.");
         for (name, counts) in &services {
             page.sample("", &[("service", name)], counts.sent);
         }
         page.begin(
             "weft_http_task_errors_total",
             "counter",
-            "Requests that failed because no task could be reached, or one broke off.",
+            "Requests that failed because no task was reachable or a task closed the connection.",
         );
         for (name, counts) in services.iter().filter(|(name, _)| !name.is_empty()) {
             page.sample("", &[("service", name)], counts.failed);
@@ -226,7 +226,7 @@ impl Metrics {
         page.begin(
             "weft_http_ready_tasks",
             "gauge",
-            "Tasks that get the requests of a service's routes.",
+            "Tasks that can receive requests for a service's routes.",
         );
         for (name, count) in services.collect::<BTreeMap<_, _>>() {
             page.sample("", &[("service", &name)], count);
@@ -242,31 +242,33 @@ impl Metrics {
                 page.sample("", &[("scheme", scheme)], count(port).load(Ordering::Relaxed));
             }
         };
-        family("weft_http_open_connections", "gauge", "Open connections of clients.", |port| {
+        family("weft_http_open_connections", "gauge", "Open client connections.", |port| {
             &port.open
         });
         family(
             "weft_http_connections_total",
             "counter",
-            "Accepted connections of clients.",
+            "Accepted client connections.",
             |port| &port.ever,
         );
         family(
             "weft_http_failed_connections_total",
             "counter",
-            "Connections that ended before their first request, such as by a failed TLS handshake.",
+            "Connections that closed before their first request, such as after a failed TLS \
+             handshake.",
             |port| &port.failed,
         );
         page.begin(
             "weft_http_passthrough_bytes_total",
             "counter",
-            "Bytes that tasks sent through TLS connections that they end themselves.",
+            "Bytes that tasks sent over TLS passthrough connections.",
         );
         page.sample("", &[], connections.passed.load(Ordering::Relaxed));
     }
 }
 
-/// A page in Prometheus' text format.
+/// A page in the Prometheus text format. Unlike `weft_proto::metrics::Page`, it writes empty label
+/// values and families without samples, and can render a histogram from per-thread sums.
 #[derive(Debug, Default)]
 struct Page {
     text: String,

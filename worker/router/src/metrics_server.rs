@@ -14,10 +14,10 @@ use tokio::time::sleep;
 
 /// Prometheus' text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// Pause when a connection cannot be accepted.
+/// Backoff after `accept` fails.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Serves until it is dropped.
+/// Serves until the future is dropped.
 pub(crate) async fn serve(listener: UnixListener, metrics: Metrics) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
@@ -30,7 +30,7 @@ pub(crate) async fn serve(listener: UnixListener, metrics: Metrics) {
                 let answered = answer(&metrics, &request);
                 async move { Ok::<_, Infallible>(answered) }
             });
-            // A client that went away needs no answer.
+            // An error means that the client has disconnected.
             let _ = http1::Builder::new()
                 .timer(TokioTimer::new())
                 .serve_connection(TokioIo::new(stream), answer)

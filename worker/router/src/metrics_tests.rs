@@ -64,7 +64,7 @@ fn the_page_has_the_sum_of_all_threads() {
 }
 
 #[test]
-fn a_service_that_is_gone_leaves_the_page() {
+fn a_removed_service_disappears_from_the_page() {
     let thread = RequestCounts::default();
     for service in [Some("web"), Some("shop"), None] {
         thread.add(&exchange(service, 200, ""));
@@ -77,7 +77,7 @@ fn a_service_that_is_gone_leaves_the_page() {
 }
 
 #[test]
-fn each_service_with_routes_says_how_many_tasks_are_ready() {
+fn each_service_with_routes_reports_its_ready_tasks() {
     let metrics = metrics(Vec::new());
     let mut services = Services::default();
     let labels = |host| [("weft.http.host", host), ("weft.http.port", "80")];

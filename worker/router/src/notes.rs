@@ -1,10 +1,10 @@
-//! Takes note of answered requests, for the access log and the metrics.
+//! Records completed requests in the access log and the metrics.
 
 use crate::access_log::Lines;
 use crate::exchange::{Exchange, Recorder};
 use crate::metrics::RequestCounts;
 
-/// The notes of one thread.
+/// The recorder of one thread.
 #[derive(Debug)]
 pub(crate) struct Notes {
     lines: Lines,
@@ -16,7 +16,7 @@ impl Notes {
         Self { lines, counts }
     }
 
-    /// Hands lines to the access log, until it is dropped.
+    /// Flushes buffered lines to the access log, until the future is dropped.
     pub(crate) async fn write_when_due(&self) {
         self.lines.write_when_due().await;
     }

@@ -1,5 +1,5 @@
-//! Reads what comes before the first request of a connection: a PROXY header, and the first message of
-//! TLS.
+//! Reads what precedes the first request on a connection: the PROXY protocol header and the TLS
+//! ClientHello.
 
 use crate::outbox::{Batched, Outbox};
 use crate::proxy_protocol;
@@ -14,17 +14,17 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// Most bytes before the first request. A first message of TLS has 2 KiB with the keys of today.
+/// Maximum number of bytes to preread. A ClientHello with current key shares is about 2 KiB.
 const BYTES_MAX: usize = 16 << 10;
 const READ: usize = 4 << 10;
 
-/// A connection at its beginning.
+/// A connection in the preread phase.
 #[derive(Debug)]
 pub(crate) struct Opening {
     pub(crate) stream: TcpStream,
-    /// What was read, and belongs to what comes next.
+    /// Bytes that were read but belong to the next protocol layer.
     pub(crate) seen: BytesMut,
-    /// The client, and the address that it called.
+    /// The client's address, and the address it connected to.
     pub(crate) client: SocketAddr,
     pub(crate) local: SocketAddr,
 }
@@ -35,7 +35,7 @@ impl Opening {
         Ok(Self { stream, seen: BytesMut::new(), client: canonical(client), local })
     }
 
-    /// Takes the addresses from a PROXY header, if the connection begins with one.
+    /// Takes the addresses from the PROXY header, if the connection starts with one.
     pub(crate) async fn read_proxy_header(&mut self) -> io::Result<()> {
         loop {
             let received = proxy_protocol::receive(&self.seen);
@@ -53,7 +53,7 @@ impl Opening {
         }
     }
 
-    /// Reads the first message of TLS, which stays there for whoever ends TLS.
+    /// Peeks at the ClientHello. It stays buffered for the router or task that terminates TLS.
     pub(crate) async fn read_hello(&mut self) -> io::Result<Hello> {
         loop {
             let hello = read_hello(&self.seen);
@@ -64,7 +64,7 @@ impl Opening {
         }
     }
 
-    /// Returns the connection as if nothing had been read.
+    /// Returns a stream that replays the buffered bytes.
     pub(crate) fn into_io(self, outbox: &Outbox) -> Rewound {
         Rewound { seen: self.seen.freeze(), stream: outbox.attach(self.stream) }
     }
@@ -81,7 +81,7 @@ impl Opening {
     }
 }
 
-/// A connection whose first bytes were read before.
+/// A stream that replays its preread bytes before reading from the socket.
 #[derive(Debug)]
 pub(crate) struct Rewound {
     seen: Bytes,
@@ -133,7 +133,7 @@ impl AsyncWrite for Rewound {
     }
 }
 
-/// Writes IPv4 addresses as such, which sockets for both families do not.
+/// Converts the IPv4-mapped addresses of dual-stack sockets to plain IPv4.
 fn canonical(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(addr.ip().to_canonical(), addr.port())
 }
@@ -145,7 +145,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     #[tokio::test]
-    async fn what_was_seen_is_read_first() {
+    async fn buffered_bytes_are_read_first() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, addr) = listener.accept().await.unwrap();

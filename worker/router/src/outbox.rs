@@ -1,8 +1,9 @@
-//! Sends the small writes of a busy thread's connections in batches.
+//! Batches the small writes of a busy thread's connections.
 //!
-//! The kernel's code for sending pushes the router's out of the processor's caches, and the other way round. So a
-//! busy thread first works on the connections that are ready, and then sends for all of them. Nothing waits for a timer,
-//! or for work that has not arrived yet. A thread with little to do would save nothing, and sends at once.
+//! The kernel's send path and the router's code evict each other from the CPU caches. A busy thread
+//! therefore first processes all ready connections and then sends for all of them. No write waits
+//! for a timer or for work that has not arrived yet. A lightly loaded thread would gain nothing, so
+//! it sends immediately.
 
 use parking_lot::Mutex;
 use socket2::SockRef;
@@ -17,37 +18,38 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
 
-/// Most bytes that a connection keeps back: a head with a short body. More are not worth the copy.
+/// Maximum number of bytes that a connection buffers: headers and a short body. Larger writes are
+/// not worth copying.
 const SMALL: usize = 4 << 10;
-/// Most connections of a batch. The first one waits for the work on all others.
+/// Maximum number of connections per batch. The first one waits while all the others are processed.
 const BATCH: usize = 64;
-/// Writes between two waits for the kernel from which on a thread is busy.
+/// A thread counts as busy from this many writes per event loop iteration.
 const BUSY: usize = 6;
 
-/// Only one thread uses it. It has a lock because hyper wants connections that can be sent to others.
+/// Only one thread uses it. The lock is needed because hyper requires connections to be `Send`.
 type Shared<T> = Arc<Mutex<T>>;
 
-/// The connections of a thread that have something to send.
+/// The connections of a thread that have buffered writes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox(Shared<Batch>);
 
 #[derive(Debug, Default)]
 struct Batch {
     sockets: Vec<Shared<Socket>>,
-    /// Writes since the thread has waited for the kernel, and in the round before.
+    /// Number of writes in the current event loop iteration, and in the previous one.
     writes: usize,
     writes_before: usize,
 }
 
 impl Outbox {
-    /// Lets a connection write through it.
+    /// Wraps a connection so that its writes are batched.
     pub(crate) fn attach(&self, stream: TcpStream) -> Batched {
         let socket =
             Socket { stream, unsent: Vec::new(), backlog: None, writer: None, broken: None };
         Batched { socket: Arc::new(Mutex::new(socket)), outbox: self.clone() }
     }
 
-    /// Takes note that the thread has done all it can, and waits for the kernel.
+    /// Called when the thread runs out of work and parks.
     pub(crate) fn end_round(&self) {
         let mut batch = self.0.lock();
         batch.writes_before = std::mem::take(&mut batch.writes);
@@ -64,7 +66,7 @@ impl Outbox {
             batch.send();
         } else if batch.sockets.len() == 1 {
             let batch = Arc::clone(&self.0);
-            // Its turn comes after the tasks that are ready now.
+            // This task runs after all tasks that are currently ready.
             tokio::spawn(async move { batch.lock().send() });
         }
     }
@@ -76,7 +78,7 @@ impl Batch {
     }
 }
 
-/// Sends what a connection has kept back, now or when the kernel has room for it.
+/// Sends a connection's buffered bytes, now or once the socket is writable.
 fn send(shared: &Shared<Socket>) {
     let mut socket = shared.lock();
     if socket.try_send().is_pending() {
@@ -89,17 +91,17 @@ fn send(shared: &Shared<Socket>) {
 #[derive(Debug)]
 struct Socket {
     stream: TcpStream,
-    /// While there are any, it is in the outbox, has a backlog, or is broken.
+    /// While this is not empty, the socket is in a batch, has a backlog task, or has failed.
     unsent: Vec<u8>,
-    /// Sends what the kernel had no room for.
+    /// Task that sends the bytes that did not fit into the socket buffer.
     backlog: Option<AbortOnDropHandle<()>>,
-    /// Waits until all is sent.
+    /// Woken once everything is sent.
     writer: Option<Waker>,
     broken: Option<io::ErrorKind>,
 }
 
 impl Socket {
-    /// Sends as much as the kernel takes now. Nobody is told when it takes more.
+    /// Sends as much as the socket accepts now. Does not register a waker for the rest.
     fn try_send(&mut self) -> Poll<()> {
         while !self.unsent.is_empty() && self.broken.is_none() {
             match self.stream.try_write(&self.unsent) {
@@ -117,7 +119,8 @@ impl Socket {
 
     fn break_off(&mut self, error: &io::Error) {
         self.broken = Some(error.kind());
-        // The writer may only wait for an answer by now. This fails if the connection has ended anyway.
+        // The writer may now be waiting only for a response, so wake it through the read side. This
+        // fails if the connection is already closed.
         let _ = SockRef::from(&self.stream).shutdown(Shutdown::Both);
     }
 
@@ -130,7 +133,7 @@ impl Socket {
         Poll::Ready(())
     }
 
-    /// Lets the writer wait until nothing is kept back.
+    /// Waits until the buffer is empty.
     fn poll_empty(&mut self, cx: &Context<'_>) -> Poll<io::Result<()>> {
         if self.try_send().is_pending() {
             self.writer = Some(cx.waker().clone());
@@ -140,7 +143,8 @@ impl Socket {
     }
 }
 
-/// A connection that writes through an outbox. What it has taken leaves without a flush, as from the kernel's buffer.
+/// A connection with batched writes. Accepted bytes are sent without a flush, just like those in
+/// the kernel's buffer.
 #[derive(Debug)]
 pub(crate) struct Batched {
     socket: Shared<Socket>,
@@ -148,14 +152,14 @@ pub(crate) struct Batched {
 }
 
 impl Batched {
-    /// Returns true if the other side has neither sent something nor closed the connection; otherwise a byte may be
-    /// lost. Without a system call, unless something has happened.
+    /// Returns true if the peer has neither sent data nor closed the connection. Otherwise a byte
+    /// may be consumed. Makes no system call unless the socket is readable.
     pub(crate) fn is_quiet(&self) -> bool {
         let read = self.socket.lock().stream.try_read(&mut [0]);
         read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }
 
-    /// Forgets the bytes that have not left yet, and returns their number.
+    /// Discards the unsent bytes and returns their number.
     pub(crate) fn take_back(&mut self) -> usize {
         std::mem::take(&mut self.socket.lock().unsent).len()
     }
@@ -220,7 +224,8 @@ impl AsyncWrite for Batched {
 impl Drop for Batched {
     fn drop(&mut self) {
         let mut socket = self.socket.lock();
-        // Who wants to be sure shuts down first. A peer that takes nothing must not keep the descriptor.
+        // Callers that need delivery shut down first. A peer that stops reading must not keep the
+        // file descriptor open.
         let _sent = socket.try_send();
         socket.unsent.clear();
         socket.backlog = None;

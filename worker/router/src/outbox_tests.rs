@@ -29,7 +29,7 @@ async fn read_all(mut peer: TcpStream) -> Vec<u8> {
     all
 }
 
-/// Writes small parts until the kernel takes no more, and returns them.
+/// Writes small chunks until the socket buffer is full, and returns the bytes written.
 async fn fill(io: &mut Batched) -> Vec<u8> {
     let mut all = Vec::new();
     while io.socket.lock().backlog.is_none() {
@@ -42,7 +42,7 @@ async fn fill(io: &mut Batched) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn parts_of_any_size_arrive_in_their_order() {
+async fn writes_of_any_size_arrive_in_order() {
     let (mut io, peer) = pair(&busy()).await;
     let mut all = Vec::new();
     for (letter, size) in (b'a'..).zip([3, SMALL, 1, 0, 5000, SMALL - 1, 1, 1]) {
@@ -57,7 +57,7 @@ async fn parts_of_any_size_arrive_in_their_order() {
 }
 
 #[tokio::test]
-async fn writes_are_kept_back_only_while_the_thread_is_busy() {
+async fn writes_are_deferred_only_while_the_thread_is_busy() {
     let outbox = Outbox::default();
     let (mut io, _peer) = pair(&outbox).await;
     let mut kept = Vec::new();
@@ -75,7 +75,7 @@ async fn writes_are_kept_back_only_while_the_thread_is_busy() {
 }
 
 #[tokio::test]
-async fn a_full_batch_leaves_while_the_thread_is_still_busy() {
+async fn a_full_batch_is_sent_while_the_thread_is_still_busy() {
     let outbox = busy();
     let mut pairs = Vec::new();
     for _ in 0..BATCH {
@@ -93,7 +93,7 @@ async fn a_full_batch_leaves_while_the_thread_is_still_busy() {
 }
 
 #[tokio::test]
-async fn a_slow_peer_gets_the_last_bytes_though_nobody_writes_any_more() {
+async fn a_slow_peer_gets_the_last_bytes_without_further_writes() {
     let (mut io, mut peer) = pair(&busy()).await;
     let all = fill(&mut io).await;
     let mut read = vec![0; all.len()];
@@ -103,12 +103,12 @@ async fn a_slow_peer_gets_the_last_bytes_though_nobody_writes_any_more() {
 }
 
 #[tokio::test]
-async fn writes_and_the_end_wait_for_a_slow_peer() {
+async fn writes_and_shutdown_wait_for_a_slow_peer() {
     for more in [0, SMALL] {
         let (mut io, peer) = pair(&busy()).await;
         let mut all = fill(&mut io).await;
         all.extend(vec![1; more]);
-        // In a task of its own, which only the connection wakes.
+        // A separate task, so that only the connection can wake it.
         let writer = tokio::spawn(async move {
             io.write_all(&vec![1; more]).await?;
             io.shutdown().await
@@ -120,7 +120,7 @@ async fn writes_and_the_end_wait_for_a_slow_peer() {
 }
 
 #[tokio::test]
-async fn a_peer_that_takes_nothing_does_not_keep_a_dropped_connection() {
+async fn a_peer_that_stops_reading_does_not_keep_a_dropped_connection_open() {
     let (mut io, _peer) = pair(&busy()).await;
     fill(&mut io).await;
     let socket = Arc::downgrade(&io.socket);
@@ -130,7 +130,7 @@ async fn a_peer_that_takes_nothing_does_not_keep_a_dropped_connection() {
 }
 
 #[tokio::test]
-async fn a_write_that_failed_ends_reading_and_writing_and_is_known_as_unsent() {
+async fn a_failed_write_stops_both_directions_and_is_reported_as_unsent() {
     let (mut io, _peer) = pair(&busy()).await;
     io.shutdown().await.unwrap();
     io.write_all(b"lost").await.unwrap();

@@ -1,4 +1,4 @@
-//! Opens the ports for HTTP and HTTPS, with one socket for each thread.
+//! Opens the HTTP and HTTPS ports, with one listening socket per thread.
 
 use crate::threads::Threads;
 use socket2::{Domain, Protocol, SockAddr, Socket, TcpKeepalive, Type};
@@ -11,9 +11,9 @@ use tracing::{info, warn};
 use weft_proto::wire;
 use weft_routes::Scheme;
 
-/// Connections that may wait for a thread. The kernel has a limit of its own (`net.core.somaxconn`).
+/// Listen backlog per socket. The kernel caps it at `net.core.somaxconn`.
 const BACKLOG: i32 = 4096;
-/// When silent clients are asked whether they are still there, and how often.
+/// Idle time before the first TCP keepalive probe, and the interval between probes.
 const KEEPALIVE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -32,8 +32,8 @@ struct Open {
 }
 
 impl Ports {
-    /// Opens the wanted ports, with the sockets of an earlier process as far as they fit, and closes
-    /// all others.
+    /// Opens the desired ports, reusing sockets inherited from a previous process where possible,
+    /// and closes all others.
     pub(crate) fn adjust(
         &mut self,
         wanted: &BTreeMap<Scheme, u16>,
@@ -75,12 +75,12 @@ impl Ports {
         }
     }
 
-    /// Returns true if a port could not be opened, so that it is worth trying again.
+    /// Returns true if a port failed to open and should be retried.
     pub(crate) fn incomplete(&self) -> bool {
         !self.failed.is_empty()
     }
 
-    /// Describes all wanted ports.
+    /// Returns the status of every desired port.
     pub(crate) fn report(&self) -> Vec<wire::RouterPort> {
         let all: BTreeMap<u16, String> = self
             .open
@@ -105,7 +105,8 @@ fn complete(
     threads: usize,
 ) -> io::Result<Vec<TcpListener>> {
     if sockets.is_empty() {
-        // Sockets that share a port would also share it with another program that does so.
+        // Probe without `SO_REUSEPORT` first, or the port would be silently shared with another
+        // program that sets it.
         bind(port, false)?;
     }
     while sockets.len() < threads {
@@ -124,7 +125,7 @@ fn bind(port: u16, share: bool) -> io::Result<Socket> {
             socket.set_only_v6(false)?;
             (socket, SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)))
         }
-        // The kernel may have no IPv6.
+        // The kernel may lack IPv6 support.
         Err(_) => {
             let socket = Socket::new(Domain::IPV4, Type::STREAM, tcp)?;
             (socket, SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)))
@@ -140,7 +141,7 @@ fn bind(port: u16, share: bool) -> io::Result<Socket> {
     Ok(socket)
 }
 
-/// Says why a port cannot be opened.
+/// Formats the reason why a port cannot be opened.
 fn reason(port: u16, error: &io::Error) -> String {
     match error.kind() == io::ErrorKind::AddrInUse {
         true => format!("port {port} is in use by another program"),

@@ -1,4 +1,4 @@
-//! Runs the router's process, which outlives the daemon as tasks do.
+//! Runs the router process. Like tasks, it outlives the daemon.
 
 use crate::router::{Router, RouterError};
 use rustix::io::fcntl_dupfd_cloexec;
@@ -16,28 +16,32 @@ use tokio_util::sync::CancellationToken;
 /// The wall clock.
 pub type Clock = fn() -> SystemTime;
 
-/// Descriptors that the process asks for, and how many of them are not for connections.
+/// The desired open file limit, and how many descriptors are reserved for things other than
+/// connections.
 const DESCRIPTORS: u64 = 1 << 20;
 const RESERVED: u64 = 512;
-/// Most open connections of clients: memory must not end before files do.
+/// Maximum number of client connections, so that memory does not run out before file descriptors
+/// do.
 const CONNECTIONS_MAX: u64 = 65_536;
 
-/// Routes requests until the daemon ends it, another process takes over, or SIGTERM comes. `dir`: where
-/// its sockets and its access log are.
+/// Routes requests until the daemon stops the router, another process takes over, or SIGTERM
+/// arrives. `dir` holds its sockets and access log.
 ///
 /// # Errors
-/// It cannot use the directory, or start its threads.
+/// The directory is unusable, or the threads cannot be started.
 pub fn run(dir: &Path, clock: Clock) -> Result<(), RouterError> {
-    // Private keys stay out of core dumps and other people's debuggers.
+    // Keeps private keys out of core dumps and other users' debuggers.
     set_dumpable_behavior(DumpableBehavior::NotDumpable)
         .map_err(|error| RouterError::Start(error.into()))?;
-    // Signals of the daemon's terminal do not reach a session of its own. An error means that it has one.
+    // A separate session does not receive signals from the daemon's terminal. An error means that
+    // the process already has one.
     let _ = setsid();
-    // It faces strangers, and is back at once if it is killed. So the OOM killer must not choose tasks before
-    // it, as it would with the daemon's own score. Best effort: a container may forbid it.
+    // The router handles untrusted traffic and is restarted immediately if killed, so the OOM
+    // killer must not prefer tasks over it, as it would with the score inherited from the daemon.
+    // Best effort: a container may forbid it.
     let _ = fs::write("/proc/self/oom_score_adj", "0");
     let room = connections(raise_descriptors());
-    // Best effort: without it, the table grows when it has to.
+    // Best effort: otherwise the table grows on demand.
     let _ = grow_descriptor_table(2 * room);
     Builder::new_current_thread().enable_all().build().map_err(RouterError::Start)?.block_on(
         async {
@@ -57,7 +61,7 @@ pub fn run(dir: &Path, clock: Clock) -> Result<(), RouterError> {
     )
 }
 
-/// Raises the limit of open files, as far as this process may, and returns it.
+/// Raises the open file limit as far as permitted, and returns it.
 fn raise_descriptors() -> u64 {
     let limit = |most| Rlimit { current: Some(most), maximum: Some(most) };
     let now = getrlimit(Resource::Nofile);
@@ -70,9 +74,9 @@ fn raise_descriptors() -> u64 {
     now.current.unwrap_or(DESCRIPTORS)
 }
 
-/// Lets the kernel make room for this many descriptors now, which takes 8 bytes for each. Once a process has threads,
-/// each doubling of the table waits for an RCU grace period: all requests of a thread would stand still for
-/// milliseconds, just when more clients come than ever before.
+/// Grows the kernel's file descriptor table up front, at 8 bytes per entry. Once a process has
+/// threads, each doubling of the table waits for an RCU grace period. That would stall all requests
+/// of a thread for milliseconds, exactly at a new peak of clients.
 fn grow_descriptor_table(descriptors: usize) -> io::Result<()> {
     let last = RawFd::try_from(descriptors.saturating_sub(1)).map_err(io::Error::other)?;
     // The table never shrinks.
@@ -80,7 +84,8 @@ fn grow_descriptor_table(descriptors: usize) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns how many connections fit: each may need another one to a task.
+/// Returns the connection limit. Each client connection may need a second descriptor for its
+/// upstream connection.
 fn connections(descriptors: u64) -> usize {
     let room = descriptors.saturating_sub(RESERVED).max(RESERVED) / 2;
     usize::try_from(room.min(CONNECTIONS_MAX)).unwrap_or(usize::MAX)
@@ -91,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_of_descriptors_grows_before_they_are_needed() {
+    fn the_descriptor_table_is_grown_up_front() {
         grow_descriptor_table(1000).unwrap();
         let status = fs::read_to_string("/proc/self/status").unwrap();
         let size = status.lines().find_map(|line| line.strip_prefix("FDSize:"));
@@ -99,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_room_for_a_connection_to_a_task_with_each_of_a_client() {
+    fn the_limit_leaves_an_upstream_descriptor_for_each_client() {
         assert_eq!(connections(1024), 256);
         assert_eq!(connections(DESCRIPTORS), 65_536);
         assert_eq!(connections(0), 256);

@@ -38,21 +38,21 @@ pub(crate) use limits::Spawn;
 pub(crate) use watch::{Alarm, Watch};
 pub(crate) use worker::Worker;
 
-/// What is known of a client's connection before its first request.
+/// What is known about a client connection before its first request.
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
-    /// The client, as the socket or a PROXY header from a trusted proxy names it.
+    /// The client's address, from the socket or from a trusted proxy's PROXY header.
     pub(crate) client: SocketAddr,
-    /// The address that it called.
+    /// The address that the client connected to.
     pub(crate) local: SocketAddr,
-    /// Server name of the TLS handshake, empty if the client named none; `None`: plain HTTP.
+    /// The TLS server name (SNI), empty if the client sent none; `None` for plain HTTP.
     pub(crate) server_name: Option<String>,
-    /// HTTP/2 was agreed on in the handshake.
+    /// True if ALPN negotiated HTTP/2.
     pub(crate) http2: bool,
 }
 
-/// Serves the requests of a connection until it ends, and what it was upgraded to. Must be called in a
-/// `LocalRuntime`.
+/// Serves a connection until it closes, including any protocol it is upgraded to. Must be called in
+/// a `LocalRuntime`.
 pub(crate) async fn serve<I>(io: I, connection: Connection, worker: Rc<Worker>)
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,

@@ -4,18 +4,18 @@ use proxy_protocol_rs::{HeaderBuilder, ParseError, parse};
 use std::net::{IpAddr, SocketAddr};
 use weft_routes::ProxyVersion;
 
-/// What the first bytes of a connection say.
+/// The result of parsing the first bytes of a connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Received {
-    /// More is to come.
+    /// More bytes are needed.
     Partial,
     /// There is no header.
     Absent,
-    /// A header.
+    /// A complete header.
     Header {
         /// Its length in bytes.
         length: usize,
-        /// The client, and the address that it called; `None`: the proxy itself called.
+        /// The source and destination addresses; `None` if the proxy connected on its own behalf.
         addresses: Option<(SocketAddr, SocketAddr)>,
     },
 }
@@ -33,9 +33,9 @@ pub(crate) fn receive(bytes: &[u8]) -> Result<Received, ParseError> {
     }
 }
 
-/// Writes the header of a client's connection to `local`.
+/// Encodes the header for a connection from `client` to `local`.
 pub(crate) fn header(version: ProxyVersion, client: SocketAddr, local: SocketAddr) -> Vec<u8> {
-    // A header has room for one address family.
+    // Both addresses in a header must be of the same family.
     let (client, local) = match client.is_ipv4() == local.is_ipv4() {
         true => (client, local),
         false => (as_ipv6(client), as_ipv6(local)),
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_is_read_as_it_was_written() {
+    fn a_header_round_trips() {
         let (client, local) = (addr("192.0.2.1:5000"), addr("198.51.100.1:443"));
         for version in [ProxyVersion::V1, ProxyVersion::V2] {
             let mut bytes = header(version, client, local);
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_and_damaged_headers_are_told_apart() {
+    fn requests_are_distinguished_from_malformed_headers() {
         assert_eq!(receive(b"POST / HTTP/1.1").unwrap(), Received::Absent);
         assert_eq!(receive(&[22, 3, 1]).unwrap(), Received::Absent);
         assert!(receive(b"PROXY TCP4 here there 1 2\r\n").is_err());

@@ -1,4 +1,5 @@
-//! Keeps the router in step with the daemon: takes in updates, opens ports, reports, and ends.
+//! Runs the router's control loop: applies updates from the daemon, opens ports, reports status and
+//! shuts down.
 
 use crate::accept::Shared;
 use crate::access_log::AccessLog;
@@ -33,16 +34,17 @@ const HANDOVER: &str = "handover.sock";
 const METRICS: &str = "metrics.sock";
 const ACCESS_LOG: &str = "access.log";
 
-/// When a port that is in use is tried again.
+/// Interval between attempts to open a port that is in use.
 const RETRY: Duration = Duration::from_secs(1);
-/// When certificates are looked at again: they expire, or become valid.
+/// Interval between certificate checks, since they expire or become valid over time.
 const REVIEW: Duration = Duration::from_secs(60);
-/// Time for open connections when the node stops routing. The daemon kills the process after 3 seconds.
+/// Grace period for open connections when the node stops routing. The daemon kills the process
+/// after 3 seconds.
 const GRACE: Duration = Duration::from_millis(2500);
-/// Time for them when another process has taken over: nobody waits for this one.
+/// Grace period after a handover. Nothing waits for this process to exit then.
 const GRACE_OF_PREDECESSOR: Duration = Duration::from_secs(300);
 
-/// Errors of the router's process.
+/// Errors of the router process.
 #[derive(Debug, thiserror::Error)]
 pub enum RouterError {
     /// The directory cannot be used.
@@ -54,12 +56,12 @@ pub enum RouterError {
         #[source]
         source: io::Error,
     },
-    /// The process lacks something.
+    /// The process could not be set up, for example for lack of threads.
     #[error("cannot start the HTTP router")]
     Start(#[source] io::Error),
 }
 
-/// The router, as the thread sees it that serves no requests.
+/// The state of the control thread, which serves no requests.
 #[derive(Debug)]
 pub(crate) struct Router {
     dir: PathBuf,
@@ -68,17 +70,17 @@ pub(crate) struct Router {
     daemon: Option<Daemon>,
     reported: wire::RouterReport,
     services: Services,
-    /// What is wrong with routes, as of the last change or review.
+    /// Route problems as of the last update or periodic check.
     problems: Vec<wire::RouteProblem>,
     shared: Arc<Shared>,
-    /// The state before the current one: threads that still use it need not free it.
+    /// The previous state, kept so that worker threads do not have to free it.
     retired: Option<Arc<State>>,
     requests: Vec<RequestCounts>,
     threads: Threads,
     access_log: AccessLog,
     drains: Drains,
     ports: Ports,
-    /// Where the next process asks for the sockets. `None` until this one has some.
+    /// Where the next process requests the listening sockets. `None` until this one has them.
     successors: Option<UnixListener>,
     predecessor: Option<Predecessor>,
     retry: Instant,
@@ -97,11 +99,10 @@ enum Event {
 }
 
 impl Router {
-    /// Routes requests until the daemon, another process or `stop` ends it.
-    /// Starts the threads, and listens for the daemon. `room`: most connections.
+    /// Starts the worker threads and listens for the daemon.
     ///
     /// # Errors
-    /// `dir` cannot be used, or the process lacks something.
+    /// `dir` is unusable, or the threads cannot be started.
     pub(crate) fn start(dir: &Path, clock: Clock, room: usize) -> Result<Self, RouterError> {
         DirBuilder::new()
             .recursive(true)
@@ -159,13 +160,13 @@ impl Router {
                     self.update(update).await?;
                     self.report(true);
                     if self.services.ports().is_empty() {
-                        info!("this node routes no requests any more");
+                        info!("this node no longer routes requests");
                         break (GRACE, None);
                     }
                 }
                 Event::Asked(mut next) => match self.hand_over(&mut next).await {
                     Ok(()) => break (GRACE_OF_PREDECESSOR, Some(next)),
-                    Err(error) => warn!(%error, "another HTTP router did not take over"),
+                    Err(error) => warn!(%error, "the handover to another HTTP router failed"),
                 },
                 Event::Alone => self.predecessor = None,
                 Event::Time => self.retired = None,
@@ -174,7 +175,7 @@ impl Router {
             self.look_around();
         };
         self.end(grace(longest, stop, GRACE)).await;
-        // That process learns by this that no request is open here any more.
+        // Closing the socket signals the new process that no requests are in flight here.
         drop(next);
         Ok(())
     }
@@ -210,7 +211,7 @@ impl Router {
         }
     }
 
-    /// Returns how long nothing needs attention.
+    /// Returns how long the control loop may sleep.
     fn pause(&self) -> Duration {
         let now = Instant::now();
         let until = |at: Instant| at.saturating_duration_since(now);
@@ -227,24 +228,24 @@ impl Router {
             self.ports.adjust(&self.services.ports(), Vec::new(), &self.threads);
             return Ok(());
         }
-        // From here on requests can be answered, so this is the time to take the sockets over.
+        // Requests can be served from now on, so take over the listening sockets.
         let taken = handover::take(&self.dir.join(HANDOVER)).await.unwrap_or_else(|error| {
-            warn!(%error, "the earlier HTTP router does not hand its sockets over");
+            warn!(%error, "cannot get the sockets of the previous HTTP router");
             None
         });
         let (inherited, predecessor) = taken.unzip();
         self.ports.adjust(&self.services.ports(), inherited.unwrap_or_default(), &self.threads);
         self.successors = Some(listen(&self.dir, HANDOVER)?);
         if let Some(mut predecessor) = predecessor {
-            // An error means that it has ended.
+            // An error means that it has already exited.
             let _ = predecessor.relieve().await;
-            info!("took over from an earlier HTTP router");
+            info!("took over from the previous HTTP router");
             self.predecessor = Some(predecessor);
         }
         Ok(())
     }
 
-    /// Makes changes known to all threads.
+    /// Publishes changes to all threads.
     fn apply(&mut self, changes: Changes) {
         if changes.certificates {
             let certificates = self.services.certificates((self.clock)());
@@ -267,7 +268,7 @@ impl Router {
         self.problems = self.services.problems(&certificates, (self.clock)());
     }
 
-    /// Does what is due, and tells the daemon what has changed by itself.
+    /// Runs the periodic work that is due, and reports any status change to the daemon.
     fn look_around(&mut self) {
         let now = Instant::now();
         if self.ports.incomplete() && now >= self.retry {
@@ -278,7 +279,7 @@ impl Router {
             self.review = now + REVIEW;
             let changes = self.services.look_again((self.clock)());
             self.apply(changes);
-            // Time alone can make a certificate bad.
+            // A certificate can expire without any update.
             self.find_problems();
             let names = self.services.names();
             self.requests.iter().for_each(|counts| counts.retain(&names));
@@ -300,21 +301,22 @@ impl Router {
         }
         let sent = self.daemon.as_ref();
         if sent.is_some_and(|daemon| !daemon.report(report.clone())) {
-            warn!("the daemon does not read reports: disconnecting it");
+            warn!("the daemon is not reading reports, disconnecting it");
             self.daemon = None;
         }
         self.reported = report;
     }
 
-    /// Gives the sockets to another process, which serves from then on.
+    /// Passes the listening sockets to another process, which serves from then on.
     async fn hand_over(&mut self, next: &mut UnixStream) -> io::Result<()> {
         handover::give(next, &self.ports.sockets()).await?;
-        // The daemon finds the other process when it connects again.
+        // The daemon reaches the new process when it reconnects.
         self.daemon = None;
         Ok(())
     }
 
-    /// Ends after the open requests, or when `grace` is over. The daemon's connection ends last.
+    /// Shuts down after the requests in flight, or when `grace` completes. The daemon's connection
+    /// is closed last.
     async fn end(self, grace: impl Future<Output = ()>) {
         drop(self.ports);
         self.threads.end(grace).await;
@@ -325,7 +327,7 @@ impl Router {
     }
 }
 
-/// Listens on a socket for root only, in the place of an earlier process.
+/// Listens on a root-only socket, atomically replacing that of a previous process.
 fn listen(dir: &Path, name: &str) -> Result<UnixListener, RouterError> {
     let path = dir.join(name);
     let new = dir.join(format!("{name}.new"));

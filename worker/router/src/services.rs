@@ -1,5 +1,4 @@
-//! Collects what the managers say of services with routes, and makes the state from it that requests are
-//! routed by.
+//! Tracks the routed services that the managers assign, and builds the routing state from them.
 
 use crate::state::{Backend, RoutedService, State};
 use crate::tls::{Certificates, InForce, Scope, Secrets, proofs, show};
@@ -14,18 +13,18 @@ use weft_proto::object::AcmeChallenge;
 use weft_proto::{ServiceId, wire};
 use weft_routes::{Action, Certificate, Entry, Route, Scheme, Table};
 
-/// The services with routes, as the managers last described them.
+/// The routed services, as last sent by the managers.
 #[derive(Debug, Default)]
 pub(crate) struct Services {
     revision: u64,
     settings: Option<HttpRouterRecord>,
     secrets: Secrets,
     served: BTreeMap<ServiceId, Served>,
-    /// The routes of all of them.
+    /// The routes of all services.
     table: Table<Arc<RoutedService>>,
 }
 
-/// A service with what was read from its labels.
+/// A service with its parsed labels.
 #[derive(Debug)]
 struct Served {
     record: HttpServiceRecord,
@@ -33,16 +32,17 @@ struct Served {
     routes: Vec<Arc<Route>>,
     certificates: InForce,
     problems: Vec<String>,
-    /// Reading it again may help, although its record is the same.
+    /// True if it should be parsed again even if its record is unchanged, because a secret is
+    /// missing or a certificate has a problem.
     waits: bool,
 }
 
-/// What an update did.
+/// The effects of an update.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    /// Requests may take other ways.
+    /// Routing may have changed.
     pub(crate) any: bool,
-    /// Tasks that get no new requests any more.
+    /// Tasks that no longer get new requests.
     pub(crate) gone: Vec<Arc<Backend>>,
     /// Certificates may have changed.
     pub(crate) certificates: bool,
@@ -62,7 +62,7 @@ impl Changes {
 }
 
 impl Services {
-    /// Takes in an update. Reads only the services that changed, and those that wait for something.
+    /// Applies an update. Parses only the services that changed or are pending.
     pub(crate) fn update(&mut self, update: Assignments, now: SystemTime) -> Changes {
         let settings_before = self.settings.clone();
         let cluster_before = self.service_cluster();
@@ -139,7 +139,7 @@ impl Services {
         changes
     }
 
-    /// Reads services again that time may have helped.
+    /// Parses the pending services again, since a certificate may have become valid.
     pub(crate) fn look_again(&mut self, now: SystemTime) -> Changes {
         let nothing = Assignments {
             revision: self.revision,
@@ -159,7 +159,7 @@ impl Services {
         self.revision
     }
 
-    /// Makes the state that requests are routed by; `None`: this node has no router.
+    /// Builds the routing state; `None` if this node should not run a router.
     pub(crate) fn state(&self) -> Option<State> {
         Some(State {
             revision: self.revision,
@@ -168,7 +168,7 @@ impl Services {
         })
     }
 
-    /// Makes the certificates that TLS connections get.
+    /// Builds the set of certificates for TLS connections.
     pub(crate) fn certificates(&self, now: SystemTime) -> Certificates {
         let used = self.served.values().map(|served| &served.certificates);
         Certificates::new(used, proofs(challenges(self.settings.as_ref())), now)
@@ -195,7 +195,7 @@ impl Services {
         served.map(|served| served.service.name.as_str()).collect()
     }
 
-    /// Lists what is wrong with routes.
+    /// Lists the problems with routes.
     pub(crate) fn problems(
         &self,
         certificates: &Certificates,
@@ -250,7 +250,8 @@ impl Services {
         let reading = weft_routes::read(&record.labels, &record.ports);
         let mut routes = reading.routes;
         routes.retain(|route| route.service_cluster == cluster);
-        // Warnings are about the labels of other proxies, and were given when the service was made.
+        // Warnings concern the labels of other proxies, and were shown when the service was
+        // created.
         let problems = reading.problems.iter().filter(|problem| problem.fatal);
         let versions = record
             .secrets
@@ -281,25 +282,25 @@ impl Served {
     }
 }
 
-/// Returns what the router answers a certificate authority.
+/// Returns the pending ACME challenges.
 fn challenges(settings: Option<&HttpRouterRecord>) -> &[AcmeChallenge] {
     settings.map_or(&[], |settings| settings.challenges.as_slice())
 }
 
-/// Returns true if a route has a certificate of its own, or is to get one.
+/// Returns true if a route has its own certificate, or is going to get one.
 fn has_certificate(route: &Route) -> bool {
     let certificate = route.tls.as_ref().map(|tls| &tls.certificate);
     certificate.is_some_and(|certificate| *certificate != Certificate::OfHost)
 }
 
-/// Lists the hosts of a route whose certificate the cluster is to order.
+/// Lists the hosts of a route whose certificates are obtained through ACME.
 fn ordered(route: &Route) -> impl Iterator<Item = Scope> {
     let certificate = route.tls.as_ref().map(|tls| &tls.certificate);
     let ordered = certificate == Some(&Certificate::Automatic);
     ordered.then_some(&route.matches.hosts).into_iter().flatten().cloned().map(Some)
 }
 
-/// Returns the task as it is known, with its open requests, or a new one.
+/// Returns the existing backend for a task, to preserve its request count, or creates one.
 fn backend(task: &HttpBackend, known: &[Arc<Backend>]) -> Arc<Backend> {
     known
         .iter()

@@ -11,7 +11,7 @@ fn names(tasks: &[Arc<Backend>]) -> Vec<&str> {
 }
 
 #[test]
-fn a_task_stays_the_same_object_and_is_gone_once() {
+fn a_backend_is_preserved_across_updates_and_removed_once() {
     let mut services = Services::default();
     let first = vec![settings(None), host(1, "a.test", &[1, 2]), host(2, "b.test", &[3])];
     let changes = services.update(update(true, first.clone(), vec![]), now());
@@ -22,7 +22,7 @@ fn a_task_stays_the_same_object_and_is_gone_once() {
     };
     let kept = task(&services, 1);
 
-    // A daemon that starts anew sends the same snapshot.
+    // A restarted daemon sends the same snapshot.
     let changes = services.update(update(true, first, vec![]), now());
     assert!(!changes.any && changes.gone.is_empty());
 

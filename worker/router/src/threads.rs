@@ -1,4 +1,4 @@
-//! Serves connections: one thread for each core, which accepts its own.
+//! Runs the worker threads: one per core, each accepting its own connections.
 
 use crate::accept::{Edge, Shared};
 use crate::notes::Notes;
@@ -23,9 +23,9 @@ use weft_routes::Scheme;
 #[derive(Debug)]
 pub(crate) struct Threads {
     orders: Vec<mpsc::UnboundedSender<Order>>,
-    /// Ends when the last thread has ended.
+    /// Closes when the last thread has exited.
     running: mpsc::Receiver<Infallible>,
-    /// Cuts what is still open.
+    /// Aborts the connections that are still open.
     cut: CancellationToken,
 }
 
@@ -36,7 +36,7 @@ enum Order {
 }
 
 impl Threads {
-    /// Starts a thread for each of `notes`.
+    /// Starts one thread per recorder.
     pub(crate) fn start(shared: &Arc<Shared>, notes: Vec<Notes>) -> io::Result<Self> {
         let (alive, running) = mpsc::channel(1);
         let cut = CancellationToken::new();
@@ -75,24 +75,24 @@ impl Threads {
         self.orders.len()
     }
 
-    /// Spreads the sockets of a port over the threads.
+    /// Distributes the sockets of a port across the threads.
     pub(crate) fn listen(&self, scheme: Scheme, sockets: &[TcpListener]) -> io::Result<()> {
         let own: io::Result<Vec<_>> = sockets.iter().map(TcpListener::try_clone).collect();
         for (socket, order) in own?.into_iter().zip(self.orders.iter().cycle()) {
-            // A thread never ends before it is told to.
+            // A thread never exits before its channel is closed.
             let _ = order.send(Order::Listen(scheme, socket));
         }
         Ok(())
     }
 
-    /// Stops accepting at a port.
+    /// Stops accepting on a port.
     pub(crate) fn close(&self, scheme: Scheme) {
         for order in &self.orders {
             let _ = order.send(Order::Close(scheme));
         }
     }
 
-    /// Ends all threads after their open requests, or when `grace` is over.
+    /// Stops all threads after their requests in flight, or when `grace` completes.
     pub(crate) async fn end(mut self, grace: impl Future<Output = ()>) {
         self.orders.clear();
         tokio::select! {
@@ -103,7 +103,7 @@ impl Threads {
     }
 }
 
-/// Accepts connections as ordered, and ends after the last one.
+/// Accepts connections as commanded. Returns once the channel and the last connection are closed.
 async fn serve(edge: Rc<Edge>, mut orders: mpsc::UnboundedReceiver<Order>, cut: CancellationToken) {
     let mut accepting: BTreeMap<Scheme, Vec<AbortOnDropHandle<()>>> = BTreeMap::new();
     while let Some(order) = orders.recv().await {
@@ -114,7 +114,7 @@ async fn serve(edge: Rc<Edge>, mut orders: mpsc::UnboundedReceiver<Order>, cut: 
                     let accept = AbortOnDropHandle::new(accept);
                     accepting.entry(scheme).or_default().push(accept);
                 }
-                Err(error) => error!(%error, "a thread cannot listen"),
+                Err(error) => error!(%error, "a worker thread cannot listen"),
             },
             Order::Close(scheme) => {
                 accepting.remove(&scheme);
@@ -128,7 +128,7 @@ async fn serve(edge: Rc<Edge>, mut orders: mpsc::UnboundedReceiver<Order>, cut: 
     }
 }
 
-/// A grace period that ends earlier once `hurry` is cancelled.
+/// A grace period that is shortened once `hurry` is canceled.
 pub(crate) async fn grace(longest: Duration, hurry: &CancellationToken, hurried: Duration) {
     let hurried = async {
         hurry.cancelled().await;

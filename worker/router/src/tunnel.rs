@@ -1,4 +1,4 @@
-//! Passes whole TLS connections on to tasks.
+//! Implements TLS passthrough: forwards connections to tasks without terminating TLS.
 
 use crate::opening::Opening;
 use crate::proxy_protocol;
@@ -20,20 +20,20 @@ use tokio::time::{Instant, sleep_until, timeout};
 use weft_proto::TaskId;
 use weft_routes::{Action, Balance, Entry, Passthrough, Timeouts};
 
-/// Tasks that are tried before a connection fails.
+/// Number of tasks to try before giving up on a connection.
 const ATTEMPTS: usize = 3;
-/// Most bytes that are passed on at once.
+/// Maximum number of bytes copied per read.
 const CHUNK: usize = 16 << 10;
 
-/// Open connections to tasks, from one thread.
+/// The passthrough connections of one thread.
 #[derive(Debug, Default)]
 pub(crate) struct Tunnels {
     open: RefCell<HashMap<TaskId, usize>>,
-    /// Counts connections, to take tasks in turn.
+    /// The round-robin counter.
     turn: Cell<usize>,
 }
 
-/// A task that a connection may go to.
+/// A task that may receive a connection.
 #[derive(Debug)]
 pub(crate) struct Candidate {
     task: Arc<Backend>,
@@ -41,15 +41,15 @@ pub(crate) struct Candidate {
 }
 
 impl Tunnels {
-    /// Passes a connection on to the first of these tasks that takes it, until it ends. Returns how many
-    /// bytes the client got.
+    /// Forwards a connection to the first candidate that accepts it, until it closes. Returns the
+    /// number of bytes sent to the client.
     pub(crate) async fn pass(
         &self,
         mut opening: Opening,
         candidates: Vec<Candidate>,
     ) -> io::Result<u64> {
         let limits = Timeouts::default();
-        let mut failed = io::Error::other("the service has no task that is ready");
+        let mut failed = io::Error::other("the service has no ready task");
         for candidate in candidates {
             let addr = SocketAddr::from((candidate.task.addr, candidate.route.port));
             let connecting = timeout(limits.connect, TcpStream::connect(addr)).await;
@@ -65,7 +65,7 @@ impl Tunnels {
         Err(failed)
     }
 
-    /// Returns the tasks to try, the best one first; none if these routes are of another kind.
+    /// Returns the tasks to try, best first. Empty if the routes are not passthrough routes.
     pub(crate) fn candidates(
         &self,
         routes: &[Entry<Arc<RoutedService>>],
@@ -87,7 +87,7 @@ impl Tunnels {
         all.sort_by_cached_key(|one| match &one.route.balance {
             Balance::ClientAddress => Reverse(affinity(client, one.task.task)),
             Balance::RoundRobin => Reverse(0),
-            // There are no cookies to see.
+            // Cookies are not visible in encrypted traffic.
             Balance::LeastRequests | Balance::ApplicationCookie(_) | Balance::RouterCookie(_) => {
                 let open = open.get(&one.task.task).copied().unwrap_or_default();
                 Reverse(u64::MAX - u64::try_from(open).unwrap_or(u64::MAX))
@@ -121,8 +121,9 @@ impl Drop for Open<'_> {
     }
 }
 
-/// The same for a client and a task on all nodes. Highest for the task that the client goes to, so that
-/// others keep their clients when one comes or goes.
+/// Returns the rendezvous hash of a client and a task, which is the same on all nodes. The task
+/// with the highest score gets the client, so adding or removing a task does not remap the clients
+/// of others.
 fn affinity(client: IpAddr, task: TaskId) -> u64 {
     let mut hasher = DefaultHasher::new();
     (client, task).hash(&mut hasher);
@@ -160,7 +161,7 @@ async fn connect(
     }
 }
 
-/// Copies one direction to its end, and passes the end on. Idle connections hold no buffer.
+/// Copies one direction until EOF, and then shuts down the writer. Idle connections hold no buffer.
 async fn copy(
     from: OwnedReadHalf,
     mut to: OwnedWriteHalf,

@@ -46,7 +46,7 @@ fn order(tunnels: &Tunnels, route: &Entry<Arc<RoutedService>>, client: &str) -> 
 }
 
 #[test]
-fn tasks_are_chosen_in_turn_by_client_or_by_open_connections() {
+fn tasks_are_chosen_by_round_robin_client_address_or_least_connections() {
     let tasks = [Ipv4Addr::LOCALHOST; 3];
     let tunnels = Tunnels::default();
     let firsts = |balance: Balance, clients: [&str; 3]| {
@@ -79,7 +79,7 @@ async fn client() -> (TcpStream, Opening) {
 }
 
 #[tokio::test]
-async fn a_connection_goes_to_a_task_that_answers_and_each_side_may_end_first() {
+async fn a_connection_goes_to_a_reachable_task_and_either_side_may_close_first() {
     // Nothing listens on the first address.
     let task = TcpListener::bind((Ipv4Addr::new(127, 0, 0, 2), 0)).await.unwrap();
     let port = task.local_addr().unwrap().port();
@@ -113,7 +113,7 @@ async fn a_connection_goes_to_a_task_that_answers_and_each_side_may_end_first() 
 }
 
 #[tokio::test]
-async fn a_client_is_told_when_no_task_answers() {
+async fn the_client_gets_an_alert_if_no_task_is_reachable() {
     let (mut client, opening) = client().await;
     let tunnels = Tunnels::default();
     assert!(tunnels.pass(opening, Vec::new()).await.is_err());

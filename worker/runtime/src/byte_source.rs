@@ -5,7 +5,7 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use weft_proto::access::CHUNK;
 
-/// Room for a read; below it a new buffer is allocated.
+/// Minimum spare capacity for a read. With less, a new buffer is allocated.
 const LEAST_ROOM: usize = CHUNK / 4;
 
 /// A stream with a buffer for its next chunk.
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn all_bytes_come_in_chunks_of_the_permitted_size() {
+    async fn all_bytes_arrive_in_chunks_of_the_permitted_size() {
         let bytes: Vec<u8> = (0..=250).cycle().take(3 * CHUNK + 5).collect();
         let mut source = ByteSource::new(bytes.as_slice());
         let mut read = Vec::new();

@@ -1,4 +1,5 @@
-//! Starts processes of this program that work beside the daemon, and outlive it.
+//! Starts companion processes: instances of this binary that run alongside the daemon and outlive
+//! it.
 
 use crate::cgroup::{Cgroups, Group};
 use std::fs::{DirBuilder, OpenOptions};
@@ -11,20 +12,20 @@ use tokio::runtime::Handle;
 use tracing::warn;
 use weft_kernel::netns::Netns;
 
-/// What such a process calls itself.
+/// The `argv[0]` of a companion process.
 pub const NAME: &str = "weft";
 const STDERR: &str = "stderr";
-/// Number of lines of its error output that are quoted when it has ended.
+/// Number of stderr lines to quote after the process has exited.
 const LAST_WORDS: usize = 3;
 
-/// The configuration of a process beside the daemon.
+/// The configuration of a companion process.
 #[derive(Clone, Debug)]
 pub struct CompanionConfig {
-    /// The program that has its subcommand.
+    /// The binary that implements its subcommand.
     pub program: PathBuf,
-    /// The directory of the process: its socket and its error output.
+    /// The directory for its socket and its stderr file.
     pub dir: PathBuf,
-    /// The network namespace that it works in: the node's own.
+    /// The network namespace that it runs in: the node's own.
     pub host: Netns,
     /// Base cgroup of the process, which it shares with the supervisors of tasks; `None` leaves it in
     /// the daemon's cgroup.
@@ -32,11 +33,11 @@ pub struct CompanionConfig {
 }
 
 impl CompanionConfig {
-    /// Starts `weft COMMAND DIRECTORY`, in an `environment` of its own. It gets nothing of the daemon but
-    /// `stdin`.
+    /// Starts `weft COMMAND DIRECTORY` with only the given `environment`. It inherits nothing from
+    /// the daemon except `stdin`.
     ///
     /// # Errors
-    /// The directory cannot be used, or the program cannot be started.
+    /// The directory is unusable, or the binary cannot be started.
     pub fn spawn(
         &self,
         command: &str,
@@ -74,12 +75,12 @@ impl CompanionConfig {
             && let Err(error) =
                 Cgroups::detect(base).and_then(|groups| groups.add(Group::Supervisors, pid))
         {
-            warn!(%error, command, "a process stays in the daemon's control group");
+            warn!(%error, command, "cannot move a companion process out of the daemon's cgroup");
         }
         Ok(child)
     }
 
-    /// Returns the end of what the process said about its errors.
+    /// Returns the last lines of the process's stderr.
     pub fn last_words(&self) -> String {
         let said = fs::read(self.dir.join(STDERR)).unwrap_or_default();
         let said = String::from_utf8_lossy(&said);
@@ -94,7 +95,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_process_gets_no_environment_but_its_own() {
+    async fn a_process_does_not_inherit_the_environment() {
         let dir = tempfile::tempdir().unwrap();
         let script = dir.path().join("script");
         fs::write(&script, "/usr/bin/env > \"$1/seen\"").unwrap();

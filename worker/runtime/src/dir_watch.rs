@@ -13,7 +13,8 @@ use tokio::time::{sleep, timeout};
 /// Polling interval without a watch: short, since users wait for it.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Polling interval with a watch: records that a full disk refused are in another directory.
+/// Polling interval with a watch. Polling is still needed, because records go to another directory
+/// when the disk is full.
 const FALLBACK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Watches a directory for written, created and renamed files. The kernel limits the watches of
@@ -28,7 +29,7 @@ impl DirWatch {
         Self(start_watch(dir).ok())
     }
 
-    /// Returns soon after a change since the last call, and now and then without one.
+    /// Returns soon after any change since the last call, and periodically without one.
     pub(crate) async fn changed(&self) {
         let Some(watch) = &self.0 else {
             return sleep(POLL_INTERVAL).await;
@@ -73,7 +74,7 @@ mod tests {
     use tokio::time::Instant;
 
     #[tokio::test(start_paused = true)]
-    async fn without_a_watch_it_is_soon_time_to_look() {
+    async fn without_a_watch_the_directory_is_polled() {
         let dir = tempfile::tempdir().unwrap();
         // Like a failure to get a watch.
         let unwatched = DirWatch::new(&dir.path().join("absent"));
@@ -83,7 +84,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_since_the_last_look_is_told_at_once() {
+    async fn a_change_since_the_last_call_is_reported_immediately() {
         let dir = tempfile::tempdir().unwrap();
         let watch = DirWatch::new(dir.path());
         fs::write(dir.path().join("new"), "").unwrap();

@@ -13,7 +13,7 @@ pub enum RuntimeError {
     #[error("task {0} is not on this node")]
     UnknownTask(TaskId),
     /// The launch configuration is invalid.
-    #[error("task {task} cannot be launched as asked")]
+    #[error("task {task} has an invalid launch configuration")]
     Launch {
         /// The task.
         task: TaskId,
@@ -22,7 +22,7 @@ pub enum RuntimeError {
         source: InvalidLaunch,
     },
     /// The task is already prepared with another configuration.
-    #[error("task {0} is already prepared with a different launch; remove it first")]
+    #[error("task {0} is already prepared with a different configuration; remove it first")]
     Conflict(TaskId),
     /// The task directories cannot be read at start.
     #[error("the task directories in {} cannot be opened", path.display())]
@@ -69,8 +69,9 @@ pub enum RuntimeError {
         #[source]
         source: io::Error,
     },
-    /// The task was killed but has not ended: a process hangs in the kernel.
-    #[error("task {task} was killed but has not ended after {waited_s} s; a process of it hangs")]
+    /// The task was killed but has not exited: a process is stuck in the kernel.
+    #[error("task {task} was killed but has not exited after {waited_s} s; one of its processes is \
+         stuck")]
     Unkillable {
         /// The task.
         task: TaskId,

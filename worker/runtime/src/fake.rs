@@ -38,8 +38,8 @@ struct State {
     pids: u32,
 }
 
-/// Records calls and returns prepared results. By default every start succeeds, and every stop ends
-/// the task with code 0. Its clock stands still at 1970.
+/// Records calls and returns queued results. By default every start succeeds, and every stop makes
+/// the task exit with code 0. Its clock is fixed at the Unix epoch.
 #[derive(Debug, Default)]
 pub struct FakeRuntime {
     state: Mutex<State>,
@@ -72,7 +72,7 @@ impl FakeRuntime {
         }
     }
 
-    /// From now on, the volumes cannot be listed.
+    /// Makes listing the volumes fail from now on.
     pub fn forget_volumes(&self) {
         self.state.lock().volumes_unknown = true;
     }
@@ -82,7 +82,7 @@ impl FakeRuntime {
         self.state.lock().open.entry(task).or_default().insert(port);
     }
 
-    /// Ends a task by itself.
+    /// Simulates a task exiting on its own.
     pub fn exit(&self, task: TaskId, reason: ExitReason) {
         self.set(task, exited(reason));
     }

@@ -12,9 +12,9 @@ use std::mem::MaybeUninit;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
-/// Most file descriptors in a message: standard input, output and error.
+/// Maximum number of file descriptors in a message: stdin, stdout and stderr.
 const MAX_FDS: usize = 3;
-/// Largest message, in bytes: a command with its variables, escaped.
+/// Maximum message size in bytes: enough for an escaped command with its environment.
 const MAX_BYTES: usize = 8 << 20;
 
 /// Sends a message with up to three file descriptors.
@@ -30,7 +30,7 @@ pub(crate) fn send(
     if !fds.is_empty() && !control.push(SendAncillaryMessage::ScmRights(fds)) {
         return Err(io::Error::other("too many file descriptors"));
     }
-    // So few bytes are never sent in part.
+    // These few bytes are never split by a short write.
     rustix::net::sendmsg(socket, &[IoSlice::new(length)], &mut control, SendFlags::NOSIGNAL)?;
     let mut socket = socket;
     socket.write_all(body)
@@ -76,7 +76,7 @@ fn encode(message: &impl Serialize) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Decodes a message that was received whole; `None` if it is not.
+/// Decodes a complete message; `None` if it is incomplete or invalid.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     let (_, body) = bytes.split_first_chunk::<4>()?;
     serde_json::from_slice(body).ok()
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_that_ends_or_lies_is_an_error() {
+    fn a_closed_socket_or_a_wrong_length_is_an_error() {
         let (here, there) = UnixStream::pair().unwrap();
         (&here).write_all(&u32::MAX.to_le_bytes()).unwrap();
         assert!(receive::<String>(&there).is_err());

@@ -17,15 +17,15 @@ pub type Port = (Protocol, u16);
 
 /// Runs tasks on this machine.
 ///
-/// All operations are idempotent: they can be repeated after they failed or were cancelled.
-/// [`observe`] is authoritative; [`changes`] only tells when to call it.
+/// All operations are idempotent: they can be repeated after they failed or were canceled.
+/// [`observe`] is authoritative; [`changes`] only signals when to call it.
 ///
 /// [`observe`]: Runtime::observe
 /// [`changes`]: Runtime::changes
 #[async_trait]
 pub trait Runtime: fmt::Debug + Send + Sync {
     /// Prepares a task: everything that can be done before its command is executed. Repeating it
-    /// with the same configuration is fine; another configuration for the same ID is refused.
+    /// with the same configuration is fine; a different configuration for the same ID is rejected.
     async fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError>;
 
     /// Starts a prepared task, and returns when its command was executed. If it could not be, the
@@ -34,7 +34,7 @@ pub trait Runtime: fmt::Debug + Send + Sync {
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError>;
 
     /// Stops a task: sends the stop signal, kills it after the grace period, and returns how it
-    /// ended. A task that never started is recorded as `NotStarted`.
+    /// exited. A task that never started is recorded as `NotStarted`.
     async fn stop(&self, task: TaskId, policy: StopPolicy)
     -> Result<TaskObservation, RuntimeError>;
 
@@ -55,7 +55,8 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         timeout: Duration,
     ) -> Result<(), String>;
 
-    /// Returns the way into a running task, for people; `None` if its runtime has none.
+    /// Returns the interface for exec, file copies and port forwarding; `None` if the task's
+    /// runtime has none.
     fn access(&self, _task: TaskId) -> Option<&dyn TaskAccess> {
         None
     }
@@ -65,7 +66,7 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         None
     }
 
-    /// Returns the health check that the image of a task brings, if any.
+    /// Returns the health check that the task's image defines, if any.
     fn image_health(&self, _task: TaskId) -> Option<HealthCheck> {
         None
     }
@@ -77,7 +78,7 @@ pub trait Runtime: fmt::Debug + Send + Sync {
     /// Lists all tasks with their observed states.
     fn observe(&self) -> BTreeMap<TaskId, TaskObservation>;
 
-    /// Reads what each running task uses. Blocks for some microseconds per task.
+    /// Reads the resource usage of each running task. Blocks for a few microseconds per task.
     fn usage(&self) -> BTreeMap<TaskId, Usage> {
         BTreeMap::new()
     }

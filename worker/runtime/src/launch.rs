@@ -45,11 +45,11 @@ pub struct TaskLaunch {
     pub id: TaskId,
     /// The task's host name.
     pub hostname: String,
-    /// Container image to run instead of a program of this machine.
+    /// Container image to run instead of a program on the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<Box<ImageLaunch>>,
-    /// Program and arguments. The program is looked up in the task's `PATH`. Empty only with an
-    /// image: its own.
+    /// Program and arguments. The program is looked up in the task's `PATH`. May be empty only with
+    /// an image, whose default command then applies.
     pub command: Vec<String>,
     /// All environment variables. `PATH`, `HOME` and `HOSTNAME` get defaults where missing.
     pub env: BTreeMap<String, String>,
@@ -72,7 +72,7 @@ pub struct TaskLaunch {
     pub hidden_dirs: Vec<PathBuf>,
     /// Bind mounts.
     pub mounts: Vec<Bind>,
-    /// Options that few tasks have.
+    /// Less common options.
     #[serde(default)]
     pub options: LaunchOptions,
     /// Secrets and configs. They are in memory only, not in the launch record, so they must be
@@ -164,7 +164,7 @@ pub enum InvalidLaunch {
     /// The name of an environment variable is invalid.
     #[error("environment variable name {0:?} is empty or contains '='")]
     EnvName(String),
-    /// A text contains a NUL character, which the kernel takes for its end.
+    /// A string contains a NUL character, which the kernel treats as its terminator.
     #[error("{0:?} contains a NUL character")]
     Nul(String),
     /// A path is relative or contains `..`.
@@ -196,13 +196,13 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_command_is_refused() {
+    fn an_empty_command_is_rejected() {
         let launch = TaskLaunch { command: vec![], ..launch() };
         assert_eq!(launch.check(), Err(InvalidLaunch::NoCommand));
     }
 
     #[test]
-    fn a_climbing_mount_target_is_refused() {
+    fn a_mount_target_with_path_traversal_is_rejected() {
         let bind = Bind {
             source: "/srv".into(),
             target: "/data/../../etc".into(),
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nul_in_an_argument_is_refused() {
+    fn a_nul_in_an_argument_is_rejected() {
         let launch = TaskLaunch { command: vec!["a\0b".to_owned()], ..launch() };
         assert_eq!(launch.check(), Err(InvalidLaunch::Nul("a\0b".to_owned())));
     }

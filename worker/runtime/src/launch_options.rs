@@ -1,5 +1,4 @@
-//! Defines the parts of a launch that few tasks have: mounts beyond the root, privileges, kernel
-//! settings.
+//! Defines the less common launch options: additional mounts, privileges and kernel settings.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -9,7 +8,7 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LaunchOptions {
-    /// Runs the command below an init process, which reaps processes and passes signals on.
+    /// Runs the command under an init process, which reaps zombies and forwards signals.
     pub init: bool,
     /// Mounts the root read-only. `/tmp`, `/run` and `/dev/shm` stay writable.
     pub read_only: bool,
@@ -18,7 +17,7 @@ pub struct LaunchOptions {
     /// Capabilities that are added to the default ones, such as `NET_ADMIN`, or `ALL`. A user other
     /// than root gets them too.
     pub cap_add: Vec<String>,
-    /// Capabilities that are taken from the default ones, or `ALL`.
+    /// Capabilities that are dropped from the default ones, or `ALL`.
     pub cap_drop: Vec<String>,
     /// Resource limits of processes (rlimits), by the names that Docker uses: `nofile`, `memlock`.
     pub ulimits: BTreeMap<String, Ulimit>,
@@ -28,23 +27,23 @@ pub struct LaunchOptions {
     pub shm_bytes: Option<u64>,
     /// Preference of the OOM killer for the task, from -1000 to 1000.
     pub oom_score_adj: i32,
-    /// Size of an own disk for what the task writes outside its mounts, in bytes. `None`: it writes to
-    /// memory.
+    /// Size in bytes of a dedicated disk for the task's writes outside its mounts. With `None`,
+    /// they go to memory.
     pub disk_bytes: Option<u64>,
-    /// File systems in memory.
+    /// tmpfs mounts.
     pub tmpfs: Vec<Tmpfs>,
 }
 
 /// A resource limit. `None` means unlimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ulimit {
-    /// The limit in force, which processes may raise up to `hard`.
+    /// The effective limit, which processes may raise up to `hard`.
     pub soft: Option<u64>,
-    /// The greatest value of `soft`.
+    /// The ceiling for `soft`.
     pub hard: Option<u64>,
 }
 
-/// A file system in memory.
+/// A tmpfs mount.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tmpfs {
     /// Path in the task.
@@ -74,20 +73,21 @@ pub struct Bind {
 /// Where the source of a bind mount comes from. It decides what is allowed and what is created.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Origin {
-    /// The daemon. The source must exist, and may lie below a hidden directory.
+    /// Provided by the daemon. The source must exist, and may be inside a hidden directory.
     #[default]
     Daemon,
-    /// The user, who named a path of the host. One below a hidden directory is refused.
+    /// A host path that the user specified. Paths inside a hidden directory are rejected.
     Host {
         /// Creates a missing directory.
         create: bool,
-        /// Later mounts and unmounts on the host below the source happen in the task too (`rslave`).
+        /// Propagates later mounts and unmounts under the source from the host to the task
+        /// (`rslave`).
         follow: bool,
     },
     /// A volume: the source is a directory that the node keeps for tasks. A missing one is created, with
     /// the owner that the target has in the task.
     Volume {
-        /// Fills a new volume with what the task has at the target.
+        /// Populates a new volume with the task's files at the target.
         copy: bool,
         /// A directory inside the volume that is mounted instead of all of it.
         subpath: PathBuf,

@@ -1,10 +1,13 @@
-//! Runs tasks as isolated processes of this machine, like a container runtime with its shims.
+//! Runs the tasks of a node: as isolated processes, or in containers if they have an image.
 //!
-//! A task has its own root file system (an overlay over the host's), process, mount, UTS and IPC
-//! namespaces, a network namespace passed in by the caller, a cgroup with its limits, and log
-//! files. It is supervised by a [`shim`]: one small process per task, which outlives the daemon. A
-//! daemon that starts again reads the task directories and adopts the tasks that still run; none is
-//! restarted for it.
+//! Both kinds implement [`Runtime`], and [`Runtimes`] dispatches between them. [`TaskAccess`] adds
+//! exec and file copies. Tasks outlive the daemon: after a restart it adopts those that are still
+//! running, without restarting any.
+//!
+//! [`ProcessRuntime`] works like a container runtime with shims. A task has its own root file
+//! system (an overlay over the host's), PID, mount, UTS and IPC namespaces, a network namespace
+//! passed in by the caller, a cgroup with its limits, and log files. Each task is supervised by a
+//! small [`shim`] process, which records its state in the task's directory.
 //!
 //! ```text
 //! daemon --spawn--> shim --spawn in new namespaces--> task-init (PID 1) --exec--> the command
@@ -12,10 +15,9 @@
 //!        <--exit.json, log.N--
 //! ```
 //!
-//! Tasks with a container image run in containers of an [`engine`] instead; [`Runtimes`] combines both
-//! kinds.
+//! Tasks with an image run in Docker or Podman; see [`engine`].
 //!
-//! This crate knows task identifiers and Linux, and nothing else of clusters.
+//! This crate knows about task IDs and Linux, but nothing else about clusters.
 #![forbid(unsafe_code)]
 
 pub mod access;

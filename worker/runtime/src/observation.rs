@@ -18,12 +18,12 @@ pub enum TaskObservation {
         /// Time when the command was executed.
         started_at: SystemTime,
     },
-    /// The command ended, or could not be executed. Final.
+    /// The command exited, or could not be executed. Final.
     Exited(Exit),
 }
 
 impl TaskObservation {
-    /// Returns how the task ended, if it did.
+    /// Returns how the task exited, if it has.
     pub fn exit(&self) -> Option<&Exit> {
         match self {
             Self::Exited(exit) => Some(exit),
@@ -50,7 +50,7 @@ pub enum ExitReason {
     Code(i32),
     /// The command was killed by this signal.
     Signal(i32),
-    /// The command could not be executed; the text tells the user why.
+    /// The command could not be executed; the message explains why to the user.
     NotStarted(String),
     /// The supervisor disappeared without a record, so the command's result is unknown.
     Lost(String),

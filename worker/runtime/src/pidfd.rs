@@ -24,7 +24,7 @@ impl Process {
         }
     }
 
-    /// Opens a recorded process; `None` if it has ended, even if its PID was reused.
+    /// Opens a recorded process; `None` if it has exited, even if its PID was reused.
     pub(crate) fn reopen(record: ProcessRecord) -> io::Result<Option<Self>> {
         let Some(process) = Self::open(record.pid)? else {
             return Ok(None);
@@ -43,7 +43,7 @@ impl Process {
         self.0.as_fd()
     }
 
-    /// Sends a signal. Returns false if the process has ended.
+    /// Sends a signal. Returns false if the process has exited.
     pub fn signal(&self, signal: Signal) -> io::Result<bool> {
         match rustix::process::pidfd_send_signal(self.0.as_fd(), signal) {
             Ok(()) => Ok(true),
@@ -52,7 +52,7 @@ impl Process {
         }
     }
 
-    /// Returns when the process has ended, and reaps it if it is a child of this process.
+    /// Waits for the process to exit, and reaps it if it is a child of this process.
     pub async fn ended(self) -> io::Result<()> {
         let fd = async_fd::register(self.0)?;
         let _guard = fd.readable().await?;
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caught_signal_is_told_from_a_default_one() {
+    fn a_caught_signal_is_distinguished_from_a_default_one() {
         let status =
             "SigBlk:\t0000000000000000\nSigIgn:\t0000000000000000\nSigCgt:\t0000000000004000\n";
         assert_eq!(parse_disposition(status, 15), Disposition::Chosen);

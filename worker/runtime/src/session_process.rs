@@ -1,8 +1,8 @@
-//! Starts the processes that reach into a task for a person, and follows them.
+//! Starts and monitors the helper processes for exec sessions and file copies.
 //!
-//! Such a process ([`shim`](crate::shim)) enters the task and becomes the parent of the command,
-//! or reads and writes files itself. It is controlled by a socket, whose end tells it that the person has
-//! left: so nothing goes on when a connection or this daemon ends.
+//! A helper ([`shim`](crate::shim)) enters the task, and either becomes the parent of the command
+//! or copies files itself. It is controlled through a socket, and exits when that closes, so
+//! nothing keeps running after the client disconnects or this daemon exits.
 
 use crate::access::{Ending, FilesOrder, OpenProgram};
 use crate::byte_source::ByteSource;
@@ -29,11 +29,11 @@ use weft_proto::access::{CopySource, ExecOrder, TerminalSize};
 
 /// Timeout for a process to enter its task, which may have to wait for a disk.
 const ENTER_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the last output of an ended session is waited for on its terminal, if processes that it left
-/// behind keep that open.
+/// How long to wait for a session's final terminal output if its background processes keep the
+/// terminal open.
 const LAST_OUTPUT: Duration = Duration::from_millis(500);
 
-/// What a process is started for.
+/// The request to a helper process.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) enum HelperOrder {
     /// A command in the task of this directory.
@@ -41,25 +41,25 @@ pub(crate) enum HelperOrder {
     /// Files in the mount namespace of this process.
     Files {
         process: ProcessRecord,
-        /// The task, if its cgroup pays for what is written.
+        /// The task whose cgroup is charged for the writes, if any.
         cgroup: Option<(Cgroups, TaskId)>,
         order: FilesOrder,
     },
 }
 
-/// What a process tells: first that it has begun, then how it ended.
+/// The messages from a helper: first that it has started, then how it exited.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) enum HelperReply {
-    /// The command runs, or files can flow. Comes with the terminal, if there is one.
+    /// The command is running, or the copy can start. Carries the terminal, if there is one.
     Begun(Option<CopySource>),
     /// The last message.
     Ended(Ending),
 }
 
-/// Starts a process for an order. Must be called in a tokio runtime.
+/// Starts a helper process for a request. Must be called in a tokio runtime.
 pub(crate) async fn start(program: &Path, order: HelperOrder) -> Result<OpenProgram, AccessError> {
     let failed =
-        |error: io::Error| AccessError::new(format!("cannot reach into the task: {error}"));
+        |error: io::Error| AccessError::new(format!("cannot access the task: {error}"));
     let (socket, theirs) = StdUnixStream::pair().map_err(failed)?;
     let child = Command::new(program)
         .arg0("weft")
@@ -85,7 +85,7 @@ pub(crate) async fn start(program: &Path, order: HelperOrder) -> Result<OpenProg
     open(child, begun, input).map_err(failed)
 }
 
-/// A process that has entered its task, with this side's ends of its streams.
+/// A helper that has entered its task, with the daemon's ends of its streams.
 struct Begun {
     socket: StdUnixStream,
     source: Option<CopySource>,
@@ -95,7 +95,7 @@ struct Begun {
     errors: Option<OwnedFd>,
 }
 
-/// Sends the order, and waits until the process has entered the task. Blocks.
+/// Sends the request, and blocks until the helper has entered the task.
 fn begin(
     socket: StdUnixStream,
     order: &HelperOrder,
@@ -121,7 +121,7 @@ fn begin(
     let (input, output, errors) = match (streams, fds.into_iter().next()) {
         (Some(streams), _) => streams,
         (None, Some(terminal)) => (terminal.try_clone()?, terminal, None),
-        (None, None) => return Err(io::Error::other("no terminal came")),
+        (None, None) => return Err(io::Error::other("the helper did not send a terminal")),
     };
     Ok(Ok(Begun { socket, source, input, output, errors }))
 }
@@ -165,7 +165,7 @@ fn non_blocking(fd: OwnedFd) -> io::Result<OwnedFd> {
 struct Stream {
     /// `None` after its end.
     source: Option<ByteSource<pipe::Receiver>>,
-    /// Number of bytes that were written before the program ended, once it has.
+    /// Once the program has exited, the number of bytes that it wrote before that.
     left: u64,
 }
 
@@ -177,7 +177,7 @@ impl Stream {
     /// Reads the next chunk; never returns after the end. Cancel-safe.
     async fn read(&mut self) -> Bytes {
         if let Some(source) = &mut self.source {
-            // A terminal that nobody has open any more is an error, and its end.
+            // Reading a terminal that no process has open fails, which means EOF.
             if let Ok(Some(data)) = source.read().await {
                 return data;
             }
@@ -186,19 +186,19 @@ impl Stream {
         std::future::pending().await
     }
 
-    /// Notes how much the program has written, now that it has ended. Processes that it left behind may
-    /// go on to write; nobody waits for them.
+    /// Records how much the program wrote before it exited. Its background processes may keep
+    /// writing, but are not waited for.
     fn finish(&mut self) {
         if let Some(source) = &self.source {
             self.left = rustix::io::ioctl_fionread(source.stream.as_fd()).unwrap_or(0);
         }
     }
 
-    /// Reads what was left when the program ended.
+    /// Reads the output that was pending when the program exited.
     async fn read_rest(&mut self, terminal: bool) -> Option<Bytes> {
         let source = self.source.as_mut()?;
         let read = match terminal {
-            // It delivers late, and then ends.
+            // A terminal delivers output with a delay, and then reports EOF.
             true => timeout(LAST_OUTPUT, source.read()).await.ok()?,
             false if self.left == 0 => return None,
             false => source.read().await,
@@ -273,7 +273,7 @@ impl Program for HelperProgram {
 
     async fn resize(&mut self, size: TerminalSize) {
         if let Some(terminal) = &self.terminal {
-            // It may have ended just now.
+            // It may have just exited.
             let _ = rustix::termios::tcsetwinsize(terminal, window(size));
         }
     }

@@ -1,4 +1,4 @@
-//! Combines the runtimes of a node: programs of its own as processes, images as containers.
+//! Combines the runtimes of a node: host programs run as processes, and images as containers.
 
 use crate::cgroup::Usage;
 use crate::{
@@ -20,7 +20,7 @@ pub struct Runtimes {
     processes: Arc<dyn Runtime>,
     containers: Arc<dyn Runtime>,
     changes: watch::Receiver<u64>,
-    /// Passes the changes of both on; ends with this.
+    /// Forwards the change notifications of both runtimes. Aborted on drop.
     _forwarders: JoinSet<()>,
 }
 

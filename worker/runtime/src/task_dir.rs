@@ -1,8 +1,8 @@
-//! Reads and writes the records of one task: its directory is all that daemon, supervisor and init
-//! process share.
+//! Reads and writes the records of one task. Its directory is all that the daemon, the supervisor
+//! and the init process share.
 //!
-//! Every record is replaced atomically: a reader sees all of it or nothing. Those that still mean
-//! something after a power failure are synced before the task goes on.
+//! Every record is replaced atomically, so a reader sees all of it or nothing. Records that still
+//! matter after a power failure are synced before the task continues.
 
 use crate::cgroup::Cgroups;
 use crate::{Exit, TaskLaunch};
@@ -120,9 +120,9 @@ impl TaskDir {
         fs::symlink_metadata(&link).is_ok() && !link.exists()
     }
 
-    /// Writes the launch record: in the task's directory, or in the directory `aside` with a
-    /// symbolic link to it. The record contains the task's command, networks and neighbours, and
-    /// may contain passwords.
+    /// Writes the launch record: in the task's directory, or in `volatile_dir` with a symbolic link
+    /// to it. The record contains the task's command, networks and neighbors, and may contain
+    /// passwords.
     pub(crate) fn write_launch(
         &self,
         record: &LaunchRecord,
@@ -157,8 +157,8 @@ impl TaskDir {
         self.read(SHIM)
     }
 
-    /// Writes the supervisor's record. Without it a task has never run, as far as anybody knows after a
-    /// power failure.
+    /// Writes the supervisor's record. After a power failure, a task without it counts as never
+    /// started.
     pub(crate) fn write_shim(&self, record: &ProcessRecord) -> io::Result<()> {
         self.write(SHIM, record, durable::create)
     }
@@ -180,8 +180,8 @@ impl TaskDir {
         self.write(EXIT, record, durable::replace)
     }
 
-    /// Returns the fallback path of a record that the disk refused: beside the launch record, if
-    /// that is in another directory.
+    /// Returns the fallback path for a record that cannot be written to disk: next to the launch
+    /// record, if that is in another directory.
     fn fallback_path(&self, name: &str) -> Option<PathBuf> {
         let launch_record = fs::read_link(self.0.join(LAUNCH)).ok()?;
         Some(launch_record.with_extension(name))
@@ -210,7 +210,8 @@ impl TaskDir {
     }
 }
 
-/// An empty record is none: a power failure came between its name and its contents.
+/// An empty record counts as missing: the power failed after the rename but before the data was
+/// written.
 fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
     Ok(if_exists(fs::read(path))?
         .filter(|bytes| !bytes.is_empty())
@@ -225,7 +226,7 @@ mod tests {
     use std::time::UNIX_EPOCH;
 
     #[test]
-    fn a_launch_record_aside_is_lost_with_its_directory_and_removed_with_its_link() {
+    fn a_volatile_launch_record_is_lost_with_its_directory_and_removed_with_its_link() {
         let temp = tempfile::tempdir().unwrap();
         let (dir, aside) = (TaskDir::at(temp.path().join("t")), temp.path().join("run"));
         dir.create().unwrap();
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_the_disk_refuses_is_written_beside_the_launch_record_and_removed_with_it() {
+    fn an_unwritable_record_is_stored_next_to_the_launch_record_and_removed_with_it() {
         let temp = tempfile::tempdir().unwrap();
         let (dir, aside) = (TaskDir::at(temp.path().join("t")), temp.path().join("run"));
         dir.create().unwrap();

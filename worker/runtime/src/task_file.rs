@@ -1,6 +1,6 @@
 //! Encodes secrets and configs for the pipes from the daemon through the supervisor to the task's
-//! init process. They are in no record of the task's directory, no argument and no environment
-//! variable.
+//! init process. They never appear in the task's directory, in arguments or in environment
+//! variables.
 //!
 //! Format: the number of bytes that follow (u64), then for each file the length of its path (u32),
 //! the path, owner, group and permissions (u32 each), the length of its data (u32), the data; all
@@ -36,7 +36,7 @@ pub struct TaskFile {
 /// # Errors
 /// They are too large.
 pub(crate) fn encode(files: &[TaskFile]) -> io::Result<Zeroizing<Vec<u8>>> {
-    let too_long = || io::Error::new(io::ErrorKind::InvalidInput, "the task's files are too long");
+    let too_long = || io::Error::new(io::ErrorKind::InvalidInput, "the task's files are too large");
     let number = |length: usize| u32::try_from(length).map_err(|_| too_long());
     let length = |file: &TaskFile| 20 + file.target.as_os_str().len() + file.data.bytes().len();
     let body: usize = files.iter().map(length).sum();
@@ -44,7 +44,7 @@ pub(crate) fn encode(files: &[TaskFile]) -> io::Result<Zeroizing<Vec<u8>>> {
     if body > MOST {
         return Err(too_long());
     }
-    // Allocated at once, so that growing the vector leaves no copies in memory.
+    // Allocated up front, so that growing the vector leaves no copies in memory.
     let room = usize::try_from(body).map_err(|_| too_long())?;
     let mut bytes = Zeroizing::new(Vec::with_capacity(8 + room));
     bytes.extend_from_slice(&body.to_le_bytes());
@@ -108,7 +108,7 @@ fn number(rest: &mut &[u8]) -> io::Result<u32> {
 }
 
 fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "the task's files came damaged")
+    io::Error::new(io::ErrorKind::InvalidData, "the task's files were corrupted in transit")
 }
 
 #[cfg(test)]
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_through_a_pipe_arrives_and_what_is_cut_is_noticed() {
+    fn files_round_trip_and_truncation_is_detected() {
         let files = vec![file("/run/secrets/a", b"one"), file("/b", &[0xff; 3000])];
         let bytes = encode(&files).unwrap();
         let received = receive(&mut bytes.as_slice()).unwrap();

@@ -17,19 +17,19 @@ use tokio::time::timeout;
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 
-/// Timeout of a connection within one machine.
+/// Connect timeout within one machine.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Opens a TCP connection to a port of a running task.
 ///
 /// # Errors
-/// The task does not run, or nothing listens there.
+/// The task is not running, or nothing listens on the port.
 pub async fn connect_to_port(
     runtime: &dyn Runtime,
     task: TaskId,
     port: u16,
 ) -> Result<OpenProgram, AccessError> {
-    let ended = || AccessError::new("the task does not run any more");
+    let ended = || AccessError::new("the task is no longer running");
     let seen = runtime.observe().remove(&task);
     let Some(TaskObservation::Running { pid, .. }) = seen else {
         return Err(ended());
@@ -45,7 +45,7 @@ pub async fn connect_to_port(
         .await
         .map_err(|_| failed(io::ErrorKind::TimedOut.into()))?
         .map_err(failed)?;
-    // What is forwarded is as interactive as what it is used for.
+    // The forwarded traffic may be interactive.
     stream.set_nodelay(true).map_err(failed)?;
     let greeting = access.map_or_else(Vec::new, |access| access.greeting(task, port));
     let (read, mut write) = stream.into_split();
@@ -86,7 +86,7 @@ fn address(listeners: &[SocketAddr], port: u16) -> Option<SocketAddr> {
 }
 
 fn nothing_there(listeners: &[SocketAddr], port: u16) -> AccessError {
-    // The task's resolver has a loopback address of its own, and is not the program's.
+    // The task's DNS resolver has its own loopback address, and is not part of the program.
     let own = |ip: IpAddr| !ip.is_loopback() || ip == Ipv4Addr::LOCALHOST || ip.is_ipv6();
     let mut others: Vec<u16> =
         listeners.iter().filter(|addr| own(addr.ip())).map(SocketAddr::port).collect();
@@ -102,14 +102,14 @@ fn nothing_there(listeners: &[SocketAddr], port: u16) -> AccessError {
     })
 }
 
-/// The side of a connection that reads.
+/// The read half of a connection.
 struct Connection(Option<ByteSource<OwnedReadHalf>>);
 
 #[async_trait]
 impl Program for Connection {
     async fn next(&mut self) -> ProgramEvent {
         let Some(source) = &mut self.0 else {
-            // It ends with its other direction.
+            // The connection stays open until the other direction closes too.
             return pending().await;
         };
         match source.read().await {
@@ -120,7 +120,7 @@ impl Program for Connection {
             }
             Err(error) => ProgramEvent::Ended(Ending {
                 code: 1,
-                message: format!("the connection broke: {error}"),
+                message: format!("the connection was lost: {error}"),
             }),
         }
     }
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nothing_listens_the_open_ports_are_named() {
+    fn a_closed_port_is_reported_with_the_open_ones() {
         let told = |addrs: &[&str]| nothing_there(&listeners(addrs), 80).to_string();
         let resolver = "127.0.0.11:40053";
         let both = told(&["0.0.0.0:443", "[::]:443", "127.0.0.1:9000", resolver]);

@@ -1,13 +1,14 @@
-//! Writes a line of the access log: an object of JSON.
+//! Formats an access log line as a JSON object.
 //!
-//! By hand, because a derived serializer took a tenth of the instructions of a whole request.
+//! Written by hand, because a derived serializer accounted for a tenth of the instructions per
+//! request.
 
 use crate::exchange::Exchange;
 use serde::Serialize;
 use std::time::Duration;
 use weft_routes::normalize;
 
-/// Adds a line. `time` as text.
+/// Appends a line. `time` is already formatted.
 pub(super) fn write(exchange: &Exchange<'_>, time: &str, to: &mut Vec<u8>) {
     plain(to, "{\"time\":\"", time);
     value(to, ",\"client\":", exchange.client);
@@ -37,8 +38,8 @@ pub(super) fn write(exchange: &Exchange<'_>, time: &str, to: &mut Vec<u8>) {
     to.extend_from_slice(b"}\n");
 }
 
-/// Adds a text whose alphabet needs no escapes: requests with other methods and hosts are refused, and other
-/// request IDs replaced. `before` ends with its first quote.
+/// Appends a string that cannot need escaping: requests with unusual methods or hosts are rejected,
+/// and unusual request IDs are replaced. `before` ends with the opening quote.
 fn plain(to: &mut Vec<u8>, before: &str, given: &str) {
     debug_assert!(given.bytes().all(is_plain), "{given:?} needs escapes");
     to.extend_from_slice(before.as_bytes());
@@ -46,9 +47,9 @@ fn plain(to: &mut Vec<u8>, before: &str, given: &str) {
     to.push(b'"');
 }
 
-/// Adds any text.
+/// Appends an arbitrary string.
 fn text(to: &mut Vec<u8>, before: &str, given: &str) {
-    // No early end: so the compiler looks at many letters at once.
+    // No short-circuiting, so that the compiler can vectorize the loop.
     if given.bytes().fold(true, |plain, byte| plain & is_plain(byte)) {
         plain(to, before, given);
     } else {
@@ -56,24 +57,26 @@ fn text(to: &mut Vec<u8>, before: &str, given: &str) {
     }
 }
 
-/// Returns true for what JSON strings have as it is.
+/// Returns true if the byte needs no escaping in a JSON string.
 fn is_plain(byte: u8) -> bool {
     (byte >= b' ') & (byte != b'"') & (byte != b'\\')
 }
 
-/// Adds a value of any kind.
+/// Appends any serializable value.
 fn value(to: &mut Vec<u8>, name: &str, given: impl Serialize) {
     to.extend_from_slice(name.as_bytes());
-    // Numbers and texts always have a form in JSON.
+    // Serializing numbers and strings cannot fail.
     let _ = serde_json::to_writer(to, &given);
 }
 
-/// Adds a time with three decimals. As a fraction it would cost several times as much.
+/// Appends a duration in milliseconds with three decimals. Formatting a float would be several
+/// times slower.
 fn milliseconds(to: &mut Vec<u8>, name: &str, duration: Duration) {
     let micros = u32::try_from(duration.as_micros()).unwrap_or(u32::MAX);
     value(to, name, micros / 1000);
     let point = to.len();
-    // The first of these four digits makes room for the point, and keeps the zeros behind it.
+    // The extra leading digit preserves leading zeros, and is then overwritten with the decimal
+    // point.
     value(to, "", 1000 + micros % 1000);
     if let Some(point) = to.get_mut(point) {
         *point = b'.';
@@ -86,7 +89,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     #[test]
-    fn a_line_has_its_keys_in_their_order_and_only_those_that_apply() {
+    fn keys_are_in_order_and_absent_values_are_omitted() {
         let exchange = Exchange {
             client: Ipv4Addr::LOCALHOST.into(),
             tls: false,

@@ -1,26 +1,28 @@
-//! Chooses one of several tasks. `usable` says which ones may be chosen, by their place.
+//! Implements the load balancing algorithms. `usable` reports whether the task at an index is
+//! eligible.
 
-/// Hashes text, the same way on every node and in every version: clients keep their tasks.
+/// Hashes bytes identically on every node and in every release, so that session affinity is stable.
 pub(crate) fn hash(text: &[u8]) -> u64 {
-    // FNV-1a, then a mix: its upper bits alone are not even enough.
+    // FNV-1a followed by a finalizer, because its upper bits are poorly distributed.
     let fold = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
     mix(text.iter().fold(0xcbf2_9ce4_8422_2325, fold))
 }
 
-/// The last step of SplitMix64: each bit of the input changes half of the output.
+/// The SplitMix64 finalizer: each input bit flips half of the output bits.
 fn mix(mut value: u64) -> u64 {
     value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     value ^ (value >> 31)
 }
 
-/// What a task bids for a key. The highest bid wins (rendezvous hashing).
+/// Returns a task's score for a key. The highest score wins (rendezvous hashing).
 pub(crate) fn score(key: u64, task: u64) -> u64 {
     mix(key ^ task)
 }
 
-/// Returns the one with fewer open requests, of two by chance: nearly as even as asking all, and threads
-/// that know little of each other do not all run to the same one.
+/// Picks two tasks at random and returns the one with fewer active requests (power of two choices).
+/// This is nearly as even as a full scan, and keeps independent threads from all picking the same
+/// task.
 pub(crate) fn two_by_chance(
     count: usize,
     chance: u64,
@@ -29,7 +31,7 @@ pub(crate) fn two_by_chance(
 ) -> Option<usize> {
     let place = |chance: u64| usize::try_from(chance >> 33).unwrap_or(0);
     let one = in_turn(count, place(chance), &usable)?;
-    // Any place but the first one's: the one behind that would get more than its part.
+    // Skip the first pick's index, or its successor would get more than its share.
     let others = count - 1;
     let other = place(chance << 31).checked_rem(others).unwrap_or(0);
     let other = other + usize::from(other >= one);
@@ -37,13 +39,13 @@ pub(crate) fn two_by_chance(
     Some(other.filter(|other| open(*other) < open(one)).unwrap_or(one))
 }
 
-/// Returns the first one from a place on, which may be any number.
+/// Returns the first usable index at or after `from`, wrapping around. `from` may be any number.
 pub(crate) fn in_turn(count: usize, from: usize, usable: impl Fn(usize) -> bool) -> Option<usize> {
     let from = from.checked_rem(count)?;
     (from..count).chain(0..from).find(|at| usable(*at))
 }
 
-/// Returns the same one for the same key. When one comes or goes, only its own keys move.
+/// Maps a key to a task consistently. Adding or removing a task remaps only that task's keys.
 pub(crate) fn by_key(
     count: usize,
     key: u64,
@@ -60,7 +62,7 @@ mod tests {
     const ALL: fn(usize) -> bool = |_| true;
 
     #[test]
-    fn the_less_busy_one_is_chosen_and_idle_ones_get_equal_parts() {
+    fn the_less_busy_task_wins_and_idle_tasks_get_equal_shares() {
         let open = |at: usize| if at == 1 { 9 } else { 0 };
         let mut chosen = [0_u32; 3];
         for request in 0..9_000_u64 {
@@ -74,14 +76,14 @@ mod tests {
     }
 
     #[test]
-    fn turns_leave_out_who_cannot_be_used() {
+    fn round_robin_skips_unusable_tasks() {
         let turns: Vec<_> = (0..6).filter_map(|turn| in_turn(3, turn, |at| at != 1)).collect();
         assert_eq!(turns, [0, 2, 2, 0, 2, 2]);
         assert_eq!(in_turn(3, 5, |_| false), None);
     }
 
     #[test]
-    fn a_key_keeps_its_task_when_others_come_and_go() {
+    fn a_key_keeps_its_task_when_others_are_added_or_removed() {
         let task = |at: usize| hash(format!("task {at}").as_bytes());
         let keys: Vec<u64> = (0..10_000_u32).map(|key| hash(&key.to_be_bytes())).collect();
         let choose = |key: &u64, without: usize| by_key(4, *key, task, |at| at != without).unwrap();
@@ -98,7 +100,7 @@ mod tests {
 
     #[test]
     fn hashes_never_change() {
-        // Clients would lose their sessions during an update of the cluster.
+        // Otherwise clients would lose their sessions during a cluster upgrade.
         assert_eq!(format!("{:016x}", hash(b"web.1")), "3c8943e349a942b4");
     }
 }

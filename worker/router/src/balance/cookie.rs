@@ -1,10 +1,10 @@
-//! Reads and writes the cookies that keep clients with their tasks.
+//! Reads and writes sticky session cookies.
 
 use http::header::{COOKIE, SET_COOKIE};
 use http::{HeaderMap, HeaderValue};
 use weft_routes::StickyCookie;
 
-/// Returns the value of a cookie that the client has sent.
+/// Returns the value of a request cookie.
 pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers
         .get_all(COOKIE)
@@ -25,12 +25,12 @@ pub(crate) fn sets_cookie(headers: &HeaderMap, name: &str) -> bool {
     })
 }
 
-/// Returns the task that a client's cookie names.
+/// Returns the task token in a client's sticky cookie.
 pub(crate) fn pin(headers: &HeaderMap, name: &str) -> Option<u64> {
     u64::from_str_radix(cookie(headers, name)?, 16).ok()
 }
 
-/// Writes the cookie that names a task.
+/// Builds the `Set-Cookie` value that pins a client to a task.
 pub(crate) fn pin_value(cookie: &StickyCookie, task: u64) -> Option<HeaderValue> {
     let StickyCookie { name, secure, http_only, same_site } = cookie;
     let mut text = format!("{name}={task:016x}; Path=/");
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cookie_of_a_task_says_what_its_labels_ask_for() {
+    fn the_sticky_cookie_has_the_configured_attributes() {
         let mut cookie =
             StickyCookie { name: "lb".into(), secure: false, http_only: false, same_site: None };
         let plain = pin_value(&cookie, 255).unwrap();

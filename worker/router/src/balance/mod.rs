@@ -1,4 +1,4 @@
-//! Chooses tasks for requests (load balancing). Pure: chance and counts are handed in.
+//! Balances requests across tasks. Pure: the caller supplies randomness and request counts.
 
 mod choice;
 mod cookie;

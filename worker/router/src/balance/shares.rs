@@ -1,17 +1,17 @@
-//! Divides requests among services by their weights.
+//! Splits traffic between services by weight.
 
 use std::cell::RefCell;
 
-/// Weights, with what each service has got so far.
+/// Smooth weighted round robin, as in nginx.
 #[derive(Debug)]
 pub(crate) struct Shares {
     weights: Vec<u64>,
-    /// What each one is owed; smooth weighted round robin, as nginx does it.
+    /// How far each service is behind its share (nginx's `current_weight`).
     owed: RefCell<Vec<i128>>,
 }
 
 impl Shares {
-    /// Divides by weights. `chance` is where threads begin, so that they do not all begin with the same.
+    /// `random` varies the starting point, so that threads do not all start with the same service.
     pub(crate) fn new(weights: Vec<u64>, chance: u64) -> Self {
         let total = total(&weights);
         let begin = |at: usize| {
@@ -22,7 +22,7 @@ impl Shares {
         Self { weights, owed: RefCell::new(owed) }
     }
 
-    /// Returns whose turn it is; `None` if nobody has a share.
+    /// Returns the index of the next service; `None` if all weights are zero.
     pub(crate) fn next(&self) -> Option<usize> {
         let total = total(&self.weights);
         let mut owed = self.owed.borrow_mut();
@@ -31,13 +31,13 @@ impl Shares {
         }
         let with_share =
             owed.iter_mut().zip(&self.weights).enumerate().filter(|(_, (_, weight))| **weight > 0);
-        // The first of equals.
+        // Reversed so that the first entry wins a tie.
         let (at, (owed, _)) = with_share.rev().max_by_key(|(_, (owed, _))| **owed)?;
         *owed -= i128::from(total);
         Some(at)
     }
 
-    /// Returns the same one for the same key, with the same shares over many keys.
+    /// Maps a key to a service consistently. Across many keys, the split follows the weights.
     pub(crate) fn by_key(&self, key: u64) -> Option<usize> {
         let place = super::score(key, 0).checked_rem(total(&self.weights))?;
         let mut end = 0;
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_are_exact_from_any_beginning() {
+    fn shares_are_exact_from_any_starting_point() {
         for chance in 0..20 {
             let shares = Shares::new(vec![99, 1, 0], chance);
             let mut got = [0_u32; 3];

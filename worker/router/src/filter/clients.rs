@@ -1,10 +1,9 @@
-//! Holds what all threads know of clients.
+//! Holds the per-client state that all threads share.
 
 use crate::filter::rate::Rates;
 use crate::filter::users::Checked;
 
-/// What all threads know of clients: how often they ask, and which passwords were right. One for the whole
-/// process.
+/// Process-wide client state: rate limits and verified passwords.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     pub(crate) rates: Rates,

@@ -1,4 +1,4 @@
-//! Compresses answers while they pass.
+//! Compresses responses as they stream through.
 
 use bytes::Bytes;
 use flate2::Compression;
@@ -10,18 +10,18 @@ use std::io::Write;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// Smallest body that is compressed, in bytes: less does not pay.
+/// Minimum body size to compress, in bytes. Smaller bodies are not worth it.
 const SIZE_MIN: u64 = 1_000;
-/// Compressed bytes that are sent at once.
+/// Number of compressed bytes to buffer before sending a frame.
 const PART: usize = 16 * 1024;
-/// Three times as fast as flate2's default for a few percent of the size.
+/// Three times as fast as flate2's default level, and only a few percent larger.
 const LEVEL: u32 = 3;
 
-/// Compresses a body part by part.
+/// Compresses a body incrementally.
 pub(crate) struct Gzip {
-    /// `None`: the end was written.
+    /// `None` once the gzip stream is finished.
     encoder: Option<GzEncoder<Vec<u8>>>,
-    /// Something is in the encoder that the client could use.
+    /// True if the encoder holds data that has not been flushed to the client.
     held: bool,
     trailers: Option<HeaderMap>,
 }
@@ -45,7 +45,8 @@ impl std::fmt::Debug for Gzip {
 type Polled = Poll<Option<Result<Frame<Bytes>, Box<dyn Error + Send + Sync>>>>;
 
 impl Gzip {
-    /// Reads the next part of a body, compressed. What the task holds back does not hold back the rest.
+    /// Returns the next compressed frame. Flushes when the task pauses, so that buffered data is
+    /// not delayed.
     pub(crate) fn poll_frame<B>(&mut self, body: &mut B, cx: &mut Context<'_>) -> Polled
     where
         B: Body<Data = Bytes, Error = Box<dyn Error + Send + Sync>> + Unpin,
@@ -87,13 +88,13 @@ impl Gzip {
         }
     }
 
-    /// All was read.
+    /// Returns true once all frames have been returned.
     pub(crate) fn has_ended(&self) -> bool {
         self.encoder.is_none() && self.trailers.is_none()
     }
 }
 
-/// Decides whether an answer is compressed, and changes its headers if so.
+/// Decides whether to compress a response, and updates its headers if so.
 pub(crate) fn compresses(
     request: &HeaderMap,
     status: StatusCode,
@@ -111,7 +112,7 @@ pub(crate) fn compresses(
     if !fits {
         return false;
     }
-    // Others may get another answer, and caches must know.
+    // Caches must know that other clients may get a different encoding.
     headers.append(header::VARY, HeaderValue::from_static("accept-encoding"));
     if !wants_gzip(request) {
         return false;
@@ -119,7 +120,7 @@ pub(crate) fn compresses(
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     headers.remove(header::CONTENT_LENGTH);
     headers.remove(header::ACCEPT_RANGES);
-    // The bytes are others now.
+    // The bytes differ from the original, so a strong ETag no longer holds.
     let weak = headers
         .get(header::ETAG)
         .filter(|tag| tag.as_bytes().starts_with(b"\""))
@@ -130,7 +131,8 @@ pub(crate) fn compresses(
     true
 }
 
-/// Kinds of content that become smaller. Not so event streams, whose clients wait for each event, and gRPC.
+/// Returns true for compressible content types. Excludes gRPC and event streams, whose clients wait
+/// for each event.
 fn is_text(kind: &str) -> bool {
     let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     let text = kind.starts_with("text/") && kind != "text/event-stream";
@@ -149,7 +151,7 @@ fn is_text(kind: &str) -> bool {
         || kind.starts_with("application/") && (kind.ends_with("+json") || kind.ends_with("+xml"))
 }
 
-/// Returns true if the client takes gzip, and does not refuse it (`gzip;q=0`).
+/// Returns true if the client accepts gzip with a nonzero quality value.
 fn wants_gzip(request: &HeaderMap) -> bool {
     request
         .get_all(header::ACCEPT_ENCODING)
@@ -183,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_compressed_for_those_who_take_it() {
+    fn text_is_compressed_for_clients_that_accept_gzip() {
         let answer = [("content-type", "text/html; charset=utf-8"), ("etag", "\"a\"")];
         let (compressed, headers) = decide("br, gzip;q=0.8", &answer, Some(5_000));
         assert!(compressed);
@@ -194,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_break_or_not_shrink_is_left_alone() {
+    fn responses_that_would_break_or_not_shrink_are_not_compressed() {
         let html = ("content-type", "text/html");
         for (answer, size) in [
             (vec![html], Some(10)),

@@ -1,9 +1,9 @@
-//! Changes headers as a route asks for it.
+//! Applies a route's header modifications.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use weft_routes::HeaderChange;
 
-/// A change of a header, read once and not for each request.
+/// A header modification, parsed once per route instead of per request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     Set(HeaderName, HeaderValue),
@@ -12,7 +12,8 @@ pub(crate) enum Change {
 }
 
 impl Change {
-    /// Reads the changes of a route. Labels with other names and values are refused.
+    /// Parses a route's modifications. Invalid names and values were already rejected with the
+    /// labels.
     pub(crate) fn read(changes: &[HeaderChange]) -> Vec<Self> {
         let read = |change: &HeaderChange| match change {
             HeaderChange::Set(name, value) => {
@@ -26,17 +27,17 @@ impl Change {
         changes.iter().filter_map(read).collect()
     }
 
-    /// Returns true if a client's header could pass for one that these changes set or remove: many
-    /// applications (CGI, WSGI, PHP) cannot tell `X_User` from `X-User`.
+    /// Returns true if a client's header could be mistaken for one that these changes set or
+    /// remove. Many applications (CGI, WSGI, PHP) cannot distinguish `X_User` from `X-User`.
     pub(crate) fn are_shadowed_by(changes: &[Self], given: &HeaderName) -> bool {
         changes.iter().any(|change| match change {
             Self::Set(name, _) | Self::Remove(name) => name != given && is_alias(name, given),
-            // Clients may send this one anyway.
+            // Clients are allowed to send this header anyway.
             Self::Add(..) => false,
         })
     }
 
-    /// Returns true if these changes leave none of the values that a header had.
+    /// Returns true if these changes discard all existing values of a header.
     pub(crate) fn replace(changes: &[Self], given: &HeaderName) -> bool {
         changes.iter().any(|change| match change {
             Self::Set(name, _) | Self::Remove(name) => name == given,
@@ -44,7 +45,7 @@ impl Change {
         })
     }
 
-    /// Passes on the values that these changes bring, and that no later one replaces.
+    /// Calls `put` for each value that these changes add, unless a later change replaces it.
     pub(crate) fn bring(mut changes: &[Self], mut put: impl FnMut(&HeaderName, &HeaderValue)) {
         while let [change, later @ ..] = changes {
             if let Self::Set(name, value) | Self::Add(name, value) = change
@@ -56,7 +57,7 @@ impl Change {
         }
     }
 
-    /// Makes changes, in their order.
+    /// Applies the changes in order.
     pub(crate) fn apply(changes: &[Self], headers: &mut HeaderMap) {
         for change in changes {
             if let Self::Set(name, _) | Self::Remove(name) = change {
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_made_in_their_order() {
+    fn changes_are_applied_in_order() {
         let mut headers = HeaderMap::new();
         headers.insert("x-old", HeaderValue::from_static("1"));
         headers.insert("server", HeaderValue::from_static("nginx"));

@@ -1,11 +1,11 @@
-//! Removes headers that are for the next connection only (RFC 9110, 7.6.1).
+//! Strips hop-by-hop headers (RFC 9110, 7.6.1).
 
 use http::header::{CONNECTION, CONTENT_LENGTH, COOKIE, TRANSFER_ENCODING, UPGRADE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Version};
 
-/// Returns what a request wants its connection to become, as in `websocket`. HTTP/2 is no such thing: who
-/// lets a task change to it, lets requests pass that nobody has looked at.
+/// Returns the protocol that a request wants to upgrade to, such as `websocket`. Never HTTP/2: an
+/// h2c upgrade would let later requests reach the task uninspected.
 pub(crate) fn upgrade(head: &Parts) -> Option<&HeaderValue> {
     let wanted = head.headers.get(UPGRADE)?;
     let http2 = wanted.as_bytes().to_ascii_lowercase().starts_with(b"h2");
@@ -14,7 +14,7 @@ pub(crate) fn upgrade(head: &Parts) -> Option<&HeaderValue> {
         .then_some(wanted)
 }
 
-/// Names that the connection headers list.
+/// Returns the tokens of the `Connection` headers.
 fn names(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     headers
         .get_all(CONNECTION)
@@ -23,14 +23,14 @@ fn names(headers: &HeaderMap) -> impl Iterator<Item = &str> {
         .map(str::trim)
 }
 
-/// Returns true for what connection headers list besides names of headers. Those of these names are removed
-/// in any case.
+/// Returns true for `Connection` tokens that are connection options. Headers with these names are
+/// always removed.
 fn is_option(name: &str) -> bool {
     let options = ["keep-alive", "close", "upgrade", "te"];
     options.iter().any(|option| name.eq_ignore_ascii_case(option))
 }
 
-/// Returns true for headers that no connection passes on.
+/// Returns true for headers that are always hop-by-hop.
 fn is_of_connection(name: &str) -> bool {
     matches!(
         name,
@@ -38,7 +38,8 @@ fn is_of_connection(name: &str) -> bool {
     )
 }
 
-/// Passes on the headers of a request that are for its task. `Host` is not among them: HTTP/2 has it elsewhere.
+/// Calls `put` for each end-to-end request header. Excludes `Host`, which is a pseudo-header in
+/// HTTP/2.
 pub(crate) fn for_task(given: &HeaderMap, mut put: impl FnMut(&HeaderName, &HeaderValue)) {
     let mut listed = Vec::new();
     if given.contains_key(CONNECTION) {
@@ -48,11 +49,11 @@ pub(crate) fn for_task(given: &HeaderMap, mut put: impl FnMut(&HeaderName, &Head
     let mut cookies = false;
     for (name, value) in given {
         match name.as_str() {
-            // gRPC servers insist on it.
+            // gRPC servers require it.
             "te" if value.as_bytes().eq_ignore_ascii_case(b"trailers") => {
                 put(name, &HeaderValue::from_static("trailers"));
             }
-            // The router itself asks the client to go on, as soon as a task reads the body.
+            // The router sends `100 Continue` itself, as soon as a task reads the body.
             "expect" => {}
             "host" | "te" | "proxy-authorization" | "http2-settings" => {}
             name if is_of_connection(name) || is_listed(name) => {}
@@ -60,13 +61,14 @@ pub(crate) fn for_task(given: &HeaderMap, mut put: impl FnMut(&HeaderName, &Head
             _ => put(name, value),
         }
     }
-    // HTTP/2 clients may send each cookie in a line of its own; HTTP/1 servers expect one line (RFC 9113, 8.2.3).
+    // HTTP/2 clients may send each cookie as a separate field, but HTTP/1 servers expect a single
+    // line (RFC 9113, 8.2.3).
     if cookies && let Some(line) = one_line(given.get_all(COOKIE), "; ") {
         put(&COOKIE, &line);
     }
 }
 
-/// Joins the lines of a header that are not empty. `None`: there is none.
+/// Joins the non-empty values of a header; `None` if there are none.
 pub(crate) fn one_line<'a>(
     lines: impl IntoIterator<Item = &'a HeaderValue>,
     between: &str,
@@ -84,9 +86,9 @@ pub(crate) fn one_line<'a>(
     HeaderValue::try_from(text).ok()
 }
 
-/// Removes them from a response, and leaves it one length at most.
+/// Strips hop-by-hop headers from a response, and leaves at most one `Content-Length`.
 pub(crate) fn strip_response(headers: &mut HeaderMap) {
-    // Few answers need a change, and one look at all headers takes less time than a search for each.
+    // Few responses need changes, and one pass over the headers is faster than a lookup per name.
     let mut unwanted = Vec::new();
     let mut lengths = 0;
     for (name, value) in &*headers {
@@ -99,14 +101,14 @@ pub(crate) fn strip_response(headers: &mut HeaderMap) {
         }
     }
     if lengths > 1 {
-        // HTTP/1 lets a task repeat it (RFC 9110, 8.6). Clients of HTTP/2 refuse that.
+        // HTTP/1 allows a repeated length (RFC 9110, 8.6), but HTTP/2 clients reject it.
         let first = headers.get(CONTENT_LENGTH).and_then(|line| list(line).next());
         if let Some(Ok(first)) = first.map(HeaderValue::from_bytes) {
             headers.insert(CONTENT_LENGTH, first);
         }
     }
     if unwanted.contains(&TRANSFER_ENCODING) {
-        // The body does not end there (RFC 9112, 6.3).
+        // `Transfer-Encoding` overrides `Content-Length` (RFC 9112, 6.3).
         unwanted.push(CONTENT_LENGTH);
     }
     if unwanted.contains(&CONNECTION) {
@@ -128,7 +130,7 @@ mod tests {
     use http::Request;
 
     #[test]
-    fn only_what_is_for_the_task_is_left() {
+    fn only_end_to_end_request_headers_are_forwarded() {
         let mut headers = HeaderMap::new();
         for (name, value) in [
             ("host", "a"),
@@ -154,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_keeps_one_true_length_and_nothing_of_its_connection() {
+    fn a_response_keeps_one_valid_length_and_no_hop_by_hop_headers() {
         for (given, left) in [
             ("content-length: 2, 2", "content-length: 2"),
             ("content-length: 2|content-length: 2", "content-length: 2"),
@@ -173,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_becomes_a_websocket_but_never_http2() {
+    fn a_connection_can_upgrade_to_websocket_but_not_to_http2() {
         let wants = |upgrade: &str, connection: &str, version| {
             let request = Request::get("/")
                 .version(version)

@@ -1,4 +1,5 @@
-//! Does what a route asks for on the way: checks clients, changes paths and headers, compresses answers.
+//! Implements route filters: authentication, rate limits, redirects, path and header rewrites, and
+//! compression.
 
 mod clients;
 mod gzip;

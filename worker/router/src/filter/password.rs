@@ -1,4 +1,4 @@
-//! Checks a password against a line of `htpasswd`.
+//! Verifies a password against an `htpasswd` hash.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest;
@@ -7,11 +7,12 @@ use base64::engine::general_purpose::STANDARD;
 use md5::{Digest, Md5};
 use sha_crypt::{ROUNDS_DEFAULT, Sha256Params, Sha512Params, sha256_crypt_b64, sha512_crypt_b64};
 
-/// Digits of the old `crypt`.
+/// The base64 alphabet of `crypt`.
 const DIGITS: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
-/// Returns true if the password has this hash: bcrypt (`htpasswd -B`), Apache's MD5 (its default), SHA-1
-/// (`-s`), or what `mkpasswd` writes for SHA-256, SHA-512 and MD5. Takes long, on purpose of the hashes.
+/// Returns true if the password matches the hash: bcrypt (`htpasswd -B`), Apache's MD5 (its
+/// default), SHA-1 (`-s`), or the SHA-256, SHA-512 and MD5 formats of `mkpasswd`. These hashes are
+/// slow by design.
 pub(crate) fn is_right(hash: &str, password: &str) -> bool {
     let mut parts = hash.split('$').skip(1);
     match parts.next() {
@@ -41,7 +42,7 @@ fn same(one: &[u8], other: &[u8]) -> bool {
     verify_slices_are_equal(one, other).is_ok()
 }
 
-/// The hashes of `crypt` by SHA-256 and SHA-512.
+/// Computes a SHA-256 or SHA-512 `crypt` hash.
 fn sha_crypt(kind: &str, rounds: Option<&str>, salt: &str, password: &str) -> Option<String> {
     let rounds = rounds.map_or(Ok(ROUNDS_DEFAULT), str::parse).ok()?;
     let [password, salt] = [password, salt].map(str::as_bytes);
@@ -54,7 +55,7 @@ fn sha_crypt(kind: &str, rounds: Option<&str>, salt: &str, password: &str) -> Op
     }
 }
 
-/// Apache's variant of the MD5 hash of FreeBSD's `crypt`, and that one itself.
+/// Computes FreeBSD's MD5 `crypt` hash, or Apache's variant of it.
 fn md5_crypt(kind: &str, salt: &[u8], password: &[u8]) -> Vec<u8> {
     let salt = salt.get(..8).unwrap_or(salt);
     let hash = |parts: &[&[u8]]| -> [u8; 16] {
@@ -111,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_hashes_of_htpasswd_and_mkpasswd_are_known() {
+    fn all_htpasswd_and_mkpasswd_hashes_are_supported() {
         let hashes = [
             "$apr1$abcdefgh$sIQmFnT1CuEXAsyjuXjUX/",
             "$1$saltsalt$NuzA7WTAelpl95xgBGWN60",

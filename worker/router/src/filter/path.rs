@@ -1,9 +1,9 @@
-//! Changes paths as a route asks for it.
+//! Applies a route's path rewrites.
 
 use std::borrow::Cow;
 use weft_routes::Rewrite;
 
-/// Returns the path for the task. It always begins with a slash.
+/// Returns the path to send to the task. It always starts with a slash.
 pub(crate) fn rewritten<'a>(rewrites: &[Rewrite], path: &'a str) -> Cow<'a, str> {
     let mut path = Cow::Borrowed(path);
     for rewrite in rewrites {
@@ -25,7 +25,7 @@ pub(crate) fn rewritten<'a>(rewrites: &[Rewrite], path: &'a str) -> Cow<'a, str>
     }
 }
 
-/// Returns what is behind a prefix of whole segments.
+/// Strips a prefix that ends at a segment boundary.
 fn rest<'a>(path: &'a str, prefix: &str) -> Option<&'a str> {
     let rest = path.strip_prefix(prefix.trim_end_matches('/'))?;
     (rest.is_empty() || rest.starts_with('/')).then_some(rest)
@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn rewrites_follow_each_other() {
+    fn rewrites_are_applied_in_order() {
         let rewrites = [
             Rewrite::StripPrefix(vec!["/a".into()]),
             Rewrite::AddPrefix("/b/".into()),

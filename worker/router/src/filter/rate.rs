@@ -1,4 +1,4 @@
-//! Limits how often each client may ask (rate limit, GCRA).
+//! Limits the request rate per client, using the generic cell rate algorithm (GCRA).
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -7,21 +7,21 @@ use std::time::Duration;
 use tokio::time::Instant;
 use weft_routes::RateLimit;
 
-/// Parts of the memory that are locked on their own.
+/// Number of independently locked shards.
 const SHARDS: usize = 16;
-/// Clients that each part remembers at least, and half of those that it remembers at most. 130,000 at once are
-/// an attack that no limit for single clients stops.
+/// Clients per generation; each shard keeps up to two generations. More than 130,000 concurrent
+/// clients is an attack that no per-client limit can stop.
 const CLIENTS: usize = 4_096;
 
-/// When clients may ask again.
+/// The rate limiter for all routes and clients.
 #[derive(Debug)]
 pub(crate) struct Rates {
     began: Instant,
     shards: [Mutex<Dues>; SHARDS],
 }
 
-/// When each client may ask again, in nanoseconds, by route and address. Those who have not asked for the longest
-/// time are forgotten, without a look at each of them.
+/// The theoretical arrival time of each client's next request, in nanoseconds, by route and
+/// address. Two generations evict the least recently seen clients without a scan.
 #[derive(Debug, Default)]
 struct Dues {
     recent: HashMap<(u64, IpAddr), u64>,
@@ -48,10 +48,10 @@ impl Default for Rates {
 }
 
 impl Rates {
-    /// Counts a request.
+    /// Counts a request against the limit.
     ///
     /// # Errors
-    /// It is one too many; returns the seconds until the next one may come.
+    /// The limit is exceeded. Returns the number of seconds until the next request is allowed.
     pub(crate) fn admit(&self, route: u64, client: IpAddr, limit: &RateLimit) -> Result<(), u64> {
         let now = nanos(self.began.elapsed());
         let client = network(client);
@@ -70,7 +70,8 @@ impl Rates {
     }
 }
 
-/// Returns when the bucket is empty again if one more request is taken, or how long it has to wait (GCRA).
+/// Returns the new theoretical arrival time if the request is allowed, or else how long the client
+/// must wait.
 fn next(due: u64, now: u64, limit: &RateLimit) -> Result<u64, u64> {
     let each = nanos(limit.period) / u64::from(limit.average.max(1));
     let due = due.max(now);
@@ -81,7 +82,7 @@ fn next(due: u64, now: u64, limit: &RateLimit) -> Result<u64, u64> {
     }
 }
 
-/// One client can have a whole network of IPv6 addresses.
+/// Groups IPv6 addresses by /64, since one client may own the whole prefix.
 fn network(client: IpAddr) -> IpAddr {
     match client {
         IpAddr::V4(_) => client,
@@ -100,7 +101,7 @@ mod tests {
     const SECOND: u64 = 1_000_000_000;
 
     #[test]
-    fn a_burst_is_taken_and_then_the_average() {
+    fn a_burst_is_allowed_and_then_the_average_rate() {
         let limit = RateLimit { average: 10, period: Duration::from_secs(1), burst: 5 };
         let mut due = 0;
         let mut taken = |now| match next(due, now, &limit) {
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_do_not_share_a_limit_but_a_network_of_ipv6_does() {
+    fn each_ipv4_address_and_ipv6_prefix_has_its_own_limit() {
         let rates = Rates::default();
         let limit = RateLimit { average: 1, period: Duration::from_secs(3600), burst: 1 };
         let admit = |route, client: &str| rates.admit(route, client.parse().unwrap(), &limit);
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_goes_on_asking_is_not_forgotten_among_many_others() {
+    fn an_active_client_is_not_evicted_by_many_others() {
         let mut dues = Dues::default();
         let client = |number: usize| {
             let number = u32::try_from(number).unwrap();

@@ -1,8 +1,8 @@
-//! Writes the addresses of redirects.
+//! Builds the `Location` of redirects.
 
 use weft_routes::{Redirect, Scheme};
 
-/// Port that the scheme needs no word for.
+/// Returns the default port of a scheme.
 fn usual(scheme: Scheme) -> u16 {
     match scheme {
         Scheme::Http => 80,
@@ -17,10 +17,11 @@ fn name(scheme: Scheme) -> &'static str {
     }
 }
 
-/// Returns the address that a redirect leads to. `host` as the client wrote it, `target`: path and query.
+/// Returns the redirect's target URL. `host` is as sent by the client, and `target` is the path and
+/// query.
 pub(crate) fn location(redirect: &Redirect, scheme: Scheme, host: &str, target: &str) -> String {
     let new = redirect.scheme.unwrap_or(scheme);
-    // The port belongs to the old scheme.
+    // The port applies only to the original scheme.
     let same = match new == scheme {
         true => host,
         false => without_port(host),
@@ -31,7 +32,7 @@ pub(crate) fn location(redirect: &Redirect, scheme: Scheme, host: &str, target: 
     format!("{}://{host}{slash}{target}", name(new))
 }
 
-/// Returns the same address with HTTPS, on the port where the router has it.
+/// Returns the same URL with the HTTPS scheme and the router's HTTPS port.
 pub(crate) fn to_https(host: &str, target: &str, port: u16) -> String {
     let host = without_port(host);
     match port == usual(Scheme::Https) {
@@ -56,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_redirect_does_not_name_stays() {
+    fn a_redirect_preserves_the_parts_it_does_not_specify() {
         let to = |redirect: Redirect| location(&redirect, Scheme::Http, "old.io:8080", "/a?b=1");
         let host = redirect(None, Some("new.io"), None);
         assert_eq!(to(host), "http://new.io/a?b=1");
@@ -67,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn https_is_where_the_router_has_it() {
+    fn https_redirects_use_the_routers_tls_port() {
         assert_eq!(to_https("a.io:80", "/x", 443), "https://a.io/x");
         assert_eq!(to_https("a.io", "/x", 8443), "https://a.io:8443/x");
         assert_eq!(to_https("[::1]:80", "/", 443), "https://[::1]/");

@@ -1,32 +1,31 @@
-//! Limits how much is done at once, with a turn for each route: whoever waits at one does not hold up others.
+//! Limits concurrency fairly across routes, so that a queue on one route does not block the others.
 
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// A number of places. Routes that wait for one get it in turn (round robin).
+/// A semaphore that hands its permits to waiting routes in round-robin order.
 #[derive(Clone, Debug)]
 pub(crate) struct Turns(Arc<Mutex<Queue>>);
 
 #[derive(Debug)]
 struct Queue {
     free: usize,
-    /// Who waits, by route. The first route is next.
+    /// Waiters by route. The first route is served next.
     routes: VecDeque<(u64, VecDeque<oneshot::Sender<Place>>)>,
 }
 
-/// Permission to go on, until it is dropped.
+/// A permit, released when dropped.
 #[derive(Debug)]
 pub(crate) struct Place(Turns);
 
 impl Turns {
-    /// Makes places.
     pub(crate) fn new(places: usize) -> Self {
         Self(Arc::new(Mutex::new(Queue { free: places, routes: VecDeque::new() })))
     }
 
-    /// Waits for a place. `None` cannot happen while there are any.
+    /// Waits for a permit. Never returns `None` if the semaphore has any permits.
     pub(crate) async fn wait(&self, route: u64) -> Option<Place> {
         let turn = {
             let mut queue = self.0.lock();
@@ -50,7 +49,7 @@ impl Queue {
         turn
     }
 
-    /// Returns who is next. Those who gave up are passed over.
+    /// Returns the next waiter, skipping canceled ones.
     fn next(&mut self) -> Option<oneshot::Sender<Place>> {
         while let Some((route, mut waiting)) = self.routes.pop_front() {
             waiting.retain(|waiter| !waiter.is_closed());
@@ -74,7 +73,7 @@ impl Drop for Place {
             queue.free += usize::from(next.is_none());
             next
         };
-        // If that one has given up just now, the place is dropped again, and goes to another one.
+        // If that waiter was just canceled, the permit is dropped again and goes to the next one.
         drop(next.map(|next| next.send(Place(self.0.clone()))));
     }
 }
@@ -90,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_crowd_at_one_route_does_not_hold_up_the_others() {
+    async fn a_queue_on_one_route_does_not_block_the_others() {
         let turns = Turns::new(1);
         let mut place = turns.wait(1).await;
         let mut waiting = [1, 1, 1, 2].map(|route| Box::pin(turns.wait(route)));
@@ -104,14 +103,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_place_of_whoever_gives_up_goes_to_the_next_one() {
+    async fn the_permit_of_a_canceled_waiter_goes_to_the_next() {
         let turns = Turns::new(1);
         let place = turns.wait(1).await;
         let [mut before, mut after] = [1, 1].map(|route| Box::pin(turns.wait(route)));
         assert!(look(&mut before).is_none() && look(&mut after).is_none());
         drop(before);
         drop(place);
-        // It was given the place, and never looks.
+        // It was granted the permit, but is never polled again.
         drop(after);
         assert!(turns.wait(2).now_or_never().is_some());
     }

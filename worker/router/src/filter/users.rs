@@ -1,4 +1,4 @@
-//! Lets in users with the right password (basic authentication).
+//! Implements HTTP basic authentication.
 
 use crate::filter::password;
 use crate::filter::turns::Turns;
@@ -13,17 +13,17 @@ use std::collections::{HashMap, HashSet};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-/// Fewest passwords that are checked at once; with more than four cores, half as many as these. A check takes
-/// a core for 50 ms and more, on purpose.
+/// Minimum limit on concurrent password checks; with more than four cores, the limit is half the
+/// cores. By design, a check occupies a core for 50 ms or more.
 const CHECKS_MIN: usize = 2;
-/// How long a password may wait for its check.
+/// How long a password check may wait in the queue.
 const WAIT: Duration = Duration::from_secs(5);
-/// Right passwords that are remembered.
+/// Maximum number of cached passwords.
 const KNOWN_MAX: usize = 10_000;
 
-/// Passwords that were right, so that their price is paid once and not for each request.
+/// Caches verified passwords, so that the expensive hash is not computed for every request.
 pub(crate) struct Checked {
-    /// Differs in each process: what is remembered tells nobody a password.
+    /// Random per process, so that the cached tags reveal nothing about the passwords.
     key: hmac::Key,
     known: Mutex<HashSet<[u8; 32]>>,
     turns: Turns,
@@ -62,7 +62,7 @@ impl Checked {
         tag
     }
 
-    /// Checks a password against what is stored of it. `route`: whose turn it takes.
+    /// Verifies a password against its stored hash. `route` selects the queue to wait in.
     async fn check(&self, route: u64, stored: &str, password: &str) -> Result<bool, Refusal> {
         let tag = self.tag([stored, password]);
         if self.known.lock().contains(&tag) {
@@ -87,27 +87,27 @@ impl Checked {
     }
 }
 
-/// Why somebody is not let in.
+/// Why authentication failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// No name, or not the right password.
+    /// The credentials are missing or wrong.
     Unknown,
-    /// Too many passwords are being checked.
+    /// Too many password checks are in progress.
     Busy,
 }
 
 /// The users of a route.
 #[derive(Debug)]
 pub(crate) struct Users {
-    /// What browsers are asked with.
+    /// The value of the `WWW-Authenticate` header.
     pub(crate) challenge: HeaderValue,
     entries: HashMap<String, String>,
     plain: bool,
 }
 
 impl Users {
-    /// Reads the users of a route. `secret`: the contents of the secret that it names. Without it nobody
-    /// of it is let in.
+    /// Parses the users of a route. `secret` is the content of the secret that the route refers to.
+    /// While it is missing, its users cannot log in.
     pub(crate) fn new(users: &weft_routes::Users, secret: Option<&[u8]>) -> Self {
         let secret = std::str::from_utf8(secret.unwrap_or_default()).unwrap_or_default();
         let entries = users
@@ -128,7 +128,7 @@ impl Users {
         }
     }
 
-    /// Lets a request in if it has the name and password of a user. `route` stands for the route.
+    /// Checks the credentials of a request. `route` is the route's key.
     pub(crate) async fn admit(
         &self,
         route: u64,
@@ -137,7 +137,7 @@ impl Users {
     ) -> Result<(), Refusal> {
         let (name, password) = credentials(headers).ok_or(Refusal::Unknown)?;
         let known = self.entries.get(&name);
-        // A name that nobody has takes as long as a wrong password: else names could be found out.
+        // An unknown user takes as long as a wrong password, to prevent user enumeration.
         let stored = known.or_else(|| self.entries.values().next()).ok_or(Refusal::Unknown)?;
         let right = if self.plain {
             let [stored, given] = [stored, &password].map(|text| checked.tag([text, ""]));
@@ -152,7 +152,7 @@ impl Users {
     }
 }
 
-/// Reads name and password (RFC 7617).
+/// Parses the user name and password (RFC 7617).
 fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
     let header = headers.get(AUTHORIZATION)?.to_str().ok()?;
     let (scheme, encoded) = header.split_once(' ')?;
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn users_of_labels_and_of_the_secret_are_let_in() {
+    async fn users_from_labels_and_from_the_secret_are_accepted() {
         let checked = Checked::default();
         let secret = b"# people\nbob:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n";
         let users = Users::new(&users(&["eve:a:b"], true), None);
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_says_nothing_is_asked() {
+    async fn a_request_without_credentials_is_challenged() {
         let users = Users::new(&users(&["eve:x"], true), None);
         let checked = Checked::default();
         let refused = users.admit(1, &HeaderMap::new(), &checked).await;

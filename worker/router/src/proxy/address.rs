@@ -1,4 +1,5 @@
-//! Reads whom a request is for, and refuses requests that two servers could read in two ways.
+//! Extracts the host and path of a request, and rejects requests that two servers could interpret
+//! differently.
 
 use crate::proxy::problem::Problem;
 use http::header::{HOST, TRANSFER_ENCODING};
@@ -8,7 +9,7 @@ use hyper::ext::Protocol;
 use std::borrow::Cow;
 use weft_routes::normalize;
 
-/// Host name and path of a request, each in its one spelling.
+/// The normalized host name and path of a request.
 #[derive(Debug)]
 pub(crate) struct Address<'a> {
     pub(crate) host: Cow<'a, str>,
@@ -16,33 +17,33 @@ pub(crate) struct Address<'a> {
 }
 
 impl<'a> Address<'a> {
-    /// Reads a request. `server_name`: that of the TLS handshake, unless there was none.
+    /// Validates a request. `server_name` is the SNI of the connection, if it uses TLS.
     pub(crate) fn read(head: &'a Parts, server_name: Option<&str>) -> Result<Self, Problem> {
         if head.method == Method::TRACE || head.method == Method::CONNECT && !is_websocket(head) {
             return Err(Problem::Method);
         }
         check_encoding(head)?;
         let host = normalize::host(host(head)?).map_err(|_| {
-            Problem::Malformed("The Host header is no host name, or its port is no port.")
+            Problem::Malformed("The Host header has an invalid host name or port.")
         })?;
         let misdirected = |name: &&str| !name.is_empty() && !name.eq_ignore_ascii_case(&host);
         if server_name.filter(misdirected).is_some() {
             return Err(Problem::Misdirected);
         }
         let path = normalize::path(head.uri.path()).map_err(|_| {
-            Problem::Malformed("The path can be read in more than one way, or leads above /.")
+            Problem::Malformed("The path is ambiguous or points outside the root.")
         })?;
         Ok(Self { host, path })
     }
 }
 
-/// A websocket over HTTP/2 (RFC 8441).
+/// Returns true for a WebSocket request over HTTP/2 (RFC 8441).
 pub(crate) fn is_websocket(head: &Parts) -> bool {
     let protocol = head.extensions.get::<Protocol>();
     head.method == Method::CONNECT && protocol.is_some_and(|name| name.as_str() == "websocket")
 }
 
-/// Other encodings than `chunked` would be lost on the way, and are how requests are smuggled.
+/// Encodings other than `chunked` would be lost in forwarding, and enable request smuggling.
 fn check_encoding(head: &Parts) -> Result<(), Problem> {
     let mut encodings = head.headers.get_all(TRANSFER_ENCODING).iter();
     let chunked = encodings
@@ -51,12 +52,12 @@ fn check_encoding(head: &Parts) -> Result<(), Problem> {
     match chunked && encodings.next().is_none() {
         true => Ok(()),
         false => {
-            Err(Problem::Malformed("The only Transfer-Encoding that is taken is chunked, once."))
+            Err(Problem::Malformed("The only supported Transfer-Encoding is a single chunked."))
         }
     }
 }
 
-/// Returns the host as the client wrote it.
+/// Returns the host as sent by the client.
 fn host(head: &Parts) -> Result<&str, Problem> {
     let mut headers = head.headers.get_all(HOST).iter();
     let header = headers.next();
@@ -66,14 +67,14 @@ fn host(head: &Parts) -> Result<&str, Problem> {
     let header = header
         .map(|host| host.to_str())
         .transpose()
-        .map_err(|_| Problem::Malformed("The Host header is no host name."))?;
+        .map_err(|_| Problem::Malformed("The Host header is not a valid host name."))?;
     match (head.uri.authority(), header) {
         (Some(target), Some(header)) if !target.as_str().eq_ignore_ascii_case(header) => {
-            Err(Problem::Malformed("The address and the Host header name different hosts."))
+            Err(Problem::Malformed("The request target and the Host header specify different hosts."))
         }
         (Some(target), _) => Ok(target.as_str()),
         (None, Some(header)) => Ok(header),
-        // Old clients, and probes of load balancers.
+        // Sent by old clients and by load balancer health checks.
         (None, None) if head.version == Version::HTTP_10 => Ok(""),
         (None, None) => Err(Problem::Malformed("There is no Host header.")),
     }
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn host_and_path_have_one_spelling() {
+    fn host_and_path_are_normalized() {
         let request = get("/a/../b%41").header(HOST, "Shop.Example.COM.:80");
         assert_eq!(read(request, None).unwrap(), "shop.example.com/bA");
         let request = get("http://shop.example.com/x").header(HOST, "shop.example.com");
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_for_two_hosts_or_none_is_refused() {
+    fn a_request_with_two_hosts_or_none_is_rejected() {
         let refused = [
             get("/"),
             get("/").header(HOST, "a").header(HOST, "a"),
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_other_than_that_of_the_handshake_is_misdirected() {
+    fn a_host_that_differs_from_the_sni_is_misdirected() {
         let request = || get("/").header(HOST, "a.example.com:443");
         assert!(read(request(), Some("A.example.com")).is_ok());
         assert!(read(request(), Some("")).is_ok(), "the client named none");
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_chunked_body_is_taken() {
+    fn only_chunked_transfer_encoding_is_accepted() {
         for (encoding, taken) in [
             ("chunked", true),
             ("Chunked", true),
@@ -145,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_router_is_no_proxy_for_other_places() {
+    fn the_router_is_not_a_forward_proxy() {
         let connect = Request::connect("example.com:443");
         assert!(matches!(read(connect, None), Err(Problem::Method)));
         let trace = Request::builder().method("TRACE").header(HOST, "a");

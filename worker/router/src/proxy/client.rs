@@ -1,4 +1,4 @@
-//! Watches over a client's connection: how long it may be silent, and when it ends.
+//! Drives a client connection and enforces its timeouts.
 
 use crate::proxy::limits::Limits;
 use crate::proxy::watch::millis;
@@ -13,33 +13,32 @@ use std::sync::Arc;
 use std::task::Poll;
 use tokio::task::JoinHandle;
 
-/// A client's connection, as its requests see it.
+/// The state of a client connection, shared by its requests.
 #[derive(Debug)]
 pub(crate) struct Client {
     pub(crate) worker: Rc<Worker>,
     pub(crate) connection: Connection,
     pub(crate) http2: bool,
-    /// The client's address, and the same as a header.
+    /// The client's address, and the same preformatted as a header value.
     pub(crate) addr: IpAddr,
     pub(crate) addr_header: HeaderValue,
     traffic: Arc<Traffic>,
-    /// Requests that are not answered in full.
+    /// Number of requests in flight.
     open: Cell<usize>,
     pulse: Cell<Pulse>,
     tunnel: RefCell<Option<JoinHandle<()>>>,
-    /// An answer waits for too long until the client takes more of it.
+    /// Set when a response has waited too long for the client to read more of it.
     pub(crate) stuck: Rc<Cell<bool>>,
 }
 
 impl Client {
-    /// Takes note of a new connection.
     pub(crate) fn new(
         mut connection: Connection,
         http2: bool,
         worker: Rc<Worker>,
         traffic: Arc<Traffic>,
     ) -> Self {
-        // IPv4 clients of a socket for both kinds of addresses.
+        // A dual-stack socket reports IPv4 clients with IPv4-mapped addresses.
         for side in [&mut connection.client, &mut connection.local] {
             side.set_ip(side.ip().to_canonical());
         }
@@ -60,17 +59,17 @@ impl Client {
         }
     }
 
-    /// It came by HTTPS.
+    /// Returns true for HTTPS connections.
     pub(crate) fn tls(&self) -> bool {
         self.connection.server_name.is_some()
     }
 
-    /// A request begins.
+    /// Counts a request as in flight.
     pub(crate) fn begin(&self) {
         self.open.set(self.open.get() + 1);
     }
 
-    /// A request has ended.
+    /// Marks a request as complete.
     pub(crate) fn end(&self) {
         self.open.set(self.open.get().saturating_sub(1));
         self.pulse.set(Pulse {
@@ -82,16 +81,16 @@ impl Client {
         });
     }
 
-    /// Keeps the connection's end back until its tunnel has ended.
+    /// Keeps the connection alive until its tunnel closes.
     pub(crate) fn keep_tunnel(&self, tunnel: JoinHandle<()>) {
         self.tunnel.replace(Some(tunnel));
     }
 
-    /// Waits for the end of the tunnel that the connection became, if it did.
+    /// Waits for the tunnel to close, if the connection was upgraded.
     pub(crate) async fn wait_for_tunnel(&self) {
         let tunnel = self.tunnel.take();
         if let Some(tunnel) = tunnel {
-            // It has nothing to say.
+            // The tunnel has no result.
             let _ended = tunnel.await;
         }
     }
@@ -115,7 +114,7 @@ impl Client {
     }
 }
 
-/// Drives a connection until it ends. `finish` makes it end after its current requests.
+/// Drives a connection until it closes. `finish` starts a graceful shutdown.
 pub(crate) async fn drive<C: Future>(connection: C, finish: fn(Pin<&mut C>), client: &Client) {
     let worker = &client.worker;
     let mut connection = pin!(connection);
@@ -135,22 +134,23 @@ pub(crate) async fn drive<C: Future>(connection: C, finish: fn(Pin<&mut C>), cli
             }
             alarm.set(step);
         }
-        // Errors are the client's: it has broken the protocol or gone away, and each request says so.
+        // Errors are the client's fault: a protocol violation or a disconnect. Each affected
+        // request logs that itself.
         connection.as_mut().poll(cx).map(drop)
     })
     .await;
 }
 
-/// What is to become of a connection.
+/// What to do with a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     Keep,
-    /// End it after the current requests.
+    /// Shut it down gracefully, after the requests in flight.
     Finish,
     Close,
 }
 
-/// What is seen of a connection now.
+/// A snapshot of a connection's activity.
 #[derive(Clone, Copy, Debug)]
 struct Seen {
     now: u64,
@@ -159,22 +159,22 @@ struct Seen {
     read: u64,
     written: u64,
     blocked: bool,
-    /// An answer has waited for too long until the client takes more of it.
+    /// A response has waited too long for the client to read more of it.
     stuck: bool,
 }
 
-/// What was seen of a connection before. Times in milliseconds.
+/// The activity recorded by earlier checks. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]
 struct Pulse {
-    /// Since when no request is open.
+    /// When the last request completed.
     since: u64,
-    /// Bytes that it had read by then.
+    /// Bytes read up to that point.
     read: u64,
-    /// It had no request yet.
+    /// True until the first request completes.
     fresh: bool,
-    /// Since when the head of the next request is under way.
+    /// When the headers of the next request started to arrive.
     head_since: Option<u64>,
-    /// Bytes that it had written, and since when they are not more.
+    /// Bytes written so far, and when writing last made progress.
     written: u64,
     written_since: u64,
 }
@@ -186,7 +186,7 @@ impl Pulse {
 
     fn check(mut self, seen: &Seen, limits: &Limits) -> (Self, Verdict) {
         let after = |since: u64| seen.now.saturating_sub(since);
-        // A browser that pauses a film still gets other things by the same connection.
+        // A browser that pauses a video still reads other streams on the same connection.
         if seen.stuck && seen.written == self.written {
             return (self, Verdict::Close);
         }
@@ -236,7 +236,7 @@ mod tests {
         stuck: false,
     };
 
-    /// Looks at a connection again and again; returns when it was not kept, in seconds.
+    /// Checks a connection repeatedly, and returns the second at which it was no longer kept.
     fn ended(mut pulse: Pulse, seen: impl Fn(u64) -> Seen) -> Option<(u64, Verdict)> {
         let limits = Limits::default();
         (0..1000).find_map(|second| {
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_sends_nothing_or_half_a_head_is_cut_off() {
+    fn a_client_that_sends_nothing_or_partial_headers_times_out() {
         let silent = ended(Pulse::begin(0), |_| SEEN);
         assert_eq!(silent, Some((30, Verdict::Close)));
         // One byte a second.
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_may_wait_between_requests_and_while_one_is_open() {
+    fn a_client_may_be_idle_between_and_during_requests() {
         let used = Pulse { fresh: false, ..Pulse::begin(0) };
         assert_eq!(ended(used, |_| SEEN), Some((75, Verdict::Finish)));
         let open = |_| Seen { open: true, ..SEEN };
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_takes_nothing_of_its_answer_is_cut_off() {
+    fn a_client_that_stops_reading_its_response_times_out() {
         let stalled = |_| Seen { open: true, blocked: true, ..SEEN };
         let closed = Some((60, Verdict::Close));
         assert_eq!(ended(Pulse::begin(0), stalled), closed);

@@ -1,4 +1,4 @@
-//! Sends a request to a task, and waits for its answer no longer than the route allows.
+//! Sends a request to a task, and enforces the route's response timeout.
 
 use crate::proxy::Alarm;
 use crate::proxy::flow::Flow;
@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// Sends a request to a task, and returns its answer.
+/// Sends a request to a task and returns its response.
 pub(crate) async fn deliver(
     flow: &mut Flow,
     parcel: &Parcel<'_>,
@@ -50,7 +50,7 @@ pub(crate) async fn deliver(
     Ok(head.map(|()| reply))
 }
 
-/// Says what a lost request means.
+/// Classifies a send error for the retry policy.
 fn failure(lost: &Lost, transfer: Option<&Rc<Transfer>>, reused: bool) -> Failure {
     let known = match transfer {
         _ if lost.malformed => Known::Final,
@@ -69,25 +69,25 @@ fn failure(lost: &Lost, transfer: Option<&Rc<Transfer>>, reused: bool) -> Failur
     } else {
         Problem::Unreachable
     };
-    tracing::debug!(error = ?lost.error, ?known, "a request was lost");
+    tracing::debug!(error = ?lost.error, ?known, "upstream request failed");
     Failure { problem, known, reused }
 }
 
-/// The time limit for an answer. It counts from the end of the request; before, whoever keeps it from going on has a
-/// time of its own.
+/// The response timeout, counted from the end of the request. During the upload, the timeout of the
+/// side that is stalling applies.
 struct Deadline {
-    /// In milliseconds of the watch.
+    /// When the request was sent, in milliseconds of the thread's clock.
     asked: u64,
     alarm: Option<Alarm>,
 }
 
 impl Deadline {
-    /// Ready when the time is over.
+    /// Ready once the timeout expires.
     fn poll(&mut self, flow: &Flow, parcel: &Parcel<'_>, cx: &Context<'_>) -> Poll<Problem> {
         let worker = &flow.client.worker;
         let timeouts = parcel.delivery.forward.timeouts;
         let for_client = match flow.client.http2 {
-            // Both sides of a gRPC stream may be silent for long.
+            // Both sides of a gRPC stream may be idle for a long time.
             true => timeouts.idle,
             false => worker.limits.body,
         };

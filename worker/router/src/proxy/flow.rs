@@ -1,4 +1,4 @@
-//! Follows a request to the last byte of its answer, and tells the recorder about it.
+//! Tracks a request up to the last byte of its response, and then reports it to the recorder.
 
 use crate::exchange::Exchange;
 use crate::proxy::client::Client;
@@ -13,27 +13,27 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Header with the ID of a request.
+/// The request ID header.
 pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
-/// Longest ID that is taken from a client, in bytes.
+/// Maximum length of a client-supplied request ID, in bytes.
 const REQUEST_ID_MAX: usize = 128;
-/// Status in logs for requests whose client went away before it had an answer. As nginx.
+/// Status logged when the client disconnects before the response, as in nginx.
 const CLIENT_GONE: u16 = 499;
 
-/// A request with what is known of its answer.
+/// A request and the state of its response.
 pub(crate) struct Flow {
     pub(crate) client: Rc<Client>,
-    /// The head as the client sent it: every try begins with it.
+    /// The request line and headers as received. Every attempt starts from them.
     pub(crate) head: Parts,
     pub(crate) origin: Origin,
     pub(crate) request_id: HeaderValue,
-    /// Whose route it is.
+    /// The route and service that matched.
     pub(crate) member: Option<Rc<Member>>,
-    /// The task that is asked.
+    /// The task that is handling the request.
     pub(crate) open: Option<Open>,
-    /// Bytes of the answer's body that were sent.
+    /// Response body bytes sent so far.
     pub(crate) sent: u64,
-    /// Why the router answered itself, or why the answer ended too soon.
+    /// Why the router responded itself, or why the response was cut short.
     pub(crate) error: &'static str,
     logged: bool,
     status: Option<StatusCode>,
@@ -43,7 +43,7 @@ pub(crate) struct Flow {
 }
 
 impl Flow {
-    /// Takes note of a request.
+    /// Starts tracking a request for the access log and the metrics.
     pub(crate) fn begin(client: Rc<Client>, head: Parts) -> Box<Self> {
         client.begin();
         client.worker.budget.earn();
@@ -56,7 +56,7 @@ impl Flow {
             .filter(is_sane)
             .cloned()
             .unwrap_or_else(|| request_id_of(&client));
-        // It never comes again: HTTP/2 would keep it for a repetition.
+        // The value never repeats, so keep it out of the HPACK table.
         request_id.set_sensitive(true);
         Box::new(Self {
             client,
@@ -75,31 +75,31 @@ impl Flow {
         })
     }
 
-    /// The host that it asks for, as the client wrote it.
+    /// Returns the host as sent by the client.
     pub(crate) fn host(&self) -> &str {
         let target = self.head.uri.authority().map(|host| host.as_str());
         let header = || self.head.headers.get(HOST)?.to_str().ok();
         target.or_else(header).unwrap_or_default()
     }
 
-    /// The service whose route it is.
+    /// Returns the name of the matched service.
     pub(crate) fn service(&self) -> Option<&str> {
         let member = self.member.as_ref();
         member.map(|member| member.service.name.as_str())
     }
 
-    /// A task is asked now.
+    /// Records that the request is being sent to a task.
     pub(crate) fn ask(&mut self) {
-        // Only the log tells how long it took.
+        // Only the access log reports this duration.
         self.asked = self.logged.then(Instant::now);
     }
 
-    /// The head of the task's answer is there.
+    /// Records that the task's response headers have arrived.
     pub(crate) fn answered(&mut self) {
         self.task_duration = self.asked.map(|asked| asked.elapsed());
     }
 
-    /// The head of the answer goes to the client.
+    /// Records the status that is sent to the client.
     pub(crate) fn answer(&mut self, status: StatusCode) {
         self.status = Some(status);
     }
@@ -142,14 +142,14 @@ impl fmt::Debug for Flow {
     }
 }
 
-/// An ID that fits into logs and headers of any kind.
+/// Returns true if an ID is safe to put into any log or header.
 fn is_sane(id: &&HeaderValue) -> bool {
     let id = id.as_bytes();
     let plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.:=/+@".contains(byte);
     (1..=REQUEST_ID_MAX).contains(&id.len()) && id.iter().all(plain)
 }
 
-/// Makes an ID: 32 hexadecimal digits, as Interlock did.
+/// Generates an ID of 32 hexadecimal digits, as Interlock did.
 fn request_id_of(client: &Client) -> HeaderValue {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let worker = &client.worker;
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_is_taken_from_a_client_only_if_it_fits_into_logs() {
+    fn a_clients_request_id_is_kept_only_if_it_is_safe_to_log() {
         let sane = |id: &str| is_sane(&&HeaderValue::from_str(id).unwrap());
         assert!(sane("4bf92f3577b34da6a3ce929d0e0e4736") && sane("Root=1-67891233-abcdef"));
         assert!(!sane("") && !sane("a b") && !sane("a\"") && !sane(&"a".repeat(129)));

@@ -1,4 +1,4 @@
-//! Tells tasks who the client is, as far as the proxies in front of the router can be trusted.
+//! Sets the `X-Forwarded-*` headers that identify the client, taking trusted proxies into account.
 
 use crate::filter::one_line;
 use crate::proxy::client::Client;
@@ -18,14 +18,14 @@ static REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 pub(crate) struct Origin {
     /// The client's address.
     pub(crate) client: IpAddr,
-    /// What the client speaks, to this router or to a trusted proxy.
+    /// The scheme that the client used, to this router or to a trusted proxy.
     pub(crate) scheme: Scheme,
-    /// A trusted proxy has sent it.
+    /// True if the request came from a trusted proxy.
     pub(crate) trusted: bool,
 }
 
 impl Origin {
-    /// Finds out where a request comes from.
+    /// Determines the origin of a request.
     pub(crate) fn of(peer: IpAddr, tls: bool, headers: &HeaderMap, trusted: &[IpNet]) -> Self {
         let is_trusted = |addr: IpAddr| trusted.iter().any(|network| network.contains(&addr));
         let scheme = match tls {
@@ -41,7 +41,7 @@ impl Origin {
             .rev()
             .flat_map(|line| line.to_str().unwrap_or_default().rsplit(','));
         let mut client = peer;
-        // The last one that no trusted proxy has: what is before it, anybody can have written.
+        // Use the last address that is not a trusted proxy. Anything before it could be forged.
         for addr in names.map_while(parse) {
             client = addr;
             if !is_trusted(addr) {
@@ -56,8 +56,8 @@ impl Origin {
         Self { client, scheme, trusted: true }
     }
 
-    /// Returns true for headers of a client that do not reach tasks as they are: those that the router writes, and
-    /// what could pass for them. Only a trusted proxy may say more of where a request comes from.
+    /// Returns true for client headers that are not forwarded unchanged: those that the router
+    /// sets, and lookalikes. Only a trusted proxy may send further details about the origin.
     pub(crate) fn refuses(&self, name: &HeaderName) -> bool {
         let name = name.as_str();
         match name.strip_prefix("x-forwarded-") {
@@ -67,7 +67,8 @@ impl Origin {
         }
     }
 
-    /// Writes it as headers for a task. A trusted proxy's word is kept and added to, anybody else's is replaced.
+    /// Writes the forwarding headers. Values from a trusted proxy are kept and extended; all others
+    /// are replaced.
     pub(crate) fn announce(
         &self,
         given: &HeaderMap,
@@ -122,7 +123,7 @@ fn forwarded(client: IpAddr, proto: &HeaderValue, host: Option<&HeaderValue>) ->
     format!("for={client};proto={proto};host=\"{host}\"")
 }
 
-/// Reads an address as proxies write it: some add the port.
+/// Parses an address as proxies write it. Some include the port.
 fn parse(text: &str) -> Option<IpAddr> {
     let text = text.trim();
     let bare = text.trim_start_matches('[').trim_end_matches(']');
@@ -131,8 +132,8 @@ fn parse(text: &str) -> Option<IpAddr> {
     addr.map(|addr| addr.to_canonical())
 }
 
-/// Returns true for names that a client could pass off as one of these headers: many applications (CGI,
-/// WSGI, PHP) cannot tell `X_Real_IP` from `X-Real-IP`.
+/// Returns true for names that a client could use to spoof one of these headers. Many applications
+/// (CGI, WSGI, PHP) cannot distinguish `X_Real_IP` from `X-Real-IP`.
 fn is_alias(name: &str) -> bool {
     name.starts_with('x') && name.contains('_') && {
         let meant = name.replace('_', "-");
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_trusted_proxy_is_believed() {
+    fn forwarded_headers_are_accepted_only_from_trusted_proxies() {
         let direct = origin("192.0.2.1", &["198.51.100.7"]);
         assert_eq!(direct.client.to_string(), "192.0.2.1");
         assert_eq!(direct.scheme, Scheme::Http);
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn the_client_is_the_last_address_that_no_trusted_proxy_has() {
+    fn the_client_is_the_last_address_that_is_not_a_trusted_proxy() {
         let client = |chain: &[&str]| origin("10.0.0.1", chain).client.to_string();
         assert_eq!(client(&["1.1.1.1, 198.51.100.7, 10.0.0.9"]), "198.51.100.7");
         assert_eq!(client(&["1.1.1.1", "198.51.100.7:4711"]), "198.51.100.7");
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn names_with_underscores_cannot_pass_for_these_headers() {
+    fn names_with_underscores_cannot_spoof_forwarded_headers() {
         let names = ["x_forwarded_for", "x_real-ip", "x_request_id", "my_header"];
         assert_eq!(names.map(is_alias), [true, true, true, false]);
     }

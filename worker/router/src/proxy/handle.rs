@@ -1,4 +1,4 @@
-//! Answers requests: lets a task do it, or does it itself.
+//! Handles a request: forwards it to a task, or responds locally.
 
 use crate::balance::{pin, pin_value, sets_cookie};
 use crate::filter;
@@ -24,16 +24,17 @@ use std::rc::Rc;
 use std::time::Duration;
 use weft_routes::{Balance, Scheme};
 
-/// Where a certificate authority looks for proofs.
+/// Path prefix of ACME HTTP-01 challenges.
 const CHALLENGES: &str = "/.well-known/acme-challenge/";
 
-/// Answers a request. What can be done at once is, so that the future is small: it is moved several times.
+/// Handles a request. Synchronous work is done up front to keep the future small, since it is moved
+/// several times.
 pub(crate) fn handle(
     client: Rc<Client>,
     request: Request<Incoming>,
 ) -> impl Future<Output = Result<Response<Answer>, Infallible>> {
     let (head, body) = request.into_parts();
-    // Who waits to be asked for a body sends none after an answer.
+    // A client that waits for `100 Continue` sends no body after a final response.
     let sends = !body.is_end_stream() && !client.http2 && !head.headers.contains_key(EXPECT);
     let worker = &client.worker;
     let leftovers = sends.then_some(&worker.leftovers);
@@ -45,7 +46,7 @@ pub(crate) fn handle(
     }
 }
 
-/// Completes an answer, and lets the request be followed to its end.
+/// Finalizes a response, and attaches the context so that the request is tracked to completion.
 fn finish(mut flow: Box<Flow>, answered: Result<Answered, Problem>) -> Response<Answer> {
     let (mut response, upgraded) = answered.unwrap_or_else(|problem| {
         flow.error = problem.name();
@@ -67,7 +68,7 @@ fn finish(mut flow: Box<Flow>, answered: Result<Answered, Problem>) -> Response<
     }
 }
 
-/// Both ends of a connection that is no HTTP any more.
+/// Both ends of an upgraded connection.
 struct Upgraded {
     client: OnUpgrade,
     task: OnUpgrade,
@@ -102,7 +103,7 @@ async fn answer(flow: &mut Flow, transfer: Option<&Rc<Transfer>>) -> Result<Answ
         };
         flow.open = Some(target.open());
         if !worker.is_current(&found.routes) {
-            // The task may be about to end.
+            // The routes have changed, so the task may be about to stop.
             continue;
         }
         let path = found.path.as_deref();
@@ -119,8 +120,8 @@ async fn answer(flow: &mut Flow, transfer: Option<&Rc<Transfer>>) -> Result<Answ
     }
 }
 
-/// Answers a certificate authority that asks whether a host name leads here (RFC 8555, 8.3). That comes
-/// before all routes, which may redirect, or ask for a password.
+/// Responds to an ACME HTTP-01 challenge (RFC 8555, 8.3). Takes precedence over all routes, which
+/// might redirect or require authentication.
 fn proof(flow: &Flow) -> Option<Response<Payload>> {
     let token = flow.head.uri.path().strip_prefix(CHALLENGES)?;
     let routes = flow.client.worker.routes();
@@ -129,7 +130,7 @@ fn proof(flow: &Flow) -> Option<Response<Payload>> {
     Some(text_response(StatusCode::OK, &flow.head, kind, answer))
 }
 
-/// Answers where no task has to be asked.
+/// Returns the response for routes that need no task: redirects and denials.
 fn own_answer(
     flow: &Flow,
     member: &Member,
@@ -151,12 +152,12 @@ fn own_answer(
     let kind = "text/plain; charset=utf-8";
     let mut response = text_response(status, &flow.head, kind, format!("{location}\n"));
     let location = HeaderValue::try_from(location)
-        .map_err(|_| Problem::Malformed("The new address cannot be written."))?;
+        .map_err(|_| Problem::Malformed("The redirect location is invalid."))?;
     response.headers_mut().insert(LOCATION, location);
     Ok(Some(response))
 }
 
-/// Lets a request through if the route's limits and users allow it.
+/// Applies the route's rate limit, authentication and body size limit.
 async fn admit(
     flow: &Flow,
     delivery: &Delivery,
@@ -169,7 +170,7 @@ async fn admit(
     }
     if let Some(users) = &delivery.users {
         let checked = &clients.checked;
-        // Boxed, since each request would carry the size of what few do.
+        // Boxed, so that this rare path does not enlarge the future of every request.
         Box::pin(users.admit(delivery.key, &flow.head.headers, checked)).await.map_err(
             |refusal| match refusal {
                 Refusal::Unknown => Problem::Unauthorized(users.challenge.clone()),
@@ -183,7 +184,7 @@ async fn admit(
     }
 }
 
-/// Passes a task's answer on to the client. `task` stands for the task.
+/// Prepares a task's response for the client. `task` is the task's token.
 fn passed_on(
     flow: &mut Flow,
     parcel: &Parcel<'_>,
@@ -194,9 +195,9 @@ fn passed_on(
     let idle = delivery.forward.timeouts.idle;
     let switched = response.status() == StatusCode::SWITCHING_PROTOCOLS;
     let upgraded = match (switched, parcel.upgrade) {
-        // Nobody has asked for it.
+        // The client did not request an upgrade.
         (true, Upgrade::None) => return Err(Problem::BadAnswer),
-        // Any success would make a tunnel of the stream.
+        // Any 2xx status would turn the stream into a tunnel.
         (false, Upgrade::Stream) if response.status().is_success() => {
             return Err(Problem::BadAnswer);
         }
@@ -204,7 +205,7 @@ fn passed_on(
         (true, _) => {
             let client = flow.head.extensions.remove::<OnUpgrade>().ok_or(Problem::BadAnswer)?;
             let task = hyper::upgrade::on(&mut response);
-            // Nobody waits for its end when the task has to go.
+            // Draining does not wait for upgraded connections.
             flow.open.iter_mut().for_each(|open| open.release());
             Some(Upgraded { client, task, idle })
         }
@@ -242,7 +243,7 @@ fn passed_on(
     Ok((response, upgraded))
 }
 
-/// Names the task in a cookie, if the route wants its clients to stay.
+/// Sets the sticky cookie, if the route has session affinity.
 fn keep_with_task(flow: &Flow, delivery: &Delivery, task: u64, headers: &mut http::HeaderMap) {
     let Some(cookie) = &delivery.pin else {
         return;

@@ -1,32 +1,33 @@
-//! States the limits for clients. All are far above what people bring.
+//! Defines the limits for clients. All are far above normal use.
 
 use hyper::server::conn::{http1, http2};
 use std::time::Duration;
 
-/// Largest head of a request, in bytes: request line and headers. Browsers send a few thousand; nginx takes
-/// 32 KiB.
+/// Maximum size of the request line and headers, in bytes. Browsers send a few thousand; nginx
+/// allows 32 KiB.
 const HEAD_MAX: u16 = 65_535;
-/// Largest buffer of a connection, in bytes.
+/// Maximum buffer size per connection, in bytes.
 const BUFFER_MAX: usize = 128 * 1024;
-/// Most streams that a client may have open on one HTTP/2 connection. As nginx.
+/// Maximum number of concurrent streams per HTTP/2 connection, as in nginx.
 const STREAMS_MAX: u32 = 128;
-/// Most bytes that wait for a client to take them, on each stream.
+/// Maximum size of the send buffer per stream, in bytes.
 const WAITING_MAX: usize = 64 * 1024;
-/// Most streams that a client may reset before anybody took them (rapid reset). More end the connection.
+/// Maximum number of streams that a client may reset before they are accepted (rapid reset).
+/// Exceeding it closes the connection.
 const RESETS_MAX: usize = 20;
-/// Most streams that are reset because the client broke the protocol. More end the connection.
+/// Maximum number of streams reset for client protocol errors. Exceeding it closes the connection.
 const FAULTS_MAX: usize = 256;
 
-/// Time limits for clients.
+/// Timeouts for clients.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// For the head of a request, from its first byte, and for the first byte of a connection.
+    /// For the request headers, from their first byte, and for the first byte of a connection.
     pub(crate) head: Duration,
-    /// Between two requests of a connection.
+    /// Between two requests on a connection.
     pub(crate) silence: Duration,
-    /// For taking any byte of what is sent to the client.
+    /// For the client to read any of the data sent to it.
     pub(crate) stall: Duration,
-    /// For the next part of a request's body, with HTTP/1.
+    /// For the next chunk of an HTTP/1 request body.
     pub(crate) body: Duration,
 }
 
@@ -42,22 +43,22 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// How often a connection is looked at.
+    /// Returns the interval between timeout checks.
     pub(crate) fn step(&self) -> Duration {
         self.head.min(self.silence).min(self.stall) / 4
     }
 }
 
-/// Limits of HTTP/1 connections. At most 100 headers: that is hyper's own limit, and a higher one would
-/// cost every request an allocation.
+/// Configures HTTP/1 connections. Keeps hyper's default of 100 headers, because a higher limit
+/// would cost an allocation per request.
 pub(crate) fn http1() -> http1::Builder {
     let mut http = http1::Builder::new();
     http.max_header_size(usize::from(HEAD_MAX)).max_buf_size(BUFFER_MAX);
     http
 }
 
-/// Limits of HTTP/2 connections. The number of CONTINUATION frames follows from the size of the head. `streams`: runs
-/// them.
+/// Configures HTTP/2 connections. The limit on CONTINUATION frames is derived from the header size.
+/// `streams` is the executor.
 pub(crate) fn http2<E: Clone>(streams: E) -> http2::Builder<E> {
     let mut http = http2::Builder::new(streams);
     http.max_header_list_size(u32::from(HEAD_MAX))
@@ -69,7 +70,7 @@ pub(crate) fn http2<E: Clone>(streams: E) -> http2::Builder<E> {
     http
 }
 
-/// Runs tasks on this thread.
+/// An executor that spawns on the current thread.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Spawn;
 

@@ -1,4 +1,4 @@
-//! Prepares a route for its requests: what can be read once is not read for each of them.
+//! Precomputes what a route needs to handle requests, and selects its tasks.
 
 use crate::balance;
 use crate::balance::pin;
@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use weft_routes::{Action, Balance, Entry, Forward, HostPattern, Redirect, Route, StickyCookie};
 
-/// A service that takes part in a route.
+/// One of the services behind a route.
 #[derive(Debug)]
 pub(crate) struct Member {
     pub(crate) service: Arc<RoutedService>,
@@ -22,7 +22,7 @@ pub(crate) struct Member {
     pub(crate) plan: Plan,
 }
 
-/// What happens to the requests.
+/// How the route's requests are handled.
 #[derive(Debug)]
 pub(crate) enum Plan {
     Forward(Box<Delivery>),
@@ -30,7 +30,7 @@ pub(crate) enum Plan {
     Deny(StatusCode),
 }
 
-/// How requests reach the tasks of a service.
+/// The tasks of a service, and the settings for forwarding requests to them.
 #[derive(Debug)]
 pub(crate) struct Delivery {
     pub(crate) forward: Forward,
@@ -39,27 +39,26 @@ pub(crate) struct Delivery {
     pub(crate) request_headers: Vec<Change>,
     pub(crate) response_headers: Vec<Change>,
     pub(crate) users: Option<Users>,
-    /// Stands for the route in limits that all threads share.
+    /// Identifies the route in the limits that all threads share.
     pub(crate) key: u64,
-    /// The cookie that names a client's task.
+    /// The sticky session cookie.
     pub(crate) pin: Option<StickyCookie>,
     turn: Cell<usize>,
 }
 
-/// What a task is chosen by.
+/// The inputs of a load balancing decision.
 pub(crate) struct Asking<'a> {
     pub(crate) client: IpAddr,
     pub(crate) headers: &'a HeaderMap,
     pub(crate) chance: u64,
-    /// Tasks that may be chosen.
+    /// Selects the eligible tasks.
     pub(crate) usable: Usable<'a>,
 }
 
-/// Says which tasks may be chosen.
+/// A predicate for eligible tasks.
 pub(crate) type Usable<'a> = &'a dyn Fn(&Rc<Target>) -> bool;
 
 impl Member {
-    /// Prepares a route.
     pub(crate) fn new(entry: &Entry<Arc<RoutedService>>, worker: &Worker) -> Self {
         let Entry { route, service } = entry;
         let status = |code: u16| StatusCode::from_u16(code).unwrap_or(StatusCode::FORBIDDEN);
@@ -73,13 +72,13 @@ impl Member {
                 }
                 Action::Redirect(redirect) => Plan::Redirect(redirect.clone()),
                 Action::Deny(code) => Plan::Deny(status(*code)),
-                // Whole connections never come here.
+                // TLS passthrough connections never reach the HTTP layer.
                 Action::Passthrough(_) => Plan::Deny(StatusCode::MISDIRECTED_REQUEST),
             },
         }
     }
 
-    /// Its part of the requests.
+    /// Returns the service's share of the route's traffic.
     pub(crate) fn weight(&self) -> u64 {
         let Plan::Forward(delivery) = &self.plan else {
             return 1;
@@ -93,7 +92,7 @@ impl Member {
         }
     }
 
-    /// How its requests reach tasks; `None`: they do not.
+    /// Returns the upstream; `None` if the route does not forward requests.
     pub(crate) fn delivery(&self) -> Option<&Delivery> {
         match &self.plan {
             Plan::Forward(delivery) => Some(delivery),
@@ -132,13 +131,13 @@ impl Delivery {
         }
     }
 
-    /// The task that the client's cookie names.
+    /// Returns the task that the client's sticky cookie refers to.
     pub(crate) fn pinned(&self, asking: &Asking<'_>) -> Option<&Rc<Target>> {
         let token = pin(asking.headers, &self.pin.as_ref()?.name)?;
         self.targets.iter().find(|target| target.token == token && (asking.usable)(target))
     }
 
-    /// What the client's task follows from, if it does.
+    /// Returns the hash key, if the route balances by consistent hashing.
     pub(crate) fn key_of(&self, asking: &Asking<'_>) -> Option<u64> {
         match &self.forward.balance {
             Balance::ClientAddress => Some(balance::hash(asking.client.to_string().as_bytes())),
@@ -170,8 +169,8 @@ impl Delivery {
     }
 }
 
-/// The cookie that keeps clients with their task. Where the application has a cookie of its own, its first
-/// answer comes from a task that the cookie's value does not lead to yet: so that task is named as well.
+/// Returns the sticky cookie of a route. Affinity by application cookie needs one too: the task
+/// that first sets the application's cookie is usually not the one that its value hashes to.
 fn pin_of(balance: &Balance) -> Option<StickyCookie> {
     match balance {
         Balance::RouterCookie(cookie) => Some(cookie.clone()),

@@ -1,4 +1,4 @@
-//! Writes the request that a task gets.
+//! Builds the request that is sent to a task.
 
 use crate::filter;
 use crate::filter::Change;
@@ -18,23 +18,23 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use weft_routes::Protocol;
 
-/// Headers that the router adds to most requests.
+/// Number of headers that the router adds to most requests.
 const ADDED: usize = 6;
 
-/// What a connection is to become after the answer.
+/// The protocol upgrade that a request asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Upgrade {
-    /// Nothing else.
+    /// No upgrade.
     None,
-    /// What the client's header says.
+    /// An HTTP/1.1 upgrade to the protocol in this `Upgrade` header.
     Header(HeaderValue),
-    /// A websocket in a stream of HTTP/2.
+    /// A WebSocket over an HTTP/2 stream.
     Stream,
 }
 
 impl Upgrade {
-    /// Reads what a request wants. A route may allow it for some paths only: elsewhere it is an ordinary
-    /// request.
+    /// Determines the requested upgrade. A route may restrict upgrades to certain paths; elsewhere
+    /// the request is an ordinary one.
     pub(crate) fn of(head: &Parts, delivery: &Delivery, path: &str) -> Result<Self, Problem> {
         let wanted = match (is_websocket(head), filter::upgrade(head)) {
             (true, _) => Self::Stream,
@@ -45,20 +45,20 @@ impl Upgrade {
         let allowed = paths.is_none_or(|paths| paths.iter().any(|pattern| pattern.takes(path)));
         match wanted {
             wanted if allowed && delivery.forward.protocol != Protocol::Http2 => Ok(wanted),
-            Self::Stream => Err(Problem::Malformed("There is no websocket at this address.")),
+            Self::Stream => Err(Problem::Malformed("WebSockets are not available at this address.")),
             Self::Header(_) | Self::None => Ok(Self::None),
         }
     }
 }
 
-/// A request that is to be sent.
+/// A request to forward to a task.
 pub(crate) struct Parcel<'a> {
     pub(crate) delivery: &'a Delivery,
-    /// The path in its one spelling, if the client wrote it in another.
+    /// The normalized path, if it differs from the one that the client sent.
     pub(crate) path: Option<&'a str>,
     pub(crate) upgrade: &'a Upgrade,
     pub(crate) transfer: Option<&'a Rc<Transfer>>,
-    /// It was sent before.
+    /// True if this is a retry.
     pub(crate) again: bool,
 }
 
@@ -102,7 +102,7 @@ impl Question for (&Flow, &Parcel<'_>) {
         } else {
             let sized = upload.is_end_stream() || upload.size_hint().exact().is_some();
             if !sized {
-                // Said here, because hyper believes that some methods have no body.
+                // Set explicitly, because hyper assumes that some methods have no body.
                 headers.insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
             }
             Uri::from(target)
@@ -116,7 +116,7 @@ impl Question for (&Flow, &Parcel<'_>) {
     }
 }
 
-/// Passes on all headers that the task gets.
+/// Calls `put` for each header of the upstream request.
 fn each_header(
     flow: &Flow,
     delivery: &Delivery,
@@ -129,7 +129,7 @@ fn each_header(
         .authority()
         .map(|host| HeaderValue::from_str(host.as_str()))
         .transpose()
-        .map_err(|_| Problem::Malformed("The host is none."))?;
+        .map_err(|_| Problem::Malformed("The host is invalid."))?;
     let host = authority.as_ref().or_else(|| given.get(HOST));
     let changes = &delivery.request_headers;
     let mut unless_replaced = |name: &HeaderName, value: &HeaderValue| {
@@ -152,7 +152,7 @@ fn each_header(
     Ok(())
 }
 
-/// Asks for a websocket in the way of HTTP/1.1.
+/// Adds the headers of an HTTP/1.1 WebSocket handshake.
 fn become_websocket(headers: &mut HeaderMap, flow: &Flow) {
     let worker = &flow.client.worker;
     let key = [worker.chance().to_be_bytes(), worker.chance().to_be_bytes()];
@@ -180,16 +180,16 @@ fn target<'a>(
         Some(query) => PathAndQuery::try_from(format!("{path}?{query}")),
         None => PathAndQuery::try_from(path.into_owned()),
     };
-    target.map(Cow::Owned).map_err(|_| Problem::Malformed("The path cannot be passed on."))
+    target.map(Cow::Owned).map_err(|_| Problem::Malformed("The path cannot be forwarded."))
 }
 
-/// HTTP/2 has the host in the address.
+/// Builds an absolute URI, since HTTP/2 carries the host there.
 fn absolute(
     target: PathAndQuery,
     host: Option<&HeaderValue>,
     secure: bool,
 ) -> Result<Uri, Problem> {
-    let unknown = Problem::Malformed("This service needs a host name.");
+    let unknown = Problem::Malformed("This service requires a host name.");
     let host = host.and_then(|host| Authority::try_from(host.as_bytes()).ok());
     let mut parts = http::uri::Parts::default();
     parts.scheme = Some(if secure { Scheme::HTTPS } else { Scheme::HTTP });

@@ -1,4 +1,4 @@
-//! Writes the answers that the router gives itself, in the form that the client reads.
+//! Renders the router's own error responses in a format that the client understands.
 
 use crate::proxy::answer::Payload;
 use crate::proxy::flow::Flow;
@@ -8,12 +8,12 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use weft_routes::normalize;
 
-/// Seconds after which a client may ask for a service again that was not ready.
+/// Value of `Retry-After`, in seconds, for a service that is not ready.
 const RETRY_AFTER: u64 = 2;
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
-/// Forms of an answer.
+/// The format of an error response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
     Text,
@@ -22,7 +22,7 @@ enum Form {
     Grpc,
 }
 
-/// Tells the client what is wrong with its request.
+/// Builds the error response for a request.
 pub(crate) fn page(problem: &Problem, flow: &Flow) -> Response<Payload> {
     let status = problem.status();
     let host = normalize::host(flow.host()).unwrap_or_default();
@@ -73,13 +73,13 @@ pub(crate) fn page(problem: &Problem, flow: &Flow) -> Response<Payload> {
         if let Ok(message) = HeaderValue::try_from(message) {
             headers.insert(GRPC_MESSAGE, message);
         }
-        // What is wrong is in the headers: gRPC clients look no further at another status.
+        // gRPC reports errors in headers, and its clients ignore those unless the status is 200.
         *response.status_mut() = StatusCode::OK;
     }
     response
 }
 
-/// Makes an answer with a text.
+/// Builds a response with a text body.
 pub(crate) fn text_response(
     status: StatusCode,
     head: &Parts,
@@ -100,7 +100,7 @@ pub(crate) fn text_response(
     response
 }
 
-/// Finds out what the client reads: browsers ask for HTML, programs for JSON, and curl takes anything.
+/// Negotiates the format: browsers accept HTML, API clients JSON, and curl anything.
 fn form(head: &Parts) -> Form {
     let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
     let kind = header(header::CONTENT_TYPE).unwrap_or_default();
@@ -116,7 +116,7 @@ fn form(head: &Parts) -> Form {
     }
 }
 
-/// Returns the code that gRPC clients would take the status for (`doc/http-grpc-status-mapping.md` of gRPC).
+/// Maps an HTTP status to a gRPC code (see gRPC's `doc/http-grpc-status-mapping.md`).
 fn grpc_status(status: StatusCode) -> u32 {
     match status {
         StatusCode::BAD_REQUEST => 13,
@@ -132,7 +132,7 @@ fn grpc_status(status: StatusCode) -> u32 {
     }
 }
 
-/// A page for browsers that needs nothing else, light or dark as they like it.
+/// Renders a self-contained HTML page that follows the browser's color scheme.
 fn html(status: StatusCode, headline: &str, text: &str, id: &str) -> String {
     let code = status.as_u16();
     format!(
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_get_what_they_can_read() {
+    fn the_format_follows_the_request_headers() {
         let browser = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8";
         assert_eq!(form_of(header::ACCEPT, browser), Form::Html);
         assert_eq!(form_of(header::ACCEPT, "application/json"), Form::Json);
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_wrote_cannot_become_a_part_of_a_page() {
+    fn client_input_is_escaped() {
         let page = html(StatusCode::NOT_FOUND, &escaped("<b>"), &escaped("a\"&"), "");
         assert!(page.contains("&lt;b>") && page.contains("a&quot;&amp;"));
         assert_eq!(quoted("a\"\\"), "\"a\\\"\\\\\"");

@@ -1,42 +1,42 @@
-//! Names the reasons why the router answers a request itself.
+//! Defines the errors that the router responds with itself.
 
 use http::{HeaderValue, StatusCode};
 
-/// Why a task does not answer a request.
+/// Why a request got no response from a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Problem {
-    /// Two servers could read the request in two ways.
+    /// The request is invalid, or two servers could interpret it differently.
     Malformed(&'static str),
-    /// A method for proxies of another kind.
+    /// The method is not supported: `TRACE`, or `CONNECT` as sent to forward proxies.
     Method,
-    /// The connection was made for another host name.
+    /// The host differs from the connection's SNI.
     Misdirected,
-    /// No route takes it.
+    /// No route matches.
     NoRoute,
-    /// The route refuses it.
+    /// The route denies the request.
     Denied(StatusCode),
-    /// It needs a name and a password: the value of `WWW-Authenticate`.
+    /// Authentication is required. Holds the value of `WWW-Authenticate`.
     Unauthorized(HeaderValue),
-    /// The client asks too often; seconds until it may ask again.
+    /// The rate limit is exceeded. Holds the seconds until the client may retry.
     TooMany(u64),
-    /// Its body is larger than the route allows.
+    /// The request body exceeds the route's limit.
     TooLarge,
-    /// Its body does not arrive.
+    /// The request body timed out.
     SlowClient,
-    /// Too many passwords are being checked.
+    /// Too many password checks are in progress.
     Busy,
-    /// The service has no task that takes requests.
+    /// The service has no ready task.
     NoTask,
-    /// No task could be reached, or it broke off.
+    /// No task was reachable, or the task closed the connection.
     Unreachable,
-    /// A task answered with something that is not HTTP.
+    /// The task's response is not valid HTTP.
     BadAnswer,
-    /// A task did not answer in time.
+    /// The task did not respond in time.
     TimedOut,
 }
 
 impl Problem {
-    /// Status of the answer.
+    /// Returns the response status.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
             Problem::Malformed(_) => StatusCode::BAD_REQUEST,
@@ -54,7 +54,7 @@ impl Problem {
         }
     }
 
-    /// Its name in logs and metrics.
+    /// Returns the name used in logs and metrics.
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Problem::Malformed(_) => "malformed",
@@ -74,58 +74,58 @@ impl Problem {
         }
     }
 
-    /// Says it to a visitor: a headline and a sentence. Nothing of the cluster's inside but the service's
-    /// name.
+    /// Returns the title and detail of the error page. Reveals nothing about the cluster except the
+    /// service's name.
     pub(crate) fn say(&self, host: &str, service: &str) -> (String, String) {
         let (headline, text) = match self {
-            Problem::Malformed(why) => ("The request cannot be served", String::from(*why)),
+            Problem::Malformed(why) => ("Bad request", String::from(*why)),
             Problem::Method => (
-                "This method is not served",
-                String::from("The router passes requests on to its services only."),
+                "Method not allowed",
+                String::from("The router only forwards requests to its own services."),
             ),
             Problem::Misdirected => (
-                "The request came by the wrong connection",
-                format!("This connection was not made for {host}. Connect again."),
+                "Misdirected request",
+                format!("This connection was not opened for {host}. Reconnect and try again."),
             ),
             Problem::NoRoute => (
                 "Nothing is served here",
                 format!("No service has a route for this address at {host}."),
             ),
             Problem::Denied(_) => {
-                ("The request is refused", format!("The service {service} does not take it."))
+                ("Request denied", format!("The service {service} does not allow this request."))
             }
             Problem::Unauthorized(_) => {
-                ("Please sign in", format!("The service {service} needs a name and a password."))
+                ("Please sign in", format!("The service {service} requires a user name and password."))
             }
             Problem::TooMany(seconds) => (
                 "Too many requests",
-                format!("The service {service} takes your next one in {seconds} s."),
+                format!("The service {service} will accept your next request in {seconds} s."),
             ),
             Problem::TooLarge => (
                 "The request is too large",
-                format!("The service {service} takes no body of this size."),
+                format!("The request body exceeds the size limit of the service {service}."),
             ),
             Problem::SlowClient => (
-                "The request did not arrive in time",
-                String::from("Its body stopped on the way. Send it again."),
+                "The request timed out",
+                String::from("The request body did not arrive in time. Send it again."),
             ),
             Problem::Busy => {
-                ("Too many people sign in right now", String::from("Try again in a moment."))
+                ("Too many sign-in attempts right now", String::from("Try again in a moment."))
             }
             Problem::NoTask => (
                 "The service is not ready",
-                format!("No task of {service} takes requests right now. Try again in a moment."),
+                format!("No task of {service} is accepting requests right now. Try again in a moment."),
             ),
             Problem::Unreachable => (
-                "The service does not answer",
-                format!("No task of {service} could be reached, or the connection broke off."),
+                "The service is not responding",
+                format!("No task of {service} could be reached, or the connection was lost."),
             ),
             Problem::BadAnswer => (
-                "The service answered wrongly",
-                format!("What {service} sent is not valid HTTP. Is its port the right one?"),
+                "The service sent an invalid response",
+                format!("What {service} sent is not valid HTTP. Check that its port is correct."),
             ),
             Problem::TimedOut => {
-                ("The service took too long", format!("{service} did not answer in time."))
+                ("The service took too long", format!("{service} did not respond in time."))
             }
         };
         (String::from(headline), text)

@@ -1,4 +1,4 @@
-//! Decides whether a request may be sent once more.
+//! Decides whether a request may be retried.
 
 use crate::proxy::problem::Problem;
 use crate::upstream::Target;
@@ -6,16 +6,17 @@ use http::Method;
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// Times that one request is tried.
+/// Maximum number of attempts per request.
 const TRIES_MAX: usize = 4;
-/// Requests that earn one retry.
+/// Cost of a retry in tokens. Each request deposits one.
 const PRICE: u32 = 5;
-/// What a thread can save: 2,000 retries, as many as one that loses a busy task has requests open.
+/// Maximum balance per thread: 2,000 retries, as many requests as a thread may have in flight when
+/// it loses a busy task.
 const SAVED_MAX: u32 = 2_000 * PRICE;
-/// Milliseconds that earn as much as one request: ten retries a second without any.
+/// Milliseconds per free token, which allows ten retries a second without any traffic.
 const EARNING_MS: u64 = 20;
 
-/// Limits retries to a part of the requests, so that they never make an overload worse.
+/// Limits retries to a fraction of the requests, so that they never amplify an overload.
 #[derive(Debug)]
 pub(crate) struct Budget {
     saved: Cell<u32>,
@@ -29,12 +30,12 @@ impl Default for Budget {
 }
 
 impl Budget {
-    /// A request came.
+    /// Deposits the token for a new request.
     pub(crate) fn earn(&self) {
         self.saved.set(SAVED_MAX.min(self.saved.get() + 1));
     }
 
-    /// Takes a retry; `now` in milliseconds.
+    /// Withdraws one retry, if the balance allows it. `now` is in milliseconds.
     fn spend(&self, now: u64) -> bool {
         let time = now.saturating_sub(self.at.replace(now)) / EARNING_MS;
         let earned = u32::try_from(time).unwrap_or(SAVED_MAX).min(SAVED_MAX);
@@ -45,60 +46,61 @@ impl Budget {
     }
 }
 
-/// How a request was lost.
+/// A failed attempt.
 #[derive(Debug)]
 pub(crate) struct Failure {
-    /// What to tell the client if that was all.
+    /// The error to return to the client if there is no retry.
     pub(crate) problem: Problem,
-    /// What the task may know of the request.
+    /// How much of the request the task may have received.
     pub(crate) known: Known,
-    /// The connection had served others before: the task may only have closed it in the meantime.
+    /// True if the connection came from the pool. The task may simply have closed it while it was
+    /// idle.
     pub(crate) reused: bool,
 }
 
-/// What a task may know of a request that it did not answer.
+/// How much of a failed request the task may have received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Known {
-    /// Nothing: it was not sent.
+    /// Nothing was sent.
     Nothing,
-    /// Its head, and nothing of its body, which is still there.
+    /// Only the headers. The body is still unread.
     Head,
-    /// All of it, and it has no body.
+    /// The whole request, which has no body.
     All,
-    /// It was told, and nobody else can be: its body is gone, or the time is over.
+    /// The request cannot be retried: its body is consumed, or it has timed out.
     Final,
 }
 
-/// What was tried for a request.
+/// The failed attempts of a request.
 #[derive(Debug, Default)]
 pub(crate) struct Tried {
     targets: Vec<Rc<Target>>,
     times: usize,
-    /// A task was told all, and broke off.
+    /// True if a task received the whole request and then closed the connection.
     broken: bool,
     last: Option<Problem>,
 }
 
 impl Tried {
-    /// Returns true if a task has failed before.
+    /// Returns true if an attempt with this task has failed.
     pub(crate) fn has(&self, target: &Rc<Target>) -> bool {
         self.targets.iter().any(|tried| Rc::ptr_eq(tried, target))
     }
 
-    /// Returns true if this is not the first try.
+    /// Returns true if any attempt has failed.
     pub(crate) fn any(&self) -> bool {
         self.times > 0
     }
 
-    /// No task is left: says what was wrong with the last one.
+    /// Returns the error of the last attempt, once no task is left to try.
     pub(crate) fn give_up(self) -> Problem {
         self.last.unwrap_or(Problem::NoTask)
     }
 
-    /// Takes note of a failure.
+    /// Records a failed attempt.
     ///
     /// # Errors
-    /// The request must not be sent again.
+    /// The request must not be retried.
     pub(crate) fn add(
         &mut self,
         target: Rc<Target>,
@@ -109,7 +111,7 @@ impl Tried {
     ) -> Result<(), Problem> {
         let Failure { problem, known, reused } = failure;
         self.times += 1;
-        // A request that ends its task must not end them all.
+        // A request that crashes a task must not crash all of them.
         let deadly = known == Known::All && !reused;
         let allowed = self.times < TRIES_MAX && may_repeat(known, method);
         if !allowed || deadly && self.broken || !budget.spend(now) {
@@ -124,7 +126,7 @@ impl Tried {
     }
 }
 
-/// A request that a task may have acted on is repeated only if that changes nothing (RFC 9110, 9.2.2).
+/// A request that a task may have acted on is retried only if it is idempotent (RFC 9110, 9.2.2).
 fn may_repeat(known: Known, method: &Method) -> bool {
     match known {
         Known::Nothing | Known::Head => true,
@@ -138,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_safe_is_repeated() {
+    fn requests_are_retried_only_when_that_is_safe() {
         assert!(may_repeat(Known::Nothing, &Method::POST));
         assert!(may_repeat(Known::Head, &Method::POST));
         assert!(may_repeat(Known::All, &Method::GET));
@@ -147,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn retries_are_a_part_of_the_requests() {
+    fn retries_are_limited_to_a_fraction_of_the_requests() {
         let budget = Budget::default();
         assert_eq!((0..5_000).filter(|_| budget.spend(0)).count(), 2_000);
         (0..50).for_each(|_| budget.earn());

@@ -1,4 +1,4 @@
-//! Finds out who answers a request: a thread's view of the routes.
+//! Matches a request to a service and a task, using a per-thread view of the routing table.
 
 use crate::balance::Shares;
 use crate::proxy::Worker;
@@ -18,31 +18,30 @@ use std::sync::Arc;
 use weft_proto::assignment::HttpRouterRecord;
 use weft_routes::{Entry, Request};
 
-/// One state of the routes, with what this thread has prepared for them.
+/// One revision of the routing table, with this thread's precomputed data for it.
 pub(crate) struct Routes {
     state: Arc<State>,
-    /// By place and length in the table, which never changes.
+    /// Keyed by the address and length of the entries in the table, which is immutable.
     groups: RefCell<BTreeMap<(usize, usize), Rc<Group>>>,
 }
 
-/// Services that share the same conditions.
+/// The services whose routes have the same match conditions.
 struct Group {
     members: Vec<Rc<Member>>,
     shares: Shares,
 }
 
-/// Who answers a request.
+/// The result of routing a request.
 pub(crate) struct Found {
     pub(crate) routes: Rc<Routes>,
     pub(crate) member: Rc<Member>,
-    /// `None`: no task can, or none is asked.
+    /// `None` if no task is available, or the route needs none.
     pub(crate) target: Option<Rc<Target>>,
-    /// The path in its one spelling, if the client wrote it in another.
+    /// The normalized path, if it differs from the one that the client sent.
     pub(crate) path: Option<String>,
 }
 
 impl Routes {
-    /// Looks at a state.
     pub(crate) fn new(state: Arc<State>) -> Self {
         Self { state, groups: RefCell::default() }
     }
@@ -52,12 +51,11 @@ impl Routes {
         Arc::ptr_eq(&self.state, state)
     }
 
-    /// Settings of the router.
     pub(crate) fn settings(&self) -> &HttpRouterRecord {
         &self.state.settings
     }
 
-    /// Finds out who answers a request.
+    /// Finds the route for a request and selects a task.
     pub(crate) fn find(self: Rc<Self>, flow: &Flow, tried: &Tried) -> Result<Found, Problem> {
         let head = &flow.head;
         let worker = &flow.client.worker;
@@ -115,7 +113,7 @@ impl Group {
         let worker = &flow.client.worker;
         let now = worker.watch.now();
         let rested = |target: &Rc<Target>| !tried.has(target) && !target.rests(now);
-        // If all are tired, one of them has to.
+        // If all remaining tasks are ejected, try one of them anyway.
         let left = |target: &Rc<Target>| !tried.has(target);
         let chance = worker.chance();
         let usable: [Usable<'_>; 2] = [&rested, &left];
@@ -155,7 +153,7 @@ impl Group {
         if target.is_some() || self.members.len() == 1 || member.delivery().is_none() {
             return Some((member.clone(), target));
         }
-        // Its tasks cannot: whoever has a part of the requests can.
+        // This service has no usable task, so fall back to any other with a nonzero weight.
         self.members
             .iter()
             .filter(|other| other.weight() > 0)

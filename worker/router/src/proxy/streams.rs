@@ -1,7 +1,7 @@
-//! Runs the streams of an HTTP/2 connection in the task of the connection.
+//! Runs the streams of an HTTP/2 connection inside the connection's own tokio task.
 //!
-//! As tasks of their own, they would wait behind all other connections each time they go on: to ask somebody, to
-//! read the answer, and to send it.
+//! As separate tasks, they would queue behind all other connections at every step: sending the
+//! upstream request, reading the response, and writing it to the client.
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -15,7 +15,7 @@ use std::task::{Context, Poll};
 /// A stream, or the connection itself.
 type Part = Pin<Box<dyn Future<Output = ()>>>;
 
-/// The streams that a connection has opened, and nobody has polled yet.
+/// The executor of a connection. Holds the new streams that have not been polled yet.
 #[derive(Clone, Default)]
 pub(crate) struct Opened(Rc<RefCell<Vec<Part>>>);
 
@@ -25,7 +25,7 @@ impl<F: Future<Output = ()> + 'static> Executor<F> for Opened {
     }
 }
 
-/// A connection with its streams. Ends with the connection.
+/// A connection and its streams. Completes when the connection does.
 pub(crate) struct WithStreams<C> {
     connection: Rc<RefCell<Pin<Box<C>>>>,
     ended: Rc<Cell<bool>>,
@@ -34,7 +34,7 @@ pub(crate) struct WithStreams<C> {
 }
 
 impl<C: Future + 'static> WithStreams<C> {
-    /// `opened`: the executor of the connection.
+    /// `opened` must be the connection's executor.
     pub(crate) fn new(connection: C, opened: Opened) -> Self {
         let connection = Rc::new(RefCell::new(Box::pin(connection)));
         let ended = Rc::new(Cell::new(false));
@@ -46,7 +46,7 @@ impl<C: Future + 'static> WithStreams<C> {
         Self { connection, ended, opened, parts: FuturesUnordered::from_iter([drive]) }
     }
 
-    /// Tells the connection something.
+    /// Calls a function on the connection.
     pub(crate) fn tell(&self, what: impl FnOnce(Pin<&mut C>)) {
         what(self.connection.borrow_mut().as_mut());
     }
@@ -72,7 +72,7 @@ impl<C> Future for WithStreams<C> {
 
 impl<C> Drop for WithStreams<C> {
     fn drop(&mut self) {
-        // A stream has the executor that it would be left in: neither would ever be freed.
+        // Breaks a reference cycle: a stream holds the executor that holds the stream.
         drop(self.opened.0.take());
     }
 }
@@ -81,7 +81,8 @@ impl<C> Drop for WithStreams<C> {
 mod tests {
     use super::*;
 
-    /// A connection that opens a stream, which opens another one, and ends after `polls` polls.
+    /// A connection that opens a stream, which opens another one, and completes after `polls`
+    /// polls.
     fn connection(opened: &Opened, ran: &Rc<Cell<u32>>, polls: u32) -> impl Future + use<> {
         let (opened, ran, mut left) = (opened.clone(), ran.clone(), polls);
         poll_fn(move |_| {
@@ -96,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn streams_run_at_once_as_long_as_the_connection_is_there() {
+    fn streams_run_immediately_while_the_connection_is_open() {
         let (opened, ran) = (Opened::default(), Rc::default());
         let mut all = WithStreams::new(connection(&opened, &ran, 2), opened);
         let mut cx = Context::from_waker(std::task::Waker::noop());
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn all_ends_with_the_connection() {
+    fn streams_are_dropped_with_the_connection() {
         let (opened, ran) = (Opened::default(), Rc::default());
         let mut all = WithStreams::new(connection(&opened, &ran, 1), opened);
         let mut cx = Context::from_waker(std::task::Waker::noop());

@@ -1,4 +1,4 @@
-//! Serves real requests from real tasks, all on loopback.
+//! Tests the proxy with real clients and tasks on loopback.
 
 mod balancing;
 mod basics;

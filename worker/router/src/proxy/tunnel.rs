@@ -1,4 +1,4 @@
-//! Carries what an upgraded connection speaks, as websockets do.
+//! Tunnels upgraded connections, such as WebSockets.
 
 use crate::proxy::flow::Flow;
 use hyper::upgrade::OnUpgrade;
@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf, copy_bidirectional};
 
-/// Carries bytes between a client and a task until one of them ends, or nothing comes for `idle`.
+/// Copies bytes between a client and a task until they close, or the tunnel is idle for `idle`.
 pub(crate) async fn tunnel(
     mut flow: Box<Flow>,
     client: OnUpgrade,
@@ -29,11 +29,12 @@ pub(crate) async fn tunnel(
     {
         let mut copied = pin!(copy_bidirectional(&mut client, &mut task));
         std::future::poll_fn(|cx| {
-            // An error is how many clients say goodbye.
+            // Errors are normal here: many clients simply reset the connection.
             if copied.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(());
             }
-            // Chromium never ends its half of a stream, which would count against its limit of streams.
+            // Chromium never closes its side of a stream, which would count against its stream
+            // limit.
             if flow.client.http2 && of_client.shut_down.get() {
                 return Poll::Ready(());
             }
@@ -52,16 +53,16 @@ pub(crate) async fn tunnel(
     flow.sent = of_task.read.get();
 }
 
-/// What has happened at one end.
+/// The activity at one end of the tunnel.
 #[derive(Default)]
 struct Seen {
-    /// Bytes that it has sent.
+    /// Bytes read from this end.
     read: Cell<u64>,
-    /// It was told that nothing more comes.
+    /// True once the write side has been shut down.
     shut_down: Cell<bool>,
 }
 
-/// Takes note of it.
+/// A stream that records its activity.
 struct Watched<'a, I>(I, &'a Seen);
 
 impl<I: AsyncRead + Unpin> AsyncRead for Watched<'_, I> {

@@ -1,4 +1,5 @@
-//! Wakes tasks whose time is over, with one timer for all connections and requests of a thread.
+//! Implements coarse timers: one tokio timer drives the timeouts of all connections and requests of
+//! a thread.
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
@@ -7,10 +8,10 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How exact time limits are. They never end early.
+/// Timer resolution. Timers never fire early.
 pub(crate) const TICK: Duration = Duration::from_millis(100);
 
-/// A coarse clock with alarms. Somebody must call `tick` while there are alarms.
+/// A coarse clock and its timers. The owner must call `tick` while any timer exists.
 #[derive(Clone, Debug)]
 pub(crate) struct Watch(Rc<Inner>);
 
@@ -31,12 +32,12 @@ struct Alarms {
 struct Entry {
     due: u64,
     waker: Option<Waker>,
-    /// Raised when the time is over.
+    /// Set when the timer fires.
     flag: Option<Rc<Cell<bool>>>,
     at_shutdown: bool,
 }
 
-/// Due time of an alarm that is not set.
+/// The deadline of an inactive timer.
 const NEVER: u64 = u64::MAX;
 
 impl Watch {
@@ -49,22 +50,22 @@ impl Watch {
         }))
     }
 
-    /// Milliseconds since the clock was started, at the last tick.
+    /// Returns the milliseconds since the clock started, as of the last tick.
     pub(crate) fn now(&self) -> u64 {
         self.0.now.get()
     }
 
-    /// Reads the real clock.
+    /// Updates the cached time from the real clock.
     pub(crate) fn refresh(&self) {
         self.0.now.set(millis(self.0.began.elapsed()));
     }
 
-    /// Sets an alarm.
+    /// Starts a timer.
     pub(crate) fn alarm(&self, limit: Duration) -> Alarm {
         self.enter(limit, false)
     }
 
-    /// Sets an alarm that also goes off once when the router is to end.
+    /// Starts a timer that also fires once when the router shuts down.
     pub(crate) fn alarm_or_shutdown(&self, limit: Duration) -> Alarm {
         self.enter(limit, true)
     }
@@ -92,7 +93,7 @@ impl Watch {
         self.now().saturating_add(millis(limit + TICK))
     }
 
-    /// Waits for a future, and gives up after a time. Costs nothing if it is ready at once.
+    /// Awaits a future with a timeout. Starts no timer if the future is immediately ready.
     pub(crate) async fn within<F: Future>(&self, limit: Duration, future: F) -> Option<F::Output> {
         let mut future = pin!(future);
         let mut alarm = None;
@@ -106,7 +107,7 @@ impl Watch {
         .await
     }
 
-    /// Goes on, and wakes whose time is over. Returns false if there is no alarm any more.
+    /// Advances the clock and fires the expired timers. Returns false if no timers are left.
     pub(crate) fn tick(&self, shutdown: bool) -> bool {
         self.refresh();
         let now = self.now();
@@ -123,14 +124,14 @@ impl Watch {
             }
         }
         let left = alarms.entries.len() > alarms.free.len();
-        // Whoever is woken may use the watch.
+        // Release the borrow first: a waker may use the timers.
         drop(alarms);
         over.into_iter().for_each(Waker::wake);
         left
     }
 }
 
-/// An alarm; gone when dropped.
+/// A timer, canceled when dropped.
 #[derive(Debug)]
 pub(crate) struct Alarm {
     watch: Watch,
@@ -138,12 +139,12 @@ pub(crate) struct Alarm {
 }
 
 impl Alarm {
-    /// Sets it anew.
+    /// Resets the timer.
     pub(crate) fn set(&self, limit: Duration) {
         self.change(limit, None);
     }
 
-    /// Sets it anew, for somebody who may not be asked any more: raises a flag if the time is over.
+    /// Resets the timer to set a flag when it fires, for owners that may never be polled again.
     pub(crate) fn set_flag(&self, limit: Duration, flag: &Rc<Cell<bool>>) {
         self.change(limit, Some(flag.clone()));
     }
@@ -156,7 +157,7 @@ impl Alarm {
         }
     }
 
-    /// Ready once the time is over, until it is set anew.
+    /// Ready once the timer has fired, until it is reset.
     pub(crate) fn poll(&self, cx: &Context<'_>) -> Poll<()> {
         let mut alarms = self.watch.0.alarms.borrow_mut();
         let Some(entry) = alarms.entries.get_mut(self.slot) else {
@@ -190,7 +191,7 @@ impl Drop for Alarm {
     }
 }
 
-/// Time in milliseconds.
+/// Converts a duration to milliseconds.
 pub(crate) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(NEVER)
 }
@@ -200,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alarm_goes_off_when_its_time_is_over_and_can_be_set_anew() {
+    fn a_timer_fires_at_its_deadline_and_can_be_reset() {
         let watch = Watch::new();
         let alarm = watch.alarm(Duration::from_secs(1));
         let cx = Context::from_waker(Waker::noop());
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_is_raised_for_whoever_is_not_asked() {
+    fn a_timer_sets_its_flag_without_being_polled() {
         let watch = Watch::new();
         let flag = Rc::default();
         let alarm = watch.alarm(Duration::ZERO);
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn only_some_alarms_go_off_at_shutdown_and_only_once() {
+    fn only_shutdown_timers_fire_at_shutdown_and_only_once() {
         let watch = Watch::new();
         let minute = Duration::from_secs(60);
         let connection = watch.alarm_or_shutdown(minute);

@@ -1,4 +1,4 @@
-//! Counts what goes through a client's connection, and recognizes HTTP/2 by its first bytes.
+//! Counts the bytes on a client connection, and detects HTTP/2 by its preface.
 
 use bytes::{Bytes, BytesMut};
 use std::io;
@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
-/// What an HTTP/2 client begins with (RFC 9113, 3.4).
+/// The HTTP/2 client connection preface (RFC 9113, 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Size of the first read, in bytes: most requests fit.
 const FIRST_READ: usize = 2048;
 
-/// Bytes that went through a connection. One thread writes; atomic because hyper wants connections that can
-/// be sent to others.
+/// The byte counters of a connection. Only one thread writes them; they are atomic because hyper
+/// requires connections to be `Send`.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
     read: AtomicU64,
@@ -25,17 +25,17 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// Bytes that the client has sent.
+    /// Returns the bytes read from the client.
     pub(crate) fn read(&self) -> u64 {
         self.read.load(Relaxed)
     }
 
-    /// Bytes that the client has taken.
+    /// Returns the bytes written to the client.
     pub(crate) fn written(&self) -> u64 {
         self.written.load(Relaxed)
     }
 
-    /// The client takes no more for now.
+    /// Returns true if the last write blocked.
     pub(crate) fn blocked(&self) -> bool {
         self.blocked.load(Relaxed)
     }
@@ -54,29 +54,27 @@ impl Traffic {
     }
 }
 
-/// A client's connection.
+/// A client connection that counts its traffic.
 #[derive(Debug)]
 pub(crate) struct Wire<I> {
     io: I,
-    /// Bytes that were read before their protocol was known.
+    /// Bytes that were read to detect the protocol.
     first: Bytes,
     traffic: Arc<Traffic>,
 }
 
 impl<I> Wire<I> {
-    /// Wraps a connection.
     pub(crate) fn new(io: I) -> Self {
         Self { io, first: Bytes::new(), traffic: Arc::default() }
     }
 
-    /// What goes through it.
     pub(crate) fn traffic(&self) -> Arc<Traffic> {
         self.traffic.clone()
     }
 }
 
 impl<I: AsyncRead + Unpin> Wire<I> {
-    /// Returns true if the client begins with HTTP/2 without asking (prior knowledge).
+    /// Returns true if the client starts with HTTP/2 without negotiation (prior knowledge).
     pub(crate) async fn begins_with_http2(&mut self) -> io::Result<bool> {
         let mut seen = BytesMut::with_capacity(FIRST_READ);
         while seen.len() < PREFACE.len() && PREFACE.starts_with(&seen) {

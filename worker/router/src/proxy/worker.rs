@@ -1,4 +1,4 @@
-//! Holds what the connections of one thread share.
+//! Holds the state that the connections of one thread share.
 
 use crate::exchange::Recorder;
 use crate::filter::Clients;
@@ -19,11 +19,10 @@ use std::sync::Arc;
 use std::sync::atomic::{Ordering, fence};
 use tokio_util::sync::CancellationToken;
 
-/// What the connections of one thread share.
+/// The state of one worker thread.
 pub(crate) struct Worker {
-    /// Takes note of answered requests.
     pub(crate) recorder: Rc<dyn Recorder>,
-    /// Ends connections after their current requests.
+    /// Triggers a graceful shutdown of all connections.
     pub(crate) shutdown: CancellationToken,
     pub(crate) clients: Arc<Clients>,
     pub(crate) limits: Limits,
@@ -32,7 +31,7 @@ pub(crate) struct Worker {
     pub(crate) outbox: Outbox,
     pub(crate) budget: Budget,
     pub(crate) leftovers: Rc<Leftovers>,
-    /// The routes, replaced as a whole when they change.
+    /// The routing table, swapped atomically when it changes.
     current: RefCell<Cache<Arc<ArcSwap<State>>, Arc<State>>>,
     routes: RefCell<Rc<Routes>>,
     chance: RefCell<SmallRng>,
@@ -40,7 +39,7 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
-    /// Makes the worker of a thread. All threads share `state` and `clients`.
+    /// Creates the state of one thread. All threads share `state` and `clients`.
     pub(crate) fn new(
         state: Arc<ArcSwap<State>>,
         clients: Arc<Clients>,
@@ -66,7 +65,7 @@ impl Worker {
         }
     }
 
-    /// The routes as they are now.
+    /// Returns the current routes.
     pub(crate) fn routes(&self) -> Rc<Routes> {
         let mut current = self.current.borrow_mut();
         let state = current.load();
@@ -77,19 +76,20 @@ impl Worker {
         routes.clone()
     }
 
-    /// Returns false if the routes were replaced. Ask after a request was counted as open: whoever
-    /// replaces them first and looks at the count then sees the request, or it sees the new routes.
+    /// Returns false if the routes have been replaced. Call it after counting a request as active.
+    /// An updater swaps the routes and then reads the count, so either it sees the request, or the
+    /// request sees the new routes.
     pub(crate) fn is_current(&self, routes: &Routes) -> bool {
         fence(Ordering::SeqCst);
         routes.is_of(self.current.borrow_mut().load())
     }
 
-    /// A number by chance.
+    /// Returns a random number.
     pub(crate) fn chance(&self) -> u64 {
         self.chance.borrow_mut().next_u64()
     }
 
-    /// Keeps time for the connections of this thread, as long as there are any.
+    /// Starts the tick task, which runs as long as this thread has connections.
     pub(crate) fn keep_time(self: &Rc<Self>) {
         self.watch.refresh();
         if !self.ticking.replace(true) {
@@ -104,7 +104,7 @@ async fn tick(worker: Weak<Worker>) {
         let Some(worker) = worker.upgrade() else {
             return;
         };
-        // Lets go of tasks that are gone, also while nobody calls.
+        // Releases removed tasks even when there is no traffic.
         drop(worker.routes());
         worker.leftovers.drain(&worker.watch);
         let idle = worker.pool.tidy(worker.watch.now());

@@ -1,4 +1,4 @@
-//! Makes a router with its daemon, tasks and clients.
+//! Test harness: a router with its daemon, tasks and clients.
 
 use crate::control::read_frame;
 use crate::router::{Router, RouterError};
@@ -19,17 +19,17 @@ use tokio_util::sync::CancellationToken;
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments, HttpRouterRecord};
 use weft_proto::wire;
 
-/// Most connections of a router in tests.
+/// The connection limit of a router in tests.
 const ROOM: usize = 1000;
-/// Longer than anything takes on a busy machine.
+/// Generous enough for a busy machine.
 pub(super) const CEILING: Duration = Duration::from_secs(30);
 
-/// Finds two ports for a router that listens later. The kernel gives them to nobody else until then: it takes those
-/// for connections and for port 0 from 32768 on.
+/// Finds two ports for a router that binds later. The kernel will not assign them in the meantime,
+/// since ephemeral ports start at 32768.
 fn free_ports() -> [u16; 2] {
     static TURN: AtomicU32 = AtomicU32::new(0);
     loop {
-        // Tests that run now are in one process, or in processes that began one after another.
+        // Concurrent tests run in one process, or in processes with consecutive PIDs.
         let turn = process::id() + 97 * TURN.fetch_add(1, Ordering::Relaxed);
         let first = 20_000 + 2 * u16::try_from(turn % 6_000).unwrap();
         let ports = [first, first + 1];
@@ -101,13 +101,13 @@ impl TestRouter {
         self.send(false, upserts, removals).await
     }
 
-    /// Says that the node has no router any more, and waits for the end of the process.
+    /// Removes the router from the node, and waits for it to exit.
     pub(super) async fn end(mut self) {
         self.send(true, Vec::new(), Vec::new()).await;
         self.ended().await;
     }
 
-    /// Waits for the end of the process.
+    /// Waits for the router to exit.
     pub(super) async fn ended(self) {
         let ended = timeout(CEILING, self.ended).await;
         ended.expect("the router ends").unwrap().unwrap();
@@ -133,7 +133,7 @@ impl TestRouter {
         self.report_with(|report| report.revision == revision).await
     }
 
-    /// Waits for a report that fits.
+    /// Waits for a report that matches a predicate.
     pub(super) async fn report_with(
         &mut self,
         fits: impl Fn(&wire::RouterReport) -> bool,
@@ -150,7 +150,7 @@ impl TestRouter {
         timeout(CEILING, reading).await.expect("a report comes")
     }
 
-    /// Sends what no daemon sends, and waits to be disconnected.
+    /// Sends an invalid message, and waits to be disconnected.
     pub(super) async fn send_nonsense(&mut self) {
         self.daemon.write_all(&[3, 0xff, 0xff, 0xff]).await.unwrap();
         let mut rest = Vec::new();
@@ -158,7 +158,7 @@ impl TestRouter {
         end.expect("the router disconnects").unwrap();
     }
 
-    /// Lets another daemon take the place of this one.
+    /// Connects as a new daemon, which replaces this one.
     pub(super) async fn connect_again(&mut self) -> UnixStream {
         std::mem::replace(&mut self.daemon, connect(self.dir.path()).await)
     }
@@ -168,7 +168,8 @@ async fn connect(dir: &Path) -> UnixStream {
     UnixStream::connect(dir.join("control.sock")).await.unwrap()
 }
 
-/// Starts a task that answers each request with its name and the head of the request. Returns its port.
+/// Starts a task that responds to each request with its name and the request's headers. Returns its
+/// port.
 pub(super) async fn task(name: &'static str) -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -181,7 +182,7 @@ pub(super) async fn task(name: &'static str) -> u16 {
     port
 }
 
-/// Answers requests without bodies until the client is gone.
+/// Responds to requests without bodies until the client disconnects.
 pub(super) async fn answer(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     name: &str,
@@ -199,7 +200,7 @@ pub(super) async fn answer(
     }
 }
 
-/// Sends a request over a new connection, and returns the whole answer.
+/// Sends a request over a new connection, and returns the whole response.
 pub(super) async fn get(port: u16, host: &str) -> io::Result<String> {
     let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
     get_over(stream, host).await
@@ -211,7 +212,7 @@ pub(super) async fn answer_to(port: u16, host: &str, path: &str) -> io::Result<S
     ask(stream, host, path).await
 }
 
-/// Sends the last request of a connection, and returns the whole answer.
+/// Sends the last request of a connection, and returns the whole response.
 pub(super) async fn get_over(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     host: &str,
@@ -232,7 +233,7 @@ async fn ask(
     Ok(answer)
 }
 
-/// Waits until something holds.
+/// Polls until a condition holds.
 pub(super) async fn until(what: &str, holds: impl AsyncFn() -> bool) {
     let begun = Instant::now();
     while !holds().await {

@@ -1,4 +1,4 @@
-//! A new process takes over from an earlier one.
+//! A new process takes over from the previous one.
 
 use super::fixture::{TestRouter, get, task, until};
 use crate::fixture::service;
@@ -38,7 +38,7 @@ async fn no_connection_is_refused_or_reset_while_a_new_process_takes_over() {
     for _ in 0..3 {
         more().await;
         let mut next = earlier.next().await;
-        // It has no routes yet, and leaves the clients to the earlier one.
+        // It has no routes yet, so the previous process keeps serving.
         more().await;
         next.reset(routes()).await;
         std::mem::replace(&mut earlier, next).ended().await;

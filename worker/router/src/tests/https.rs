@@ -1,4 +1,4 @@
-//! Clients get certificates, or reach tasks that have their own.
+//! TLS termination and TLS passthrough.
 
 use super::fixture::{CEILING, TestRouter, answer, get, get_over, task};
 use crate::fixture::{named, secret, service};
@@ -18,7 +18,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use weft_proto::assignment::Assignment;
 
-/// What a client of some years ago knows.
+/// The protocol versions of an older client.
 static OLD_VERSIONS: [&SupportedProtocolVersion; 1] = [&TLS12];
 
 /// A client that trusts the issuer of a certificate.
@@ -41,7 +41,7 @@ impl Client<'_> {
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).await?;
         stream.set_nodelay(true)?;
-        // The first message arrives in many small parts.
+        // The ClientHello arrives in many small segments.
         let (here, mut there) = duplex(50);
         tokio::spawn(async move { copy_bidirectional(&mut there, &mut stream).await });
         let name = host.to_owned().try_into().unwrap();
@@ -93,7 +93,7 @@ async fn each_host_has_its_certificate_and_a_new_one_breaks_no_connection() {
     router.end().await;
 }
 
-/// Starts a task that ends TLS itself, after a PROXY header. Returns its port.
+/// Starts a task that expects a PROXY header and then terminates TLS itself. Returns its port.
 async fn task_with_tls(made: &Made) -> u16 {
     let chain = CertificateDer::from_pem_slice(made.certificate.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(made.key.as_bytes()).unwrap();
@@ -120,7 +120,7 @@ async fn task_with_tls(made: &Made) -> u16 {
 }
 
 #[tokio::test]
-async fn a_task_may_end_tls_itself() {
+async fn a_task_can_terminate_tls_itself() {
     let mut router = TestRouter::start().await;
     let made = make(&["a.test"], 0);
     let port = task_with_tls(&made).await.to_string();

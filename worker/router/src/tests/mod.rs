@@ -1,4 +1,4 @@
-//! Runs whole routers on loopback, each with a daemon, tasks and clients made by the test.
+//! Runs complete routers on loopback, each with a fake daemon, tasks and clients.
 
 mod fixture;
 mod handover;

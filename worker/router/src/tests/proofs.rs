@@ -1,4 +1,4 @@
-//! A certificate authority gets the proof of host names, whatever their routes do with others.
+//! ACME challenges are served regardless of the host's routes.
 
 use super::fixture::{TestRouter, answer_to};
 use crate::fixture::{named, secret, service};
@@ -13,7 +13,7 @@ use tokio_rustls::TlsConnector;
 use weft_proto::assignment::Assignment;
 use weft_proto::object::AcmeChallenge;
 
-/// What a handshake fails with.
+/// Returns the error that a handshake fails with.
 async fn refusal(port: u16, host: &str, protocol: &[u8]) -> String {
     let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
@@ -27,7 +27,7 @@ async fn refusal(port: u16, host: &str, protocol: &[u8]) -> String {
 }
 
 #[tokio::test]
-async fn proofs_come_before_redirects_and_passwords() {
+async fn challenges_take_precedence_over_redirects_and_authentication() {
     let mut router = TestRouter::start().await;
     let labels = [
         ("weft.http.host", "a.test"),
@@ -49,11 +49,11 @@ async fn proofs_come_before_redirects_and_passwords() {
     let proof = ask("/.well-known/acme-challenge/abc").await;
     assert!(proof.starts_with("HTTP/1.1 200 "), "{proof}");
     assert!(proof.ends_with("\r\n\r\nabc.thumbprint"), "{proof}");
-    // What others ask there goes the way of all requests.
+    // Other paths under that prefix are routed normally.
     let other = ask("/.well-known/acme-challenge/other").await;
     assert!(other.starts_with("HTTP/1.1 308 "), "{other}");
 
-    // The client gets a certificate with an extension that only an authority understands.
+    // The client gets a certificate with an extension that only a CA understands.
     let proof = refusal(tls_port, "a.test", ACME_TLS).await;
     assert!(proof.contains("UnsupportedCriticalExtension"), "{proof}");
     let nothing = refusal(tls_port, "b.test", ACME_TLS).await;

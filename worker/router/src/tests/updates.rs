@@ -1,4 +1,4 @@
-//! The daemon says what is routed, and hears what became of it.
+//! The daemon sends route updates and receives reports.
 
 use super::fixture::{CEILING, TestRouter, get, get_over, task, until};
 use crate::fixture::service;
@@ -18,7 +18,7 @@ fn web(host: &str, port: u16) -> Assignment {
 }
 
 #[tokio::test]
-async fn an_answered_update_is_in_force_and_outlives_the_daemon() {
+async fn an_acknowledged_update_is_active_and_outlives_the_daemon() {
     let mut router = TestRouter::start().await;
     let (http, port) = (router.settings.port, task("one").await);
     let report = router.reset(vec![web("a.test", port)]).await;
@@ -30,7 +30,7 @@ async fn an_answered_update_is_in_force_and_outlives_the_daemon() {
     assert!(get(http, "a.test").await.unwrap().contains(" 404 "));
     assert!(get(http, "b.test").await.unwrap().contains(" 200 "));
 
-    // Whoever sends nonsense is disconnected, and so is a daemon that another one replaces.
+    // A daemon is disconnected if it sends an invalid message or another one replaces it.
     let mode = |name| std::fs::metadata(router.dir().join(name)).unwrap().permissions().mode();
     assert_eq!((mode("") & 0o777, mode("control.sock") & 0o777), (0o700, 0o600));
     let mut earlier = router.connect_again().await;
@@ -48,7 +48,7 @@ async fn an_answered_update_is_in_force_and_outlives_the_daemon() {
 }
 
 #[tokio::test]
-async fn a_port_in_use_is_named_and_tried_again_while_the_other_one_works() {
+async fn a_port_in_use_is_reported_and_retried_while_the_other_one_works() {
     let mut router = TestRouter::start().await;
     let (http, https) = (router.settings.port, router.settings.tls_port);
     let other = TcpListener::bind((Ipv4Addr::UNSPECIFIED, https)).unwrap();
@@ -74,7 +74,7 @@ async fn a_port_in_use_is_named_and_tried_again_while_the_other_one_works() {
 }
 
 #[tokio::test]
-async fn a_revision_is_drained_once_the_requests_to_its_gone_tasks_have_ended() {
+async fn a_revision_is_drained_once_requests_to_its_removed_tasks_complete() {
     let mut router = TestRouter::start().await;
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let slow = listener.local_addr().unwrap().port();
@@ -83,7 +83,7 @@ async fn a_revision_is_drained_once_the_requests_to_its_gone_tasks_have_ended() 
     let client = tokio::spawn(async move { get(http, "a.test").await.unwrap() });
     let accepted = timeout(CEILING, listener.accept()).await;
     let (stream, _) = accepted.expect("the task is called").unwrap();
-    // The task is gone while its request is open.
+    // The task is removed while its request is in flight.
     let removed = vec![AssignmentKey::HttpService(ServiceId::from_entropy(1))];
     let report = router.change(vec![], removed).await;
     assert_eq!((report.revision, report.drained_revision), (2, 1));
@@ -94,7 +94,7 @@ async fn a_revision_is_drained_once_the_requests_to_its_gone_tasks_have_ended() 
 }
 
 #[tokio::test]
-async fn only_trusted_proxies_name_the_client() {
+async fn only_trusted_proxies_can_set_the_client_address() {
     let mut router = TestRouter::start().await;
     let port = task("one").await;
     router.reset(vec![web("a.test", port)]).await;

@@ -1,4 +1,4 @@
-//! Reads a certificate with its chain and its private key, and checks what it is good for.
+//! Parses a certificate with its chain and private key, and checks its names and validity period.
 
 use rustls::client::verify_server_name;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
@@ -18,9 +18,9 @@ use x509_parser::time::ASN1Time;
 #[derive(Debug)]
 pub(crate) struct Certificate {
     pub(super) key: Arc<CertifiedKey>,
-    /// The first and the last second that it is valid, since 1970.
+    /// The first and last second of its validity, as Unix time.
     valid: (i64, i64),
-    /// The names in it, for messages.
+    /// Its DNS names, for messages.
     names: Vec<String>,
 }
 
@@ -33,7 +33,7 @@ pub(crate) enum CertificateError {
     NoKey,
     #[error("the private key is encrypted: store it without a passphrase")]
     EncryptedKey,
-    #[error("the private key is of no supported kind: expected RSA, ECDSA or Ed25519")]
+    #[error("the private key has an unsupported type: expected RSA, ECDSA or Ed25519")]
     UnknownKey,
     #[error("the private key does not belong to the certificate")]
     OtherKey,
@@ -41,7 +41,7 @@ pub(crate) enum CertificateError {
     Damaged,
 }
 
-/// What a certificate that works is not good for.
+/// Why clients would reject an otherwise usable certificate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Flaw {
     #[error("it expired on {0}")]
@@ -53,8 +53,8 @@ pub(crate) enum Flaw {
 }
 
 impl Certificate {
-    /// Reads PEM, in which certificates and key may come in any order and be spread over several
-    /// texts.
+    /// Parses PEM. The certificates and the key may be in any order, and spread over several
+    /// inputs.
     pub(crate) fn read(texts: &[&[u8]]) -> Result<Self, CertificateError> {
         let mut certificates = Vec::new();
         let mut key = Err(CertificateError::NoKey);
@@ -86,12 +86,12 @@ impl Certificate {
         })
     }
 
-    /// Returns the end of its validity, in seconds since 1970.
+    /// Returns the expiry as Unix time.
     pub(crate) fn expires(&self) -> i64 {
         self.valid.1
     }
 
-    /// Says what is wrong with its time.
+    /// Checks the validity period.
     pub(crate) fn flaw_of_time(&self, now: SystemTime) -> Option<Flaw> {
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
         let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
@@ -103,11 +103,12 @@ impl Certificate {
         }
     }
 
-    /// Says whether it is for other names. `None` stands for names that are not known before.
+    /// Checks that the certificate covers a host. `None` stands for hosts that are not known in
+    /// advance.
     pub(crate) fn flaw_of_name(&self, host: Option<&HostPattern>) -> Option<Flaw> {
         let host = match host? {
             HostPattern::Exact(host) => host.clone(),
-            // Any name there is as good as the others.
+            // Any name under the wildcard will do.
             HostPattern::Suffix(suffix) => format!("www{suffix}"),
             HostPattern::Prefix(_) => return None,
         };
@@ -117,7 +118,7 @@ impl Certificate {
             leaf.zip(name).is_some_and(|(leaf, name)| verify_server_name(&leaf, &name).is_ok());
         (!fits).then(|| {
             Flaw::OtherNames(match self.names.is_empty() {
-                true => "a common name, which clients do not look at,".to_owned(),
+                true => "a common name, which clients ignore,".to_owned(),
                 false => self.names.join(", "),
             })
         })
@@ -133,7 +134,7 @@ fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Certifi
     Ok(parsed.1)
 }
 
-/// Returns the key's own certificate, and after each one that of its issuer.
+/// Orders the chain: the certificate that matches the key first, then each issuer in turn.
 fn in_order(
     mut certificates: Vec<CertificateDer<'static>>,
     key: Option<SubjectPublicKeyInfoDer<'_>>,

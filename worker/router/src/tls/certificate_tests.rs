@@ -8,7 +8,7 @@ fn read(text: &str) -> Result<Certificate, CertificateError> {
 }
 
 #[test]
-fn certificates_and_key_come_in_any_order_and_in_one_text_or_two() {
+fn certificates_and_key_may_be_in_any_order_and_in_one_input_or_two() {
     let made = make(&["a.test"], 0);
     let (own, issuer, key) = (&made.certificate, &made.issuer, &made.key);
     let orders = [
@@ -28,7 +28,7 @@ fn certificates_and_key_come_in_any_order_and_in_one_text_or_two() {
 }
 
 #[test]
-fn keys_of_all_usual_kinds_are_read() {
+fn all_common_key_types_are_supported() {
     // The SEC1 form of an ECDSA key is inside of its PKCS#8 form, and so is the PKCS#1 form of an RSA key.
     let ecdsa = KeyPair::generate().unwrap();
     let rsa = KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap();
@@ -41,7 +41,7 @@ fn keys_of_all_usual_kinds_are_read() {
         let der = key.serialized_der();
         let inner = match old_label {
             "EC PRIVATE KEY" => der.windows(5).position(|at| at == begin).unwrap(),
-            // version, algorithm and the head of the octet string before it
+            // version, algorithm and the header of the enclosing octet string
             _ => 26,
         };
         let old = pem_of(old_label, &der[inner..]);
@@ -56,7 +56,7 @@ fn pem_of(label: &str, der: &[u8]) -> String {
 }
 
 #[test]
-fn what_cannot_be_used_says_why() {
+fn an_unusable_certificate_reports_why() {
     let (made, other) = (make(&["a.test"], 0), make(&["a.test"], 0));
     let why = |text: String| read(&text).unwrap_err();
     let (own, key) = (&made.certificate, &made.key);
@@ -71,7 +71,7 @@ fn what_cannot_be_used_says_why() {
 }
 
 #[test]
-fn a_certificate_is_for_its_names_and_its_time() {
+fn names_and_validity_period_are_checked() {
     let made = make(&["a.test", "*.b.test"], 0);
     let read = Certificate::read(&[&made.bundle()]).unwrap();
     let exact = |name: &str| read.flaw_of_name(Some(&HostPattern::Exact(name.to_owned())));

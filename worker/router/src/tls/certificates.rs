@@ -1,4 +1,4 @@
-//! Chooses the certificate of a TLS connection.
+//! Selects the certificate for a TLS connection.
 
 use super::certificate::Certificate;
 use super::in_force::InForce;
@@ -13,22 +13,22 @@ use std::sync::Arc;
 use std::time::SystemTime;
 use weft_routes::HostPattern;
 
-/// Protocol of a certificate authority that asks for the proof of a name (RFC 8737).
+/// The ALPN protocol of TLS-ALPN-01 challenges (RFC 8737).
 pub(crate) const ACME_TLS: &[u8] = b"acme-tls/1";
 
-/// The certificates of all routes. Never changes: a new one replaces it.
+/// The certificates of all routes. Immutable: an update replaces it.
 #[derive(Debug, Default)]
 pub(crate) struct Certificates {
     names: Names<Arc<Certificate>>,
-    /// Certificates that prove a name to a certificate authority, by that name.
+    /// TLS-ALPN-01 challenge certificates by host name.
     proofs: HashMap<String, Arc<CertifiedKey>>,
-    /// When they expire, in seconds since 1970, by what they are for.
+    /// Expiry as Unix time, by host pattern.
     expiry: BTreeMap<String, i64>,
 }
 
 impl Certificates {
-    /// Takes together what the services use. Where two have one for the same name, the one that is good
-    /// for longer is used.
+    /// Merges the certificates of all services. If two cover the same name, the one that stays
+    /// valid longer wins.
     pub(crate) fn new<'a>(
         services: impl Iterator<Item = &'a InForce>,
         proofs: HashMap<String, Arc<CertifiedKey>>,
@@ -45,12 +45,12 @@ impl Certificates {
         all
     }
 
-    /// Returns true if a client that calls this name gets a certificate.
+    /// Returns true if there is a certificate for this server name.
     pub(crate) fn has(&self, name: Option<&str>) -> bool {
         self.names.find(name).is_some() || name.is_some_and(|name| self.proofs.contains_key(name))
     }
 
-    /// Returns true if clients that call these names get a certificate.
+    /// Returns true if there is a certificate for the names in this scope.
     pub(crate) fn covers(&self, scope: &Scope) -> bool {
         let name = scope.as_ref().map(|host| match host {
             HostPattern::Exact(name) => name.clone(),
@@ -60,13 +60,13 @@ impl Certificates {
         self.names.find(name.as_deref()).is_some()
     }
 
-    /// Lists when certificates expire, in seconds since 1970, by the hosts that they are for.
+    /// Returns the expiry of each certificate as Unix time, by host pattern.
     pub(crate) fn expiry(&self) -> &BTreeMap<String, i64> {
         &self.expiry
     }
 }
 
-/// Gives TLS connections the certificates of the moment.
+/// Resolves server names against the current certificates.
 #[derive(Debug)]
 struct Resolver(Arc<ArcSwap<Certificates>>);
 
@@ -83,7 +83,7 @@ impl ResolvesServerCert for Resolver {
     }
 }
 
-/// Makes the settings of all TLS connections.
+/// Builds the server configuration for all TLS connections.
 pub(crate) fn server_config(
     certificates: &Arc<ArcSwap<Certificates>>,
 ) -> Result<Arc<ServerConfig>, rustls::Error> {

@@ -1,25 +1,25 @@
-//! Reads the server name from the first message of a TLS connection (RFC 8446, 4.1.2, and RFC 6066, 3).
+//! Extracts the server name (SNI) from a TLS ClientHello (RFC 8446, 4.1.2, and RFC 6066, 3).
 
 /// Content type of records with handshake messages.
 const HANDSHAKE: u8 = 22;
 /// Type of the first handshake message.
 const CLIENT_HELLO: u8 = 1;
-/// Number of the extension with the server name, and type of a host name in it.
+/// The extension type of `server_name`, and the name type of a host name in it.
 const SERVER_NAME: usize = 0;
 const HOST_NAME: u8 = 0;
 
-/// What the first bytes of a connection say.
+/// The result of parsing the first bytes of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Hello {
-    /// More is to come.
+    /// More bytes are needed.
     Partial,
-    /// The message is there. `None`: it names no server.
+    /// A complete ClientHello, with its server name if it has one.
     Whole(Option<String>),
     /// This is not TLS.
     Foreign,
 }
 
-/// Reads the first bytes of a connection.
+/// Parses the first bytes of a connection.
 pub(crate) fn read_hello(bytes: &[u8]) -> Hello {
     let mut message = Vec::new();
     let mut records = bytes;
@@ -44,7 +44,7 @@ pub(crate) fn read_hello(bytes: &[u8]) -> Hello {
     }
 }
 
-/// Cuts fields from the front of a message.
+/// Consumes fields from the front of a message.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -54,7 +54,7 @@ impl<'a> Reader<'a> {
             return Some(Hello::Foreign);
         }
         let body = self.field(3)?;
-        // Whoever ends TLS will say what is wrong with a damaged message.
+        // A malformed message is left for the TLS implementation to reject.
         Some(Hello::Whole(Reader(body).server_name()))
     }
 
@@ -91,14 +91,14 @@ impl<'a> Reader<'a> {
         Some(self.take(bytes)?.iter().fold(0, |number, digit| number << 8 | usize::from(*digit)))
     }
 
-    /// Takes a field that begins with its length, in so many bytes.
+    /// Consumes a field with a length prefix of `bytes` bytes.
     fn field(&mut self, bytes: usize) -> Option<&'a [u8]> {
         let length = self.number(bytes)?;
         self.take(length)
     }
 }
 
-/// Normalizes a host name; `None` if it is none.
+/// Normalizes a host name; `None` if it is invalid.
 fn host_name(bytes: &[u8]) -> Option<String> {
     let usual = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.".contains(byte);
     let name = std::str::from_utf8(bytes).ok()?;
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_is_found_once_the_whole_message_is_there() {
+    fn the_name_is_found_once_the_message_is_complete() {
         let bytes = hello("Shop.Example.Com");
         for end in 0..bytes.len() {
             assert_eq!(read_hello(&bytes[..end]), Hello::Partial, "{end}");
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_may_be_cut_into_records() {
+    fn a_message_may_span_records() {
         let bytes = hello("a.test");
         let (head, body) = bytes.split_at(5);
         let mut cut = Vec::new();
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_tls_is_known_by_its_first_byte() {
+    fn other_protocols_are_detected_by_the_first_byte() {
         assert_eq!(read_hello(b"G"), Hello::Foreign);
         assert_eq!(read_hello(&[HANDSHAKE, 3, 1, 0, 1, 2]), Hello::Foreign);
         let damaged = [HANDSHAKE, 3, 1, 0, 5, CLIENT_HELLO, 0, 0, 1, 9];

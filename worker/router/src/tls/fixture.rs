@@ -1,10 +1,10 @@
-//! Makes certificates for tests.
+//! Generates certificates for tests.
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::time::{Duration, SystemTime};
 use weft_proto::time::{Clock, SystemClock};
 
-/// A certificate of its own issuer, with that one's certificate, and the key. PEM.
+/// A certificate, its issuer's certificate and its key, in PEM.
 pub(crate) struct Made {
     pub(crate) certificate: String,
     pub(crate) issuer: String,
@@ -12,18 +12,18 @@ pub(crate) struct Made {
 }
 
 impl Made {
-    /// Chain and key in one text.
+    /// Returns the chain and the key as one PEM bundle.
     pub(crate) fn bundle(&self) -> Vec<u8> {
         format!("{}{}{}", self.certificate, self.issuer, self.key).into_bytes()
     }
 }
 
-/// The time of all tests: real clients look at the clock, too.
+/// Tests use the real time, because real clients check it too.
 pub(crate) fn now() -> SystemTime {
     SystemClock.now()
 }
 
-/// Makes a certificate that is valid for a day, from `now` plus some days on.
+/// Generates a certificate that is valid for one day, starting `from_day` days from now.
 pub(crate) fn make(hosts: &[&str], from_day: i64) -> Made {
     make_with(hosts, from_day, &KeyPair::generate().unwrap())
 }

@@ -1,4 +1,4 @@
-//! Decides which certificates the routes of a service use.
+//! Decides which certificates are active for the routes of a service.
 
 use super::certificate::{Certificate, CertificateError};
 use super::names::{Scope, show};
@@ -8,17 +8,17 @@ use std::sync::Arc;
 use std::time::SystemTime;
 use weft_routes::{Certificate as Source, HostPattern, Route, ordered_hosts, ordered_name};
 
-/// The certificates of a service, by the names that they are for.
+/// The active certificates of a service, by host pattern.
 #[derive(Debug, Default)]
 pub(crate) struct InForce {
     pub(super) certificates: BTreeMap<Scope, Arc<Certificate>>,
-    /// Why others are not in force, or should not be.
+    /// Why configured certificates are not active, or are active but flawed.
     problems: Vec<String>,
 }
 
 impl InForce {
-    /// Reads the certificates that routes name. One that is worse than the earlier one of the same
-    /// names does not replace it.
+    /// Loads the certificates that the routes refer to. A new certificate does not replace a better
+    /// one for the same names.
     pub(crate) fn read(
         routes: &[Route],
         named: &BTreeMap<&str, SecretVersion>,
@@ -32,7 +32,7 @@ impl InForce {
             let ordered = ordered_name(&ordered_hosts(route));
             let (certificate, key) = match source {
                 Some(Source::Secret { certificate, key }) => (certificate.as_str(), key.as_deref()),
-                // Until it was issued, there is none to look for.
+                // The secret does not exist until the certificate has been issued.
                 Some(Source::Automatic) if named.contains_key(&*ordered) => (&*ordered, None),
                 Some(Source::Automatic | Source::OfHost) | None => continue,
             };
@@ -67,19 +67,19 @@ impl InForce {
         read
     }
 
-    /// Returns true if the same certificates were in force before. `None`: there were none.
+    /// Returns true if the same certificates were active before. `None` means that there were none.
     pub(crate) fn are_those_of(&self, earlier: Option<&InForce>) -> bool {
         let earlier = earlier.into_iter().flat_map(|earlier| &earlier.certificates);
         let by_identity = |(scope, used)| (scope, Arc::as_ptr(used));
         self.certificates.iter().map(by_identity).eq(earlier.map(by_identity))
     }
 
-    /// Returns true if a certificate might get better without a change of the service.
+    /// Returns true if a problem might resolve without a change to the service.
     pub(crate) fn may_improve(&self) -> bool {
         !self.problems.is_empty()
     }
 
-    /// Lists what is wrong.
+    /// Lists the problems, including certificates that have expired since they were loaded.
     pub(crate) fn problems(&self, now: SystemTime) -> impl Iterator<Item = String> {
         let outdated = self.certificates.iter().filter_map(move |(scope, used)| {
             let flaw = used.flaw_of_time(now)?;
@@ -89,7 +89,7 @@ impl InForce {
     }
 }
 
-/// The certificate for a name, and what is wrong with the one that was meant.
+/// The certificate to use for a name, and any problem with the configured one.
 struct Chosen {
     certificate: Option<Arc<Certificate>>,
     problem: Option<String>,
@@ -115,12 +115,12 @@ fn choose(
     };
     let sound =
         |one: &&Arc<Certificate>| flaw_of_name(one).is_none() && one.flaw_of_time(now).is_none();
-    // A certificate that clients warn of is better than none.
+    // A certificate that causes warnings is better than none.
     let (certificate, stays) = match (earlier.filter(sound), new) {
         (Some(earlier), _) => (Some(Arc::clone(earlier)), true),
         (None, Some(new)) => {
             let outdated = flaw_of_name(&new).is_none();
-            // Its time is looked at again and again.
+            // The validity period is checked and reported periodically.
             let problem = (!outdated).then_some(flaw);
             return Chosen { certificate: Some(new), problem };
         }

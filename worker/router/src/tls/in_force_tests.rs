@@ -5,7 +5,7 @@ use weft_proto::SecretOrConfigId;
 use weft_proto::object::Data;
 use weft_routes::{Action, Dialect, Forward, HostPattern, Matches, Tls};
 
-/// A service with one HTTPS route, whose secret changes.
+/// A service with one HTTPS route and a changing secret.
 struct Service {
     secrets: Secrets,
     version: u64,
@@ -57,7 +57,7 @@ fn route() -> Route {
 }
 
 #[test]
-fn a_certificate_that_is_no_good_leaves_the_earlier_one_in_use() {
+fn a_bad_certificate_leaves_the_previous_one_active() {
     let mut service = Service::new();
     assert_eq!(
         service.read(now()),
@@ -78,7 +78,7 @@ fn a_certificate_that_is_no_good_leaves_the_earlier_one_in_use() {
         assert!(problems[0].ends_with("the earlier one stays in use"));
         assert_eq!(service.expires(), Some(first));
     }
-    // What is not valid yet takes over when its time has come.
+    // A certificate that is not yet valid takes over once it is.
     assert_eq!(service.update(make(&["a.test"], 1).bundle(), now()).len(), 1);
     let tomorrow = now() + Duration::from_secs(25 * 3600);
     assert_eq!(service.read(tomorrow), [] as [&str; 0]);
@@ -86,7 +86,7 @@ fn a_certificate_that_is_no_good_leaves_the_earlier_one_in_use() {
 }
 
 #[test]
-fn a_bad_certificate_is_better_than_none_and_named_as_a_problem() {
+fn a_bad_certificate_is_better_than_none_and_is_reported() {
     let mut service = Service::new();
     for bad in [make(&["a.test"], -2), make(&["b.test"], 0)] {
         let problems = service.update(bad.bundle(), now());

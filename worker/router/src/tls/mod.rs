@@ -1,4 +1,4 @@
-//! Ends TLS with the certificates that routes name, chosen by the server name of the client.
+//! Terminates TLS with the certificates of the routes, selected by SNI.
 
 mod certificate;
 mod certificates;
@@ -17,11 +17,11 @@ pub(crate) use names::{Scope, show};
 pub(crate) use proof::proofs;
 pub(crate) use secrets::Secrets;
 
-/// Alerts: this server is not here, and something went wrong behind it (RFC 8446, 6.2).
+/// Alert codes for an unknown server name and for an upstream failure (RFC 8446, 6.2).
 pub(crate) const UNRECOGNIZED_NAME: u8 = 112;
 pub(crate) const INTERNAL_ERROR: u8 = 80;
 
-/// Writes the fatal alert that answers the first message of a client.
+/// Encodes a fatal alert to send in response to a ClientHello.
 pub(crate) fn alert(description: u8) -> [u8; 7] {
     [21, 3, 3, 0, 2, 2, description]
 }

@@ -1,12 +1,12 @@
-//! Finds what belongs to a server name.
+//! Looks up values by server name, with wildcards.
 
 use std::collections::HashMap;
 use weft_routes::HostPattern;
 
-/// The names that something is for; `None`: all that nothing else is for.
+/// The names that a value applies to; `None` is the default for all other names.
 pub(crate) type Scope = Option<HostPattern>;
 
-/// Writes a scope for people.
+/// Formats a scope for users.
 pub(crate) fn show(scope: &Scope) -> String {
     match scope {
         Some(HostPattern::Exact(name)) => name.clone(),
@@ -37,7 +37,7 @@ impl<T> Default for Names<T> {
 }
 
 impl<T> Names<T> {
-    /// Sets a value, unless there is one that `stays`.
+    /// Inserts a value, unless `keep` returns true for the existing one.
     pub(crate) fn insert(&mut self, scope: Scope, value: T, stays: impl Fn(&T) -> bool) {
         let (names, name) = match scope {
             Some(HostPattern::Exact(name)) => (&mut self.exact, name),
@@ -55,8 +55,8 @@ impl<T> Names<T> {
         }
     }
 
-    /// Returns the value of the name itself, or else of the longest wildcard, or else that for all
-    /// other names. `None`: the client named no server.
+    /// Returns the exact match, or else the longest wildcard match, or else the default. `name` is
+    /// `None` if the client sent no SNI.
     pub(crate) fn find(&self, name: Option<&str>) -> Option<&T> {
         name.and_then(|name| {
             let dots = || name.match_indices('.').map(|(at, _)| at);
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_itself_comes_before_wildcards_and_these_before_the_rest() {
+    fn exact_names_win_over_wildcards_and_wildcards_over_the_default() {
         let mut names = Names::default();
         let scopes = [
             Some(HostPattern::Exact("a.x.test".to_owned())),
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_stays_is_not_replaced() {
+    fn an_existing_value_can_be_kept() {
         let mut names = Names::default();
         for value in [2, 1, 3] {
             names.insert(None, value, |old| *old > value);

@@ -1,4 +1,4 @@
-//! Makes the certificates that prove host names to a certificate authority (TLS-ALPN-01, RFC 8737).
+//! Generates the certificates for ACME TLS-ALPN-01 challenges (RFC 8737).
 
 use aws_lc_rs::digest::{SHA256, digest};
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
@@ -11,12 +11,12 @@ use std::sync::Arc;
 use tracing::warn;
 use weft_proto::object::AcmeChallenge;
 
-/// Makes a certificate for each host that an authority asks about.
+/// Generates a certificate for each host with a pending challenge.
 pub(crate) fn proofs(challenges: &[AcmeChallenge]) -> HashMap<String, Arc<CertifiedKey>> {
     let proof = |challenge: &AcmeChallenge| match proof(challenge) {
         Ok(proof) => Some((challenge.host.clone(), Arc::new(proof))),
         Err(error) => {
-            warn!(host = challenge.host, %error, "cannot make the proof of a host name");
+            warn!(host = challenge.host, %error, "cannot generate the certificate for an ACME challenge");
             None
         }
     };
@@ -41,9 +41,9 @@ mod tests {
     use x509_parser::extensions::GeneralName;
     use x509_parser::prelude::FromDer;
 
-    /// What an authority looks at (RFC 8737, 3).
+    /// This is what the CA validates (RFC 8737, 3).
     #[test]
-    fn a_proof_is_for_one_host_and_has_the_digest_of_the_answer() {
+    fn a_challenge_certificate_has_one_host_and_the_key_authorization_digest() {
         let answer = "token.thumbprint";
         let challenge = AcmeChallenge {
             host: "a.test".to_owned(),

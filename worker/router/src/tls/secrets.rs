@@ -1,4 +1,4 @@
-//! Keeps the secrets that routes name, and the certificates that were read from them.
+//! Stores the secrets that routes refer to, and caches the certificates parsed from them.
 
 use super::certificate::{Certificate, CertificateError};
 use std::collections::BTreeMap;
@@ -6,10 +6,10 @@ use std::sync::{Arc, Weak};
 use weft_proto::SecretOrConfigId;
 use weft_proto::object::Data;
 
-/// A secret, and the version of its data, which never changes.
+/// A secret's ID and version. The data of a version is immutable.
 pub(crate) type SecretVersion = (SecretOrConfigId, u64);
 
-/// The secrets that routes name.
+/// The secrets that routes refer to.
 #[derive(Debug, Default)]
 pub(crate) struct Secrets {
     data: BTreeMap<SecretVersion, Data>,
@@ -26,7 +26,7 @@ impl Secrets {
         self.data.remove(&secret);
     }
 
-    /// Forgets all secrets, and the certificates that nobody uses.
+    /// Removes all secrets, and the cached certificates that are no longer in use.
     pub(crate) fn clear(&mut self) {
         self.data.clear();
         self.certificates.retain(|_, certificate| certificate.strong_count() > 0);
@@ -36,7 +36,7 @@ impl Secrets {
         self.data.get(&secret)
     }
 
-    /// Reads the certificate in these secrets. Returns `None` if one of them is not there yet.
+    /// Parses the certificate in these secrets. Returns `None` if one of them has not arrived yet.
     pub(crate) fn certificate(
         &mut self,
         secrets: &[SecretVersion],

@@ -1,40 +1,40 @@
-//! Reads bodies in chunks (RFC 9112, 7.1).
+//! Decodes chunked transfer encoding (RFC 9112, 7.1).
 
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-/// Longest line with the size of a chunk, in bytes; it may have extensions.
+/// Maximum length of a chunk size line in bytes, including extensions.
 const SIZE_LINE_MAX: usize = 4 << 10;
-/// Most bytes of trailers.
+/// Maximum total size of the trailers, in bytes.
 const TRAILERS_MAX: usize = 16 << 10;
-/// Most trailers.
+/// Maximum number of trailers.
 const TRAILERS: usize = 64;
 
-/// The body is not in chunks.
+/// The body is not valid chunked encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the chunks of the answer are damaged")]
+#[error("the response has invalid chunked encoding")]
 pub(crate) struct Damaged;
 
-/// What comes next.
+/// What the decoder expects next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
     Size,
-    /// Bytes that are left of a chunk.
+    /// This many remaining bytes of a chunk.
     Data(u64),
     EndOfData,
     Trailers,
     End,
 }
 
-/// Reads a body in chunks.
+/// Decodes a chunked body.
 #[derive(Debug)]
 pub(crate) struct Chunks {
     place: Place,
-    /// What was read of a line, or all of the trailers.
+    /// The partial line read so far, or all trailers read so far.
     text: Vec<u8>,
 }
 
-/// A part of a body.
+/// A frame of a body.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     Data(Bytes),
@@ -48,12 +48,13 @@ impl Default for Chunks {
 }
 
 impl Chunks {
-    /// Returns true if all was read.
+    /// Returns true once the whole body has been decoded.
     pub(crate) fn have_ended(&self) -> bool {
         self.place == Place::End
     }
 
-    /// Takes the next part out of what was received. `None`: more is needed, or it was the last one.
+    /// Consumes the next frame from `received`. Returns `None` if more input is needed or the body
+    /// is complete.
     pub(crate) fn next(&mut self, received: &mut Bytes) -> Result<Option<Part>, Damaged> {
         loop {
             match self.place {
@@ -102,7 +103,7 @@ impl Chunks {
         }
     }
 
-    /// Adds the rest of a line to the text. Returns false if its end was not received yet.
+    /// Buffers the rest of a line. Returns false if the line is still incomplete.
     fn take_line(&mut self, received: &mut Bytes, most: usize) -> Result<bool, Damaged> {
         let end = received.iter().position(|byte| *byte == b'\n');
         let length = end.map_or(received.len(), |end| end + 1);
@@ -142,7 +143,7 @@ fn trailers(text: &[u8]) -> Result<HeaderMap, Damaged> {
 mod tests {
     use super::*;
 
-    /// Reads a body that arrives in pieces of this size.
+    /// Decodes a body that arrives in segments of this size.
     fn read(
         text: &'static str,
         piece: usize,
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_is_read_whole_however_it_arrives() {
+    fn a_body_is_decoded_regardless_of_segmentation() {
         let text =
             "5\r\nhello\r\n00A ; x=\"y\"\r\n, 10 bytes\r\n0\r\nGrpc-Status: 0\r\nX: y\r\n\r\n";
         for piece in 1..=text.len() {
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_servers_could_read_in_two_ways_is_damaged() {
+    fn ambiguous_encodings_are_rejected() {
         for text in [
             "\r\n",
             "5\nhello\r\n0\r\n\r\n",

@@ -1,4 +1,4 @@
-//! Makes connections to tasks.
+//! Opens connections to tasks.
 
 use crate::upstream::direct::Direct;
 use crate::upstream::pool::{Kind, Way};
@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// Largest buffer of a connection, in bytes.
+/// Maximum buffer size per connection, in bytes.
 const BUFFER_MAX: usize = 128 * 1024;
 
 /// A new connection.
@@ -54,7 +54,7 @@ pub(crate) async fn dial(
         Kind::Http2 => begin_http2(stream).await,
         Kind::Https { name, verify } => {
             let config = tls::client_config(*verify, wants.http1)
-                .ok_or("the certificates of this machine's authorities cannot be read")?;
+                .ok_or("cannot read this machine's CA certificates")?;
             let name = ServerName::try_from(String::from(&**name))
                 .unwrap_or_else(|_| ServerName::from(addr.ip()));
             let stream = TlsConnector::from(config).connect(name, stream).await?;
@@ -67,7 +67,7 @@ pub(crate) async fn dial(
     }
 }
 
-/// Lets hyper take care of a connection.
+/// Hands a connection to hyper's HTTP/1 client.
 pub(crate) async fn begin_http1<I>(io: I) -> Result<http1::SendRequest<Upload>, hyper::Error>
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -77,7 +77,7 @@ where
     let (sender, connection) = http.handshake(TokioIo::new(io)).await?;
     let connection = connection.with_upgrades();
     tokio::task::spawn_local(async move {
-        // Whoever uses the connection gets the error too.
+        // Requests on the connection get the error too.
         let _ended = connection.await;
     });
     Ok(sender)
@@ -92,7 +92,7 @@ where
         .handshake(TokioIo::new(io))
         .await?;
     tokio::task::spawn_local(async move {
-        // Whoever uses the connection gets the error too.
+        // Requests on the connection get the error too.
         let _ended = connection.await;
     });
     Ok(Dialed::Http2(sender))

@@ -1,7 +1,7 @@
-//! Asks a task by HTTP/1.1 without anybody in between: the request's own future writes and reads.
+//! A minimal HTTP/1.1 client: the request's own future reads and writes the socket directly.
 //!
-//! Most requests have no body, and so need neither a task for the connection nor channels to it. Where both sides
-//! may send at once, hyper takes care of that.
+//! Most requests have no body, so they need neither a background task for the connection nor
+//! channels to it. Requests where both sides may send concurrently go through hyper.
 
 use crate::outbox::Batched;
 use crate::upstream::chunks::Part;
@@ -20,34 +20,34 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::io::poll_read_buf;
 
-/// Bytes that are read at once: most answers fit. Twice as many after each read that was full, up to the second
-/// number.
+/// Initial and maximum read size in bytes. Most responses fit into the first; the size doubles
+/// after each full read.
 const READ: (usize, usize) = (8 << 10, 128 << 10);
 
-/// A connection to a task that one request uses at a time.
+/// A connection to a task that serves one request at a time.
 #[derive(Debug)]
 pub(crate) struct Direct {
     io: Batched,
-    /// Room for the next read, and how much it needs.
+    /// The buffer for the next read, and the size of that read.
     room: BytesMut,
     size: usize,
-    /// What was read, and not used yet.
+    /// Bytes that were read but not yet consumed.
     received: Bytes,
-    /// The head of the request, and how much of it was sent.
+    /// The encoded request, and how many of its bytes have been sent.
     head: Vec<u8>,
     sent: usize,
-    /// It asks for a head only.
+    /// True if the current request is a `HEAD` request.
     asks_head: bool,
     rest: Rest,
-    /// It cannot be used for another request.
+    /// True if the connection cannot be reused.
     last: bool,
-    /// A part of a body was passed on, and may not have left yet.
+    /// True if the last poll returned a frame, which may not have been flushed yet.
     passed_on: bool,
-    /// Why the body breaks off, for the next poll.
+    /// A body error, deferred to the next poll.
     broken: Option<BodyError>,
 }
 
-/// Why a body breaks off.
+/// An error while reading a response body.
 type BodyError = Box<dyn Error + Send + Sync>;
 
 impl Direct {
@@ -67,18 +67,18 @@ impl Direct {
         }
     }
 
-    /// Returns the connection, on which no request is open.
+    /// Returns the underlying stream. No request may be in flight.
     pub(crate) fn into_io(self) -> Batched {
         self.io
     }
 
-    /// Returns true if another request can be sent: the task has not closed the connection, and has said
-    /// nothing that it was not asked. Without a system call, unless something has happened.
+    /// Returns true if another request can be sent: the task has neither closed the connection nor
+    /// sent unsolicited data. Makes no system call unless the socket is readable.
     pub(crate) fn is_ready(&self) -> bool {
         !self.last && self.received.is_empty() && self.io.is_quiet()
     }
 
-    /// Begins a request without a body. `poll_answer` sends it.
+    /// Encodes a request without a body. `poll_response` sends it.
     pub(crate) fn ask<T>(
         &mut self,
         method: &Method,
@@ -96,8 +96,8 @@ impl Direct {
         written
     }
 
-    /// Sends what is left of the request, and reads the head of its answer. Its state is here and not in a
-    /// future: a request's future is moved several times, as a whole.
+    /// Sends the rest of the request and reads the response headers. The state lives here instead
+    /// of in a future, because a request's future is moved several times.
     pub(crate) fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, Lost>> {
         loop {
             if !self.received.is_empty() {
@@ -107,10 +107,11 @@ impl Direct {
                     self.rest = head.rest;
                     return Poll::Ready(Ok(head.response));
                 }
-                // It came in parts, which is rare.
+                // The headers span several reads, which is rare.
                 self.room = BytesMut::from(&*std::mem::take(&mut self.received));
             }
-            // Reading comes first: a request that meets a closed connection stays unsent, so another task may get it.
+            // Read before writing: if the connection is already closed, the request stays unsent
+            // and can be retried on another task.
             let Poll::Ready(read) = self.poll_read(cx) else {
                 ready!(self.poll_send(cx))?;
                 return Poll::Pending;
@@ -143,16 +144,17 @@ impl Direct {
         Lost::broken(error, self.io.take_back() == self.sent)
     }
 
-    /// What is left of the answer's body.
+    /// Returns the decoder of the remaining response body.
     pub(crate) fn rest(&self) -> &Rest {
         &self.rest
     }
 
-    /// Receives more. Nothing must be left of what was received before.
+    /// Reads more data. All previously received bytes must have been consumed.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let io = Pin::new(&mut self.io);
         let count = if self.size == READ.0 {
-            // The stack is in the processor's cache, and a connection that waits needs no room of its own.
+            // The stack is hot in the CPU cache, and a waiting connection then needs no buffer of
+            // its own.
             let mut stack = [MaybeUninit::uninit(); READ.0];
             let mut read = ReadBuf::uninit(&mut stack);
             ready!(io.poll_read(cx, &mut read))?;
@@ -170,8 +172,8 @@ impl Direct {
         Poll::Ready(Ok(count))
     }
 
-    /// Reads the next part of a body. An error comes a poll later than the part before it: whoever sends the
-    /// answer drops what it still has when it hears of one.
+    /// Returns the next body frame. An error that directly follows a frame is deferred by one poll,
+    /// because the server discards its unflushed data when it sees an error.
     pub(crate) fn poll_body(
         &mut self,
         cx: &mut Context<'_>,
@@ -218,7 +220,7 @@ impl Direct {
     }
 }
 
-/// The headers of a request that is being written.
+/// Writes the headers of a request.
 #[derive(Debug)]
 pub(crate) struct Lines<'a>(&'a mut Vec<u8>);
 
@@ -227,7 +229,7 @@ impl Lines<'_> {
         self.0.extend_from_slice(name.as_str().as_bytes());
         self.0.extend_from_slice(b": ");
         match name == CONTENT_LENGTH {
-            // There is no body, whatever a client says of its length.
+            // There is no body, whatever length the client declared.
             true => self.0.push(b'0'),
             false => self.0.extend_from_slice(value.as_bytes()),
         }

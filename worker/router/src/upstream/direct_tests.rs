@@ -4,12 +4,12 @@ use std::future::poll_fn;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// An answer as it was read.
+/// A response as it was read.
 #[derive(Debug, PartialEq, Eq)]
 struct Read {
     status: u16,
     body: String,
-    /// The connection can be used again.
+    /// True if the connection can be reused.
     again: bool,
 }
 
@@ -27,7 +27,8 @@ fn begin(connection: &mut Direct, method: &str, (name, value): (&str, &str)) {
     });
 }
 
-/// Asks a task that answers in pieces, and closes the connection if that is part of its answer.
+/// Sends a request to a task that responds in segments, and closes the connection if the response
+/// requires it.
 async fn ask(method: &str, answer: &'static str) -> Result<Read, Box<dyn Error + Send + Sync>> {
     let (mut connection, mut task) = pair().await;
     let (answer, closes) = match answer.strip_suffix("<end>") {
@@ -36,7 +37,7 @@ async fn ask(method: &str, answer: &'static str) -> Result<Read, Box<dyn Error +
     };
     let answering = async {
         task.set_nodelay(true).unwrap();
-        // Who closes a connection without having read everything resets it.
+        // Closing a socket with unread data would reset the connection.
         assert!(task.read(&mut [0; 200]).await.unwrap() > 0);
         for piece in answer.as_bytes().chunks(7) {
             task.write_all(piece).await.unwrap();
@@ -65,7 +66,7 @@ async fn ask(method: &str, answer: &'static str) -> Result<Read, Box<dyn Error +
 }
 
 #[tokio::test]
-async fn answers_end_where_their_heads_say() {
+async fn bodies_are_framed_as_their_headers_specify() {
     let long = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello";
     for (method, answer, status, body, again) in [
         ("GET", long, 200, "hello", true),
@@ -109,7 +110,7 @@ async fn answers_end_where_their_heads_say() {
 }
 
 #[tokio::test]
-async fn what_is_no_answer_or_ends_too_soon_is_an_error() {
+async fn an_invalid_or_truncated_response_is_an_error() {
     for answer in [
         "SSH-2.0-OpenSSH_9.2\r\n",
         "HTTP/1.1 200 OK\r\ncontent-length: 5\r\ncontent-length: 6\r\n\r\nhello!",
@@ -127,7 +128,7 @@ async fn what_is_no_answer_or_ends_too_soon_is_an_error() {
 }
 
 #[tokio::test]
-async fn a_client_cannot_announce_a_body_that_does_not_follow() {
+async fn a_client_cannot_declare_a_body_that_does_not_follow() {
     let (mut connection, mut task) = pair().await;
     begin(&mut connection, "POST", ("content-length", "40"));
     let (asked, read) = tokio::join!(poll_fn(|cx| connection.poll_answer(cx)), async {
@@ -141,7 +142,7 @@ async fn a_client_cannot_announce_a_body_that_does_not_follow() {
 }
 
 #[tokio::test]
-async fn a_connection_is_not_used_again_once_the_task_has_closed_it_or_speaks_unasked() {
+async fn a_connection_is_not_reused_after_a_close_or_unsolicited_data() {
     for said in ["", "HTTP/1.1 408 Request Timeout\r\n\r\n"] {
         let (connection, mut task) = pair().await;
         assert!(connection.is_ready());
@@ -154,7 +155,7 @@ async fn a_connection_is_not_used_again_once_the_task_has_closed_it_or_speaks_un
 }
 
 #[tokio::test]
-async fn a_request_that_meets_a_closed_connection_is_not_sent_and_known_as_such() {
+async fn a_request_on_a_closed_connection_is_reported_as_unsent() {
     let (mut connection, mut task) = pair().await;
     task.shutdown().await.unwrap();
     while connection.is_ready() {
@@ -168,11 +169,11 @@ async fn a_request_that_meets_a_closed_connection_is_not_sent_and_known_as_such(
 }
 
 #[tokio::test]
-async fn an_answer_before_the_end_of_the_request_is_the_last_of_its_connection() {
+async fn a_response_before_the_end_of_the_request_prevents_reuse() {
     let (mut connection, mut task) = pair().await;
     let answer = b"HTTP/1.1 431 Too Large\r\nContent-Length: 0\r\n\r\n";
     task.write_all(answer).await.unwrap();
-    // More than the kernel keeps for a task that reads nothing.
+    // More than the kernel buffers for a task that does not read.
     begin(&mut connection, "GET", ("cookie", &"a".repeat(32 << 20)));
     let response = poll_fn(|cx| connection.poll_answer(cx)).await.unwrap();
     assert_eq!(response.status(), 431);

@@ -1,4 +1,4 @@
-//! Sends a request by a connection that it has for itself, or shares, and reads the answer.
+//! Sends a request over an exclusive or multiplexed connection, and reads the response.
 
 use crate::upstream::connect::begin_http1;
 use crate::upstream::direct::Direct;
@@ -18,51 +18,50 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::{fmt, io};
 
-/// A connection to a task, for one request.
+/// A connection to a task, checked out for one request.
 pub(crate) struct Lease {
     pub(crate) target: Rc<Target>,
     pub(crate) sender: Sender,
-    /// Others had it before.
+    /// True if the connection came from the pool.
     pub(crate) reused: bool,
-    /// The client that alone may use it.
+    /// The only client that may use the connection, if it started with a PROXY header.
     pub(crate) owner: Option<SocketAddr>,
 }
 
-/// An answer that hyper waits for.
+/// A pending response from hyper.
 type Driven =
     Pin<Box<dyn Future<Output = Result<Response<Incoming>, TrySendError<Request<Upload>>>>>>;
 
-/// A request, in the form that its connection needs.
+/// A request that can be encoded for any kind of connection.
 pub(crate) trait Question {
-    /// Why it cannot be passed on.
+    /// Why the request cannot be forwarded.
     type Error;
 
-    /// Writes it into a connection. Only for those without a body.
+    /// Writes the request to a direct connection. Only for requests without a body.
     fn write(&self, to: &mut Direct) -> Result<(), Self::Error>;
 
-    /// Makes it for hyper to send. `http2`: the task speaks it.
+    /// Builds the request for hyper. `http2` is true if the connection uses HTTP/2.
     fn request(&self, http2: bool) -> Result<Request<Upload>, Self::Error>;
 }
 
-/// Sends requests by a connection.
+/// The sending half of a connection.
 pub(crate) enum Sender {
-    /// One at a time, without a body.
+    /// Direct: carries one request at a time, without a body.
     Direct(Box<Direct>),
-    /// One at a time.
+    /// Driven by hyper: carries one request at a time.
     Http1(http1::SendRequest<Upload>),
-    /// Many at once.
+    /// Multiplexed: carries many requests at once.
     Http2(
         http2::SendRequest<Upload>,
         #[expect(dead_code, reason = "counts until it is dropped")] Stream,
     ),
 }
 
-/// Counts a stream of a shared connection until it is dropped.
+/// Counts a stream of a multiplexed connection until dropped.
 #[derive(Debug)]
 pub(crate) struct Stream(Rc<Cell<usize>>);
 
 impl Stream {
-    /// Opens one.
     pub(crate) fn open(streams: &Rc<Cell<usize>>) -> Self {
         streams.set(streams.get() + 1);
         Self(streams.clone())
@@ -75,29 +74,29 @@ impl Drop for Stream {
     }
 }
 
-/// A request that was not answered.
+/// A request that failed without a response.
 #[derive(Debug)]
 pub(crate) struct Lost {
     pub(crate) error: Box<dyn Error + Send + Sync>,
-    /// Not a byte of it was sent.
+    /// True if no byte of the request was sent.
     pub(crate) unsent: bool,
-    /// The task does not speak HTTP.
+    /// True if the task sent something other than HTTP.
     pub(crate) malformed: bool,
 }
 
 impl Lost {
-    /// The connection has ended.
+    /// The connection was closed or failed.
     pub(crate) fn broken(error: io::Error, unsent: bool) -> Self {
         Self { error: error.into(), unsent, malformed: false }
     }
 
-    /// What came is no answer.
+    /// The task sent an invalid response.
     pub(crate) fn malformed(error: Malformed) -> Self {
         Self { error: error.into(), unsent: false, malformed: true }
     }
 
     fn of(mut lost: TrySendError<Request<Upload>>) -> Self {
-        // Drops the request, whose body goes back to its transfer.
+        // Drops the request, which returns its body to the transfer.
         let unsent = lost.take_message().is_some();
         let error = lost.into_error();
         Self { unsent, malformed: error.is_parse(), error: error.into() }
@@ -105,7 +104,7 @@ impl Lost {
 }
 
 impl Lease {
-    /// Makes the connection fit for bodies and upgrades.
+    /// Hands a direct connection to hyper, so that it supports bodies and upgrades.
     pub(crate) async fn prepare(mut self) -> Result<Self, Unreachable> {
         self.sender = match self.sender {
             Sender::Direct(connection) => {
@@ -117,7 +116,7 @@ impl Lease {
         Ok(self)
     }
 
-    /// Begins to send a request.
+    /// Starts sending a request.
     pub(crate) fn send<Q: Question>(mut self, question: &Q) -> Result<Box<Reply>, Q::Error> {
         let source = match &mut self.sender {
             Sender::Direct(connection) => {
@@ -136,7 +135,7 @@ impl Lease {
         Ok(Box::new(Reply { source, lease }))
     }
 
-    /// Leaves the connection to the next request. Only after the answer was read to its end.
+    /// Returns the connection to the pool. The response must have been read completely.
     fn give_back(self) {
         let free = match self.sender {
             Sender::Direct(connection) if connection.is_ready() => Free::Direct(connection),
@@ -147,14 +146,14 @@ impl Lease {
     }
 }
 
-/// A task's answer, with the connection that it comes by: first its head, then the body.
+/// A task's response and the connection it arrives on. Yields the headers first, then the body.
 pub(crate) struct Reply {
     source: Source,
     lease: Option<Lease>,
 }
 
 enum Source {
-    /// The connection itself knows how far the answer is.
+    /// The direct connection tracks the progress of the response itself.
     Direct,
     Awaited(Driven),
     Driven(Incoming),
@@ -167,7 +166,7 @@ impl fmt::Debug for Reply {
 }
 
 impl Reply {
-    /// Waits for the head. It comes once.
+    /// Polls for the status and headers. They are returned only once.
     pub(crate) fn poll_head(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, Lost>> {
         if let Source::Awaited(answer) = &mut self.source {
             let response = ready!(answer.as_mut().poll(cx)).map_err(Lost::of)?;
@@ -193,7 +192,7 @@ impl Reply {
         }
     }
 
-    /// Leaves the connection to the next request, after all was read.
+    /// Returns the connection to the pool once the response has been read.
     pub(crate) fn give_back(&mut self) {
         if let Some(lease) = self.lease.take() {
             lease.give_back();

@@ -1,4 +1,4 @@
-//! Reaches tasks: a pool of connections for each thread, and the bodies that go there.
+//! Connects to tasks: per-thread connection pools, the HTTP clients, and request bodies.
 
 mod chunks;
 mod connect;

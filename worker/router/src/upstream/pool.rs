@@ -1,4 +1,4 @@
-//! Keeps what a thread knows of the tasks that it sends to, from one state of the routes to the next.
+//! Keeps a thread's upstream targets and their connections across route updates.
 
 use crate::state::Backend;
 use crate::upstream::target::Target;
@@ -10,25 +10,25 @@ use std::sync::Arc;
 use weft_proto::TaskId;
 use weft_routes::{Protocol, ProxyVersion};
 
-/// Milliseconds between two looks at the connections. A task that got its last request is free of idle
-/// connections after twice that time, so that it can end at once.
+/// Interval between sweeps of the pool, in milliseconds. The idle connections to a removed task are
+/// closed within two intervals of its last request, so that it can exit promptly.
 const TIDY_MS: u64 = 1_000;
 
-/// How the tasks of a route are reached.
+/// How to connect to the tasks of a route.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Way {
     pub(crate) port: u16,
     pub(crate) kind: Kind,
-    /// Begins with the client's address in this form.
+    /// The PROXY protocol version to start connections with, if any.
     pub(crate) proxy_protocol: Option<u8>,
 }
 
-/// A protocol of tasks.
+/// The protocol that the tasks speak.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Kind {
     Http1,
     Http2,
-    /// HTTPS; `verify`: the certificate must be for this name.
+    /// HTTPS. With `verify`, the certificate must be valid for `name`.
     Https {
         name: Rc<str>,
         verify: bool,
@@ -36,7 +36,7 @@ pub(crate) enum Kind {
 }
 
 impl Way {
-    /// Describes how tasks are reached; `name`: what they are called in TLS handshakes.
+    /// `name` is the server name for TLS handshakes.
     pub(crate) fn new(
         port: u16,
         protocol: Protocol,
@@ -57,12 +57,13 @@ impl Way {
         }
     }
 
-    /// The tasks speak HTTP/2 without being asked.
+    /// Returns true if the tasks speak HTTP/2 with prior knowledge.
     pub(crate) fn begins_http2(&self) -> bool {
         self.kind == Kind::Http2
     }
 
-    /// Who alone may use a connection that is made for a client.
+    /// Returns the only client that may use a new connection. A PROXY header ties a connection to
+    /// one client.
     pub(crate) fn owner(&self, client: SocketAddr) -> Option<SocketAddr> {
         self.proxy_protocol.map(|_| client)
     }
@@ -78,12 +79,12 @@ pub(crate) struct Pool {
 #[derive(Debug)]
 struct Entry {
     target: Rc<Target>,
-    /// No route had it when it was last looked at.
+    /// True if no route referred to the target at the last sweep.
     unused: bool,
 }
 
 impl Pool {
-    /// Returns a port of a task, with its connections.
+    /// Returns the target for a port of a task, with its pooled connections.
     pub(crate) fn target(&self, backend: &Arc<Backend>, way: &Rc<Way>) -> Rc<Target> {
         let mut targets = self.targets.borrow_mut();
         let entry = targets.entry((backend.task, way.clone())).or_insert_with(|| Entry {
@@ -93,8 +94,8 @@ impl Pool {
         entry.target.clone()
     }
 
-    /// Closes connections that are not needed any more: old ones, and those to tasks that no route had for
-    /// a while. Returns true if there is none. `now` in milliseconds.
+    /// Closes expired connections, and those to tasks that no route has referred to for a while.
+    /// Returns true if no connections are left. `now` is in milliseconds.
     pub(crate) fn tidy(&self, now: u64) -> bool {
         let mut targets = self.targets.borrow_mut();
         if now.saturating_sub(self.tidied.get()) < TIDY_MS {
@@ -104,7 +105,7 @@ impl Pool {
         let mut idle = true;
         targets.retain(|_, entry| {
             idle &= entry.target.tidy(now);
-            // Routes and open requests hold their targets.
+            // Routes and active requests hold references to their targets.
             let unused = Rc::strong_count(&entry.target) == 1;
             !(std::mem::replace(&mut entry.unused, unused) && unused)
         });

@@ -1,51 +1,52 @@
-//! Reads a task's answer in HTTP/1: its head, and where its body ends (RFC 9112, 6.3).
+//! Parses a task's HTTP/1 response: the headers and the framing of the body (RFC 9112, 6.3).
 
 use super::chunks::{Chunks, Damaged, Part};
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use std::mem::MaybeUninit;
 
-/// Largest head of an answer, in bytes.
+/// Maximum size of the status line and headers, in bytes.
 const HEAD_MAX: usize = 128 << 10;
-/// Most headers of an answer.
+/// Maximum number of response headers.
 const HEADERS_MAX: usize = 100;
 
-/// The task does not answer in HTTP.
+/// The task's response is not valid HTTP.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the answer is not HTTP/1: {0}")]
+#[error("the response is not valid HTTP/1: {0}")]
 pub(crate) struct Malformed(&'static str);
 
-/// The head of an answer.
+/// The status and headers of a response.
 #[derive(Debug)]
 pub(crate) struct Head {
     pub(crate) response: Response<()>,
     pub(crate) rest: Rest,
-    /// The connection cannot be used for another request.
+    /// True if the connection cannot be reused.
     pub(crate) last: bool,
 }
 
 impl Head {
-    /// Takes it out of what was received. `None`: more is needed. `asks_head`: the request was for a head only.
+    /// Consumes the headers from `received`. Returns `None` if more input is needed. `is_head` is
+    /// true for a response to a `HEAD` request.
     pub(crate) fn take(received: &mut Bytes, asks_head: bool) -> Result<Option<Self>, Malformed> {
         loop {
             let mut lines = [const { MaybeUninit::uninit() }; HEADERS_MAX];
             let mut head = httparse::Response::new(&mut []);
             let parsed = httparse::ParserConfig::default()
                 .parse_response_with_uninit_headers(&mut head, received, &mut lines)
-                .map_err(|_| Malformed("its head cannot be read"))?;
+                .map_err(|_| Malformed("the headers cannot be parsed"))?;
             let httparse::Status::Complete(length) = parsed else {
                 return match received.len() > HEAD_MAX {
-                    true => Err(Malformed("its head is too large")),
+                    true => Err(Malformed("the headers are too large")),
                     false => Ok(None),
                 };
             };
             let status = head
                 .code
                 .and_then(|code| StatusCode::from_u16(code).ok())
-                .ok_or(Malformed("its status is none"))?;
+                .ok_or(Malformed("the status code is invalid"))?;
             let switches = status == StatusCode::SWITCHING_PROTOCOLS;
             if status.is_informational() && !switches {
-                // Those that are sent to be read on the way, such as early hints.
+                // Skip informational responses, such as early hints.
                 received.advance(length);
                 continue;
             }
@@ -69,7 +70,7 @@ impl Head {
     }
 }
 
-/// What headers say of the end of the body, and of the connection.
+/// The body framing and connection options that the headers specify.
 #[derive(Debug, Default)]
 struct Framing {
     length: Option<u64>,
@@ -93,26 +94,26 @@ impl Framing {
 
     fn rest(&self, http10: bool) -> Result<Rest, Malformed> {
         match self.chunked {
-            Some(_) if http10 => Err(Malformed("HTTP/1.0 has no chunks")),
+            Some(_) if http10 => Err(Malformed("HTTP/1.0 does not support chunked encoding")),
             Some(true) => Ok(Rest::Chunks(Chunks::default())),
             Some(false) => Ok(Rest::UntilClosed),
             None if self.bad_length => {
-                Err(Malformed("it says two lengths, or none that is a number"))
+                Err(Malformed("the content length is invalid or inconsistent"))
             }
             None => Ok(self.length.map_or(Rest::UntilClosed, Rest::Length)),
         }
     }
 }
 
-/// Reads the lines of a head, which are parts of `received`.
+/// Converts the parsed headers, which are slices of `received`.
 fn read_headers(
     lines: &[httparse::Header<'_>],
     received: &Bytes,
     headers: &mut HeaderMap,
 ) -> Result<Framing, Malformed> {
-    let unreadable = Malformed("a header cannot be read");
+    let unreadable = Malformed("a header is invalid");
     let mut framing = Framing::default();
-    // With room for the ID of the request.
+    // One more for the request ID.
     headers.reserve(lines.len() + 1);
     for line in lines {
         let name = HeaderName::from_bytes(line.name.as_bytes()).map_err(|_| unreadable)?;
@@ -123,7 +124,7 @@ fn read_headers(
                 let last = items.next_back();
                 framing.chunked = last.map(|last| last.eq_ignore_ascii_case(b"chunked"));
             }
-            // Most answers have this line, and it would only have to be removed again.
+            // Most responses have this header, and it would only be stripped again.
             "connection" if line.value == b"keep-alive" => {
                 framing.keep_alive = true;
                 continue;
@@ -140,17 +141,17 @@ fn read_headers(
     Ok(framing)
 }
 
-/// What is left of an answer's body.
+/// Decodes the remainder of a response body.
 #[derive(Debug)]
 pub(crate) enum Rest {
     Length(u64),
     Chunks(Chunks),
-    /// All until the task closes the connection.
+    /// Everything until the task closes the connection.
     UntilClosed,
 }
 
 impl Rest {
-    /// Returns true if all was read.
+    /// Returns true once the whole body has been read.
     pub(crate) fn has_ended(&self) -> bool {
         match self {
             Self::Length(left) => *left == 0,
@@ -159,7 +160,7 @@ impl Rest {
         }
     }
 
-    /// Returns the number of bytes that are left, if the task has said it.
+    /// Returns the number of remaining bytes, if the task sent a length.
     pub(crate) fn length(&self) -> Option<u64> {
         match self {
             Self::Length(left) => Some(*left),
@@ -167,7 +168,8 @@ impl Rest {
         }
     }
 
-    /// Takes the next part out of what was received. `None`: more is needed, or it was the last one.
+    /// Consumes the next frame from `received`. Returns `None` if more input is needed or the body
+    /// is complete.
     pub(crate) fn take(&mut self, received: &mut Bytes) -> Result<Option<Part>, Damaged> {
         let data = match self {
             Self::Chunks(chunks) => return chunks.next(received),

@@ -1,4 +1,4 @@
-//! Keeps the connections of a thread to one port of a task.
+//! Pools a thread's connections to one port of a task.
 
 use crate::balance;
 use crate::outbox::Outbox;
@@ -19,57 +19,57 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Most idle connections that a thread keeps to one port of a task.
+/// Maximum number of idle connections per thread and target.
 const IDLE_MAX: usize = 256;
 /// How long an idle connection is kept, in milliseconds.
 const IDLE_MS: u64 = 60_000;
-/// Age of an idle connection, in milliseconds, up to which it gets requests that cannot be repeated. Servers
-/// close idle connections after a while, some after two seconds, and such a request would be lost if that
-/// happened while it is on its way.
+/// Maximum idle time, in milliseconds, of a connection used for a request that cannot be retried.
+/// Servers close idle connections, some after only two seconds, and such a request would be lost if
+/// it raced with the close.
 const YOUNG_MS: u64 = 1_000;
-/// Streams that share a connection before another one is made. What most servers allow.
+/// Number of streams on a connection before another one is opened. Most servers allow this many.
 const STREAMS_MAX: usize = 100;
-/// How long a task is passed over that refused a connection, in milliseconds; twice as long each further
-/// time, up to the second number.
+/// Initial and maximum time, in milliseconds, for which a task is ejected after a failed connection
+/// attempt. It doubles with each consecutive failure.
 const REST_MS: (u64, u64) = (500, 8_000);
 
-/// What a request wants of a connection.
+/// A request's requirements for a connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wants<'a> {
     pub(crate) watch: &'a Watch,
     pub(crate) outbox: &'a Outbox,
-    /// For the connection to be there.
+    /// The connect timeout.
     pub(crate) limit: Duration,
-    /// The client and the address that it called, for PROXY headers.
+    /// The client's address and the address it connected to, for PROXY headers.
     pub(crate) client: SocketAddr,
     pub(crate) local: SocketAddr,
-    /// It can be sent again if the connection turns out to be closed.
+    /// The request can be retried if the connection turns out to be closed.
     pub(crate) repeatable: bool,
-    /// No connection that others had.
+    /// The request needs a new connection instead of a pooled one.
     pub(crate) fresh: bool,
-    /// HTTP/1, which is what connections are upgraded from.
+    /// The request needs HTTP/1, because it is an upgrade.
     pub(crate) http1: bool,
-    /// It has a body.
+    /// The request has a body.
     pub(crate) body: bool,
 }
 
 impl Wants<'_> {
-    /// It can ask without anybody in between.
+    /// Returns true if the request can use a direct connection, bypassing hyper.
     pub(crate) fn direct(&self) -> bool {
         !self.http1 && !self.body
     }
 }
 
-/// One port of a task, as one thread reaches it.
+/// One port of a task, with one thread's connections to it.
 pub(crate) struct Target {
     backend: Arc<Backend>,
-    /// Stands for the task wherever clients or hashes name it.
+    /// Identifies the task in sticky cookies and consistent hashing.
     pub(crate) token: u64,
     way: Rc<Way>,
     addr: SocketAddr,
     idle: RefCell<Vec<Idle>>,
     shared: RefCell<Vec<Shared>>,
-    /// It turned out to speak HTTP/2.
+    /// True if the task is known to speak HTTP/2.
     http2: Cell<bool>,
     connecting: Cell<bool>,
     connected: Notify,
@@ -84,7 +84,7 @@ struct Idle {
     since: u64,
 }
 
-/// An HTTP/1 connection that no request uses.
+/// An idle HTTP/1 connection.
 pub(crate) enum Free {
     Direct(Box<Direct>),
     Driven(http1::SendRequest<Upload>),
@@ -113,12 +113,12 @@ struct Shared {
     used: Cell<u64>,
 }
 
-/// No connection could be made.
+/// Connecting to the task failed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unreachable;
 
 impl Target {
-    /// Describes a port of a task; connects to nobody yet.
+    /// Creates a target without connecting to it.
     pub(crate) fn new(backend: Arc<Backend>, way: Rc<Way>) -> Self {
         Self {
             token: balance::hash(backend.task.to_string().as_bytes()),
@@ -136,26 +136,26 @@ impl Target {
         }
     }
 
-    /// Requests that are open to the task, from all threads.
+    /// Returns the number of requests in flight to the task, across all threads.
     pub(crate) fn open_requests(&self) -> usize {
         self.backend.open.load(Ordering::Relaxed)
     }
 
-    /// It has refused connections a moment ago. `now` in milliseconds.
+    /// Returns true if a connection attempt failed recently. `now` is in milliseconds.
     pub(crate) fn rests(&self, now: u64) -> bool {
         self.rests_until.get() > now
     }
 
-    /// Counts a request as open.
+    /// Counts a request as active.
     pub(crate) fn open(self: &Rc<Self>) -> Open {
         self.backend.open.fetch_add(1, Ordering::SeqCst);
         Open { target: self.clone(), counts: true }
     }
 
-    /// Returns a connection, an idle one if there is.
+    /// Returns a connection, from the pool if possible.
     ///
     /// # Errors
-    /// The task cannot be reached. It is passed over for a moment.
+    /// The task is unreachable. It is ejected for a short time.
     pub(crate) async fn connect(self: &Rc<Self>, wants: &Wants<'_>) -> Result<Lease, Unreachable> {
         let mut fresh = wants.fresh;
         loop {
@@ -165,7 +165,7 @@ impl Target {
                     false => Box::pin(lease.prepare()).await,
                 };
             }
-            // Boxed, since each request would carry the size of what few do.
+            // Boxed, so that this rare path does not enlarge the future of every request.
             if !self.http2.get() || wants.http1 {
                 return Box::pin(self.dial(wants)).await;
             }
@@ -173,7 +173,7 @@ impl Target {
                 let _turn = Turn(self);
                 return Box::pin(self.dial(wants)).await;
             }
-            // All who need a shared connection wait for the same one.
+            // All requests that need a multiplexed connection wait for the same attempt.
             self.connected.notified().await;
             if self.rests(wants.watch.now()) {
                 return Err(Unreachable);
@@ -239,7 +239,7 @@ impl Target {
         Some(Lease { target: self.clone(), sender, reused: true, owner })
     }
 
-    /// Joins a shared connection that has room.
+    /// Opens a stream on a multiplexed connection with spare capacity.
     fn join(&self, owner: Option<SocketAddr>) -> Option<Sender> {
         let mut shared = self.shared.borrow_mut();
         shared.retain(|shared| !shared.sender.is_closed());
@@ -250,8 +250,8 @@ impl Target {
         Some(Sender::Http2(found.sender.clone(), stream))
     }
 
-    /// Takes the idle connection that was used last: the others grow old and are closed. One of the other kind
-    /// will do if there is no `direct` one, or only such.
+    /// Takes the most recently used idle connection, so that surplus ones expire. Prefers the kind
+    /// that `direct` selects, but falls back to the other.
     fn take(&self, owner: Option<SocketAddr>, oldest: u64, direct: bool) -> Option<Sender> {
         let mut idle = self.idle.borrow_mut();
         let is_direct = |idle: &Idle| matches!(idle.free, Free::Direct(_));
@@ -265,7 +265,7 @@ impl Target {
         })
     }
 
-    /// Keeps a connection whose request was answered.
+    /// Returns a connection to the pool after its response.
     pub(crate) fn keep(&self, free: Free, owner: Option<SocketAddr>) {
         let mut idle = self.idle.borrow_mut();
         if idle.len() < IDLE_MAX {
@@ -273,7 +273,7 @@ impl Target {
         }
     }
 
-    /// Closes connections that were idle for too long. Returns false if there are others.
+    /// Closes connections that have been idle for too long. Returns false if any are left.
     pub(crate) fn tidy(&self, now: u64) -> bool {
         self.now.set(now);
         let oldest = now.saturating_sub(IDLE_MS);
@@ -295,7 +295,7 @@ impl fmt::Debug for Target {
     }
 }
 
-/// Lets others connect when it is dropped.
+/// Wakes the requests that wait for a connection attempt when dropped.
 struct Turn<'a>(&'a Target);
 
 impl Drop for Turn<'_> {
@@ -305,7 +305,7 @@ impl Drop for Turn<'_> {
     }
 }
 
-/// Counts a request as open to its task, until it is dropped or the connection is upgraded.
+/// Counts a request as active on its task, until it is dropped or the connection is upgraded.
 #[derive(Debug)]
 pub(crate) struct Open {
     target: Rc<Target>,
@@ -318,7 +318,7 @@ impl Open {
         &self.target.backend.name
     }
 
-    /// The request has become something else, which nobody waits for.
+    /// Stops counting the request, because draining does not wait for upgraded connections.
     pub(crate) fn release(&mut self) {
         if std::mem::replace(&mut self.counts, false) {
             self.target.backend.open.fetch_sub(1, Ordering::SeqCst);

@@ -7,10 +7,10 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use std::sync::{Arc, LazyLock};
 
-/// HTTP/2 in handshakes.
+/// The ALPN identifier of HTTP/2.
 pub(crate) const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
-/// Certificates of the authorities that the machine trusts: Debian and its kin, then Red Hat and its kin.
+/// The system's CA bundle on Debian-based and on Red Hat-based distributions.
 const ROOTS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 
 static VERIFIED: LazyLock<Option<[Arc<ClientConfig>; 2]>> =
@@ -18,7 +18,8 @@ static VERIFIED: LazyLock<Option<[Arc<ClientConfig>; 2]>> =
 static UNVERIFIED: LazyLock<Option<[Arc<ClientConfig>; 2]>> =
     LazyLock::new(|| configs(Arc::new(aws_lc_rs::default_provider()), None));
 
-/// Returns the settings for handshakes with tasks. `None`: the machine's authorities are not known.
+/// Returns the client configuration for handshakes with tasks; `None` if the system's CA bundle
+/// cannot be loaded.
 pub(crate) fn client_config(verify: bool, http1: bool) -> Option<Arc<ClientConfig>> {
     let configs = if verify { &VERIFIED } else { &UNVERIFIED };
     let [both, only_http1] = configs.as_ref()?;
@@ -29,7 +30,7 @@ fn roots() -> Option<RootCertStore> {
     let mut roots = RootCertStore::empty();
     let read = |path| CertificateDer::pem_file_iter(path).ok();
     let found = ROOTS.iter().find_map(read)?;
-    // Some authorities are older than today's rules for certificates.
+    // Some CA certificates predate the current rules and fail to parse.
     roots.add_parsable_certificates(found.flatten());
     (!roots.is_empty()).then_some(roots)
 }
@@ -54,8 +55,8 @@ fn configs(
     Some([both, only_http1].map(Arc::new))
 }
 
-/// Takes any certificate: tasks mostly have one that they made themselves. They are reached inside the
-/// cluster, by its own encryption.
+/// Accepts any certificate. Most tasks have self-signed ones, and traffic to them stays inside the
+/// cluster, which has its own encryption.
 #[derive(Debug)]
 struct Anybody(Arc<CryptoProvider>);
 

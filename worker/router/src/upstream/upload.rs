@@ -1,4 +1,4 @@
-//! Carries the body of a request to its task, without keeping any of it.
+//! Streams a request body to its task without buffering it.
 
 use crate::proxy::Watch;
 use bytes::Bytes;
@@ -12,16 +12,16 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// How long the rest of a body is read that nobody wants. A client that is cut off while it sends would
-/// never read its answer. As nginx.
+/// How long an unwanted request body is read and discarded (lingering close, as in nginx). A client
+/// that is disconnected while sending would never read its response.
 const LINGER: Duration = Duration::from_secs(30);
 
-/// Bodies that nobody wants any more, while their clients still send them.
+/// Request bodies that are no longer needed, but that their clients are still sending.
 #[derive(Debug, Default)]
 pub(crate) struct Leftovers(RefCell<Vec<Incoming>>);
 
 impl Leftovers {
-    /// Reads and forgets them.
+    /// Reads and discards them in the background.
     pub(crate) fn drain(&self, watch: &Watch) {
         for mut body in self.0.take() {
             let watch = watch.clone();
@@ -34,33 +34,33 @@ impl Leftovers {
                     }
                     Poll::Pending
                 });
-                // Whether it ended or not: that was all.
+                // Give up after the timeout, whether or not the body is complete.
                 let _ended = watch.within(LINGER, end).await;
             });
         }
     }
 }
 
-/// Who keeps a request from going on.
+/// The side that is stalling a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Party {
     Client,
     Task,
 }
 
-/// What is known of a body while a connection carries it.
+/// The progress of a request body, shared across attempts.
 #[derive(Debug)]
 pub(crate) struct Transfer {
-    /// The body, while no connection has it.
+    /// The body, while no connection is reading it.
     rest: RefCell<Option<Incoming>>,
-    /// Some of it was read.
+    /// True once any of it has been read.
     begun: Cell<bool>,
     ended: Cell<bool>,
-    /// The client has sent nothing that could be read.
+    /// True if the last poll found no data from the client.
     hungry: Cell<bool>,
-    /// When it last went on, in milliseconds of the watch.
+    /// When it last made progress, in milliseconds of the thread's clock.
     moved: Cell<u64>,
-    /// Bytes that may still come.
+    /// Remaining bytes before the size limit is exceeded.
     allowed: Cell<u64>,
     too_large: Cell<bool>,
     watch: Watch,
@@ -68,7 +68,7 @@ pub(crate) struct Transfer {
 }
 
 impl Transfer {
-    /// Takes the body of a request; `None` if it has none. `leftovers`: who reads what nobody wants.
+    /// Wraps a request body; `None` if it is empty. An unread remainder is passed to `lingering`.
     pub(crate) fn new(
         body: Incoming,
         watch: &Watch,
@@ -89,36 +89,37 @@ impl Transfer {
         })
     }
 
-    /// Its size, if the client has said it.
+    /// Returns the size, if the client declared it.
     pub(crate) fn size(&self) -> Option<u64> {
         let rest = self.rest.borrow();
         rest.as_ref().and_then(|body| body.size_hint().exact())
     }
 
-    /// Returns false if it is larger than allowed. If its size is not known, it ends where it exceeds that.
+    /// Sets the size limit, and returns false if the declared size exceeds it. A body of unknown
+    /// size fails when it reaches the limit.
     pub(crate) fn limit(&self, bytes: u64) -> bool {
         self.allowed.set(bytes);
         self.size().is_none_or(|size| size <= bytes)
     }
 
-    /// It was larger than allowed.
+    /// Returns true if the body exceeded the size limit.
     pub(crate) fn is_too_large(&self) -> bool {
         self.too_large.get()
     }
 
-    /// Nobody has read any of it: another task can have it.
+    /// Returns true if nothing has been read, so that the body can be sent to another task.
     pub(crate) fn is_untouched(&self) -> bool {
         !self.begun.get() && self.rest.borrow().is_some()
     }
 
-    /// Who keeps it from going on, and for how long.
+    /// Returns the side that is stalling, and for how long.
     pub(crate) fn waits_for(&self) -> (Party, Duration) {
         let client = self.hungry.get() && !self.ended.get();
         let party = if client { Party::Client } else { Party::Task };
         (party, self.silent())
     }
 
-    /// How long it has not gone on.
+    /// Returns the time since the last progress.
     pub(crate) fn silent(&self) -> Duration {
         Duration::from_millis(self.watch.now().saturating_sub(self.moved.get()))
     }
@@ -153,12 +154,12 @@ impl Drop for Transfer {
     }
 }
 
-/// The body was larger than allowed.
+/// The body exceeded the size limit.
 #[derive(Debug, thiserror::Error)]
-#[error("the body is larger than allowed")]
+#[error("the request body exceeds the size limit")]
 struct TooLarge;
 
-/// The body of a request as a connection reads it.
+/// A request body as an upstream connection reads it.
 #[derive(Debug, Default)]
 pub(crate) struct Upload {
     body: Option<Incoming>,
@@ -196,7 +197,7 @@ impl Body for Upload {
                 Poll::Ready(Some(read.map(|()| frame).map_err(Into::into)))
             }
             Poll::Ready(Some(Err(error))) => {
-                // The client has broken off: there is no rest.
+                // The client aborted, so there is nothing left to read.
                 this.body = None;
                 Poll::Ready(Some(Err(error.into())))
             }

@@ -1,15 +1,15 @@
 //! Finds the cgroup that systemd delegates to the tasks (cgroup v2).
 //!
-//! The root of the hierarchy belongs to systemd, which allows others to make groups only below units
-//! with `Delegate=yes`. The daemon's own unit will not do: it is stopped and started while tasks run.
-//! So they are in a second unit, which is named after the daemon's: `weft-tasks.service` beside
-//! `weft.service`.
+//! systemd owns the root of the hierarchy, and allows others to create groups only under units with
+//! `Delegate=yes`. The daemon's own unit is unsuitable, because it is stopped and started while
+//! tasks run. Tasks therefore live in a second unit named after the daemon's: `weft-tasks.service`
+//! for `weft.service`.
 
 use std::path::{Path, PathBuf};
 
-/// Replaces the root of the hierarchy by the unit of the tasks, if there is one. `own` is the
-/// content of `/proc/self/cgroup`. Groups that a daemon made in the root before there was such a
-/// unit are kept until the next boot.
+/// Replaces the root of the hierarchy with the tasks' unit, if it exists. `own` is the content of
+/// `/proc/self/cgroup`. Groups that a daemon created in the root before that unit existed stay in
+/// use until the next boot.
 pub(super) fn enter(root: &mut PathBuf, base: &str, own: &str) {
     let unit = unit_of_tasks(own).map(|unit| root.join(unit));
     if let Some(unit) = unit.filter(|unit| unit.is_dir())
@@ -19,7 +19,7 @@ pub(super) fn enter(root: &mut PathBuf, base: &str, own: &str) {
     }
 }
 
-/// Returns the path of the tasks' unit below the root, for a process in this cgroup.
+/// Returns the path of the tasks' unit relative to the root, for a process in this cgroup.
 fn unit_of_tasks(own: &str) -> Option<PathBuf> {
     let path = own.lines().find_map(|line| line.strip_prefix("0::/"))?;
     let path = Path::new(path);
@@ -35,7 +35,7 @@ mod tests {
     const OWN: &str = "1:name=systemd:/x\n0::/system.slice/weft.service\n";
 
     #[test]
-    fn tasks_are_in_the_unit_beside_the_daemons() {
+    fn tasks_are_in_the_unit_next_to_the_daemons() {
         let dir = tempfile::tempdir().unwrap();
         let unit = dir.path().join("system.slice/weft-tasks.service");
         let entered = |own| {

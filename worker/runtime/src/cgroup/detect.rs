@@ -4,8 +4,8 @@ use super::{CgroupError, Cgroups, CgroupsV1, CgroupsV2};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Controllers whose v1 hierarchies a task joins. `name=systemd` because systemd of that time stops
-/// a service by it.
+/// Controllers whose v1 hierarchies a task joins. Includes `name=systemd`, which systemd uses under
+/// v1 to find a service's processes when it stops the service.
 const V1_CONTROLLERS: [&str; 5] = ["cpu", "cpuacct", "memory", "pids", "name=systemd"];
 
 /// Mounted hierarchies.
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn no_control_groups_is_an_error() {
+    fn missing_cgroups_are_an_error() {
         assert!(matches!(choose(&parse(""), "weft-a"), Err(CgroupError::NotMounted)));
     }
 }

@@ -1,4 +1,4 @@
-//! Limits and kills tasks by cgroups (v1 or v2): one per task, below one base group per node.
+//! Limits and kills tasks with cgroups (v1 or v2): one per task, under one base group per node.
 
 mod delegated;
 mod detect;
@@ -19,11 +19,11 @@ use std::time::Duration;
 use std::{fs, io};
 use weft_proto::TaskId;
 
-/// Time for killed processes to end. Tearing down a large address space takes seconds at worst; a
-/// process that takes longer hangs on a device or a network file system.
+/// Timeout for killed processes to exit. Tearing down a large address space takes seconds at worst;
+/// a process that takes longer is stuck on a device or a network file system.
 pub(crate) const KILL_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Interval of checks whether killed processes have ended.
+/// Polling interval while waiting for killed processes to exit.
 const KILL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Errors of cgroup operations.
@@ -54,8 +54,8 @@ pub enum CgroupError {
         #[source]
         source: io::Error,
     },
-    /// Killed processes do not end.
-    #[error("processes {pids:?} were killed but have not ended")]
+    /// Killed processes did not exit.
+    #[error("processes {pids:?} were killed but have not exited")]
     Unkillable {
         /// Their PIDs on the host.
         pids: Vec<u32>,
@@ -91,7 +91,7 @@ trait Hierarchy {
     fn processes(&self, group: &str) -> Result<Vec<u32>, CgroupError>;
     /// Returns the number of OOM kills in a group.
     fn oom_kills(&self, group: &str) -> Result<u64, CgroupError>;
-    /// Returns what the processes in a group use.
+    /// Returns the resource usage of a group.
     fn usage(&self, group: &str) -> Usage;
     /// Kills all processes that are in the group now.
     fn kill(&self, group: &str) -> Result<(), CgroupError>;
@@ -156,7 +156,7 @@ impl Cgroups {
         self.hierarchy().oom_kills(group.name())
     }
 
-    /// Returns what the processes in a group use.
+    /// Returns the resource usage of a group.
     pub fn usage(&self, group: Group) -> Usage {
         self.hierarchy().usage(group.name())
     }
@@ -196,8 +196,8 @@ impl Cgroups {
     }
 }
 
-/// Kills the listed processes. Each is opened as a pidfd and must still be listed then, so that a
-/// reused PID does no harm.
+/// Kills the listed processes. Each is opened as a pidfd and must still be listed afterwards, which
+/// guards against PID reuse.
 fn kill_listed(list: impl Fn() -> Result<Vec<u32>, CgroupError>) -> Result<(), CgroupError> {
     let mut held = Vec::new();
     for pid in list()? {
@@ -299,18 +299,18 @@ mod tests {
     use crate::NanoCpus;
 
     #[test]
-    fn half_a_processor_is_half_a_period() {
+    fn half_a_cpu_is_half_a_period() {
         assert_eq!(cpu_quota_us(NanoCpus(500_000_000)), 50_000);
         assert_eq!(cpu_quota_us(NanoCpus(2_500_000_000)), 250_000);
     }
 
     #[test]
-    fn a_tiny_share_is_raised_to_what_the_kernel_takes() {
+    fn a_tiny_quota_is_raised_to_the_kernels_minimum() {
         assert_eq!(cpu_quota_us(NanoCpus(1)), 1_000);
     }
 
     #[test]
-    fn a_base_name_that_climbs_is_refused() {
+    fn a_base_name_with_path_traversal_is_rejected() {
         assert!(matches!(Cgroups::detect("../x"), Err(CgroupError::BaseName(_))));
         assert!(matches!(Cgroups::detect(".."), Err(CgroupError::BaseName(_))));
     }

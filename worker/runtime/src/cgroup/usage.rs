@@ -1,4 +1,4 @@
-//! Reads what the processes of a cgroup use, in either version, and finds the cgroups of containers.
+//! Reads the resource usage of a cgroup (v1 or v2), and finds the cgroups of containers.
 
 use super::detect;
 use super::detect::Mounted;
@@ -6,13 +6,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// What the processes of a cgroup use.
+/// The resource usage of a cgroup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Processor time since the cgroup was made; `None` if the kernel does not count it.
+    /// CPU time since the cgroup was created; `None` if the kernel does not account for it.
     pub cpu: Option<Duration>,
-    /// Memory in bytes, without files that are only cached and were not used lately, as `docker stats`
-    /// counts it; `None` if the kernel does not count it.
+    /// Memory in bytes, excluding inactive page cache, as in `docker stats`; `None` if the kernel
+    /// does not account for it.
     pub memory_bytes: Option<u64>,
 }
 
@@ -54,7 +54,7 @@ fn field(path: &Path, key: &str) -> Option<u64> {
     value.trim().parse().ok()
 }
 
-/// Finds the cgroups that a container engine made.
+/// Finds the cgroups that a container engine created.
 #[derive(Debug)]
 pub struct ContainerGroups(Mounted);
 
@@ -65,7 +65,7 @@ impl ContainerGroups {
         Self(detect::parse(&mounts))
     }
 
-    /// Reads what a container uses, by its ID and a process in it.
+    /// Reads the resource usage of a container, given its ID and one of its processes.
     pub fn usage(&self, id: &str, pid: u32) -> Usage {
         let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
         let Mounted { v1, v2 } = &self.0;
@@ -82,8 +82,8 @@ impl ContainerGroups {
     }
 }
 
-/// Returns the container's cgroup below the root of a hierarchy, from `/proc/PID/cgroup`. A program in
-/// the container, such as systemd, may have moved its processes to groups further below.
+/// Returns the container's cgroup relative to the root of a hierarchy, from `/proc/PID/cgroup`. A
+/// program in the container, such as systemd, may have moved its processes into child groups.
 fn group_of<'a>(groups: &'a str, controller: &str, id: &str) -> Option<&'a str> {
     let path = groups.lines().find_map(|line| {
         let mut fields = line.splitn(3, ':');
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn both_versions_tell_the_processor_time_and_the_memory_in_use() {
+    fn both_versions_report_cpu_time_and_memory() {
         let expected = Usage { cpu: Some(Duration::from_millis(1500)), memory_bytes: Some(700) };
         let v1 = group(&[
             ("cpuacct.usage", "1500000000\n"),
@@ -130,14 +130,14 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_is_gone_or_not_counted_uses_nothing_known() {
+    fn a_removed_or_unaccounted_group_has_unknown_usage() {
         let dir = group(&[]);
         assert_eq!(Usage::read_v2(dir.path()), Usage::default());
         assert_eq!(Usage::read_v1(None, None), Usage::default());
     }
 
     #[test]
-    fn a_container_is_found_by_its_id_although_its_processes_are_further_below() {
+    fn a_container_is_found_by_its_id_when_its_processes_are_in_child_groups() {
         let v1 = "5:cpu,cpuacct:/docker/abc\n4:memory:/docker/abc/init.scope\n";
         assert_eq!(group_of(v1, "cpuacct", "abc"), Some("docker/abc"));
         assert_eq!(group_of(v1, "memory", "abc"), Some("docker/abc"));

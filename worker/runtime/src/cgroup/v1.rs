@@ -96,8 +96,8 @@ impl Hierarchy for CgroupsV1 {
     }
 
     fn kill(&self, group: &str) -> Result<(), CgroupError> {
-        // The group is not frozen meanwhile: frozen processes do not die, and stay frozen if the
-        // daemon ends. Forks cannot escape for long, since all processes of a task end with its
+        // The group is not frozen first: frozen processes do not die, and would stay frozen if the
+        // daemon exited. Forks cannot escape for long, since all processes of a task die with its
         // init process.
         kill_listed(|| self.processes(group))
     }

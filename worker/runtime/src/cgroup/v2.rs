@@ -30,9 +30,9 @@ impl CgroupsV2 {
         Self { root, base }
     }
 
-    /// Enables the available controllers for the groups below `dir`. The kernel may refuse one that it
-    /// lists: `cpu` while a realtime process is in another group. Like a missing one it is reported
-    /// when a limit needs it.
+    /// Enables the available controllers for the children of `dir`. The kernel may reject one that
+    /// it lists, such as `cpu` while a realtime process is in another group. Like a missing
+    /// controller, that is reported only when a limit needs it.
     fn delegate_controllers(dir: &Path) -> Result<(), CgroupError> {
         let path = dir.join("cgroup.controllers");
         let available = fs::read_to_string(&path).map_err(io_error("read", &path))?;
@@ -40,15 +40,15 @@ impl CgroupsV2 {
         for controller in CONTROLLERS.iter().filter(|c| available.contains(c)) {
             let path = dir.join("cgroup.subtree_control");
             if let Err(error) = write(&path, &format!("+{controller}")) {
-                debug!(controller, error = &error as &(dyn Error + 'static), "not for tasks");
+                debug!(controller, error = &error as &(dyn Error + 'static), "controller not available for tasks");
             }
         }
         Ok(())
     }
 
-    /// Moves the processes of the tasks' unit to a group of their own, since the kernel hands
-    /// controllers only to groups below one without processes. The root of the hierarchy is exempt
-    /// from that, and has no type.
+    /// Moves the processes of the tasks' unit into a leaf group, because the kernel enables
+    /// controllers only for the children of a group without processes. The root of the hierarchy is
+    /// exempt from that rule, and has no type.
     fn make_room(&self) -> Result<(), CgroupError> {
         if !self.root.join("cgroup.type").exists() {
             return Ok(());
@@ -59,7 +59,7 @@ impl CgroupsV2 {
             make_dir(&group)?;
         }
         for pid in holders {
-            // One that has ended is gone too.
+            // A process that has exited no longer needs moving.
             if let Err(error) = write(&group.join("cgroup.procs"), &pid.to_string()) {
                 debug!(pid, %error, "cannot move a process of the tasks' unit");
             }
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn what_systemd_runs_in_the_unit_of_the_tasks_makes_room_for_them() {
+    fn the_processes_of_the_tasks_unit_are_moved_to_a_leaf_group() {
         let root = tempfile::tempdir().unwrap();
         let unit = root.path().join("unit");
         fake_cgroup(root.path(), &["cgroup.type"]);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_without_its_controller_is_refused() {
+    fn a_limit_without_its_controller_is_rejected() {
         let root = tempfile::tempdir().unwrap();
         fake_cgroup(root.path(), &[]);
         fake_cgroup(&root.path().join("weft-x"), &[]);
@@ -202,12 +202,12 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_that_the_kernel_refuses_matters_only_to_tasks_with_its_limit() {
+    fn a_controller_that_the_kernel_rejects_affects_only_tasks_with_its_limit() {
         let root = tempfile::tempdir().unwrap();
         fake_cgroup(root.path(), &[]);
         fake_cgroup(&root.path().join("weft-x"), &[]);
         for dir in [root.path(), &root.path().join("weft-x")] {
-            // A directory cannot be written, whoever tries.
+            // Writing to a directory fails even for root.
             fs::remove_file(dir.join("cgroup.subtree_control")).unwrap();
             fs::create_dir(dir.join("cgroup.subtree_control")).unwrap();
         }

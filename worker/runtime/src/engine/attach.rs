@@ -1,5 +1,5 @@
-//! Attaches to a command in a container. The engine's client does not do: it takes some bytes of a terminal
-//! for the head of a frame.
+//! Attaches to a command in a container. bollard is unsuitable here: it mistakes some terminal
+//! output for a frame header.
 
 use crate::ProgramEvent;
 use bytes::{Buf, Bytes};
@@ -10,19 +10,19 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-/// Largest head of an answer, in bytes.
+/// Maximum size of the response headers, in bytes.
 const MAX_HEAD: usize = 16 << 10;
-/// Largest error message of an engine, in bytes.
+/// Maximum size of an engine's error message, in bytes.
 const MAX_MESSAGE: usize = 64 << 10;
-/// Time for the rest of such a message, which comes with its head.
+/// Timeout for the body of an error response, which normally arrives with the headers.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Size of a frame's head, in bytes.
+/// Size of a frame header, in bytes.
 const FRAME_HEAD: usize = 8;
-/// Number of standard error in it.
+/// The stream number of stderr in a frame header.
 const STDERR: u8 = 2;
 
-/// Starts a command that was created, and returns its stream. Writing to it is its input; its output is as
-/// it comes with a terminal, or else [`Multiplexed`].
+/// Starts a created exec instance and returns its stream. Writes go to the command's stdin. The
+/// output is raw with a terminal, and otherwise [`Multiplexed`].
 pub(super) async fn attach(socket: &Path, exec: &str, terminal: bool) -> io::Result<UnixStream> {
     let mut stream = UnixStream::connect(socket).await?;
     let body = format!(r#"{{"Detach":false,"Tty":{terminal}}}"#);
@@ -34,14 +34,14 @@ pub(super) async fn attach(socket: &Path, exec: &str, terminal: bool) -> io::Res
     stream.write_all(request.as_bytes()).await?;
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
-        // One by one: what follows is output.
+        // Read byte by byte, because the command's output follows the headers.
         head.push(stream.read_u8().await?);
         if head.len() > MAX_HEAD {
             return Err(io::ErrorKind::InvalidData.into());
         }
     }
     match status(&head) {
-        // Engines differ in whether they call it an upgrade.
+        // Some engines respond with an upgrade, and others do not.
         Some(101 | 200) => Ok(stream),
         _ => Err(io::Error::other(read_refusal(stream).await)),
     }
@@ -53,7 +53,7 @@ fn status(head: &[u8]) -> Option<u16> {
     code.parse().ok()
 }
 
-/// Reads an error message. The engine may keep the connection open behind it.
+/// Reads an error message. The engine may keep the connection open afterwards.
 async fn read_refusal(mut stream: UnixStream) -> String {
     let mut body = Vec::new();
     while body.len() < MAX_MESSAGE {
@@ -65,11 +65,11 @@ async fn read_refusal(mut stream: UnixStream) -> String {
             Ok(_) | Err(_) => break,
         }
     }
-    "the container engine refused it".to_owned()
+    "the container engine rejected the request".to_owned()
 }
 
-/// Finds the words in an error message, which is JSON with or without the marks of chunks; `None` if more has
-/// to come.
+/// Extracts the message from a JSON error body, which may be chunk-encoded; `None` if it is
+/// incomplete.
 fn refusal(body: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(body);
     let json = text.get(text.find('{')?..=text.rfind('}')?)?;
@@ -77,17 +77,17 @@ fn refusal(body: &[u8]) -> Option<String> {
     Some(json.get("message")?.as_str()?.to_owned())
 }
 
-/// Separates standard output from standard error in the frames of an engine.
+/// Demultiplexes stdout and stderr from an engine's frames.
 #[derive(Debug, Default)]
 pub(super) struct Multiplexed {
     head: Vec<u8>,
-    /// Bytes of the present frame that have not come yet.
+    /// Bytes of the current frame that have not arrived yet.
     left: usize,
     errors: bool,
 }
 
 impl Multiplexed {
-    /// Takes the next output out of the received bytes; `None` if more have to come. Pure.
+    /// Consumes the next output from the received bytes; `None` if more are needed. Pure.
     pub(super) fn next(&mut self, received: &mut Bytes) -> Option<ProgramEvent> {
         while self.left == 0 {
             let missing = (FRAME_HEAD - self.head.len()).min(received.len());
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn output_and_errors_are_told_apart_wherever_the_bytes_are_cut() {
+    fn stdout_and_stderr_are_separated_regardless_of_segmentation() {
         let all = [frame(1, "out"), frame(2, ""), frame(2, "err"), frame(1, "\u{1}x")].concat();
         for size in 1..=all.len() {
             let (mut streams, mut out, mut errors) =
@@ -143,7 +143,8 @@ mod tests {
         }
     }
 
-    /// Attaches to an engine that gives this answer, and closes no connection before that is done.
+    /// Attaches to an engine that sends this response and keeps the connection open until the call
+    /// returns.
     async fn engine(answer: &'static str) -> io::Result<UnixStream> {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("engine.sock");
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_output_begins_right_after_the_answer() {
+    async fn the_output_starts_right_after_the_response_headers() {
         let mut stream =
             engine("HTTP/1.1 101 UPGRADED\r\nUpgrade: tcp\r\n\r\n\u{1}hello").await.unwrap();
         let mut output = String::new();
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_is_told_in_the_engines_words() {
+    async fn an_error_has_the_engines_message() {
         let answer = "HTTP/1.1 409 Conflict\r\n\r\n{\"message\":\"the container is paused\"}\n";
         let refused = engine(answer).await.unwrap_err();
         assert_eq!(refused.to_string(), "the container is paused");

@@ -50,7 +50,8 @@ pub(super) fn create_body(
         open_stdin: Some(options.open_stdin),
         env: Some(launch.env.iter().map(|(name, value)| format!("{name}={value}")).collect()),
         cmd: Some(launch.command.clone()).filter(|command| !command.is_empty()),
-        // Docker takes an empty list for the image's own, and one empty word for none.
+        // To Docker, an empty list means the image's entrypoint, and a single empty string means
+        // none.
         entrypoint: image.entrypoint.clone().map(|words| match words.is_empty() {
             true => vec![String::new()],
             false => words,
@@ -97,7 +98,7 @@ fn host_config(
     let options = &container.options;
     let netns = launch.netns.as_deref().map(Path::display);
     let (network_mode, runtime) = match (kind, netns) {
-        // The runtime puts the container into the namespace, which Docker itself cannot.
+        // Our OCI runtime puts the container into the namespace, which Docker cannot do itself.
         (EngineKind::Docker, Some(_)) => ("none".to_owned(), Some(RUNTIME.to_owned())),
         (EngineKind::Podman, Some(path)) => (format!("ns:{path}"), None),
         (_, None) => ("host".to_owned(), None),
@@ -115,7 +116,7 @@ fn host_config(
         nano_cpus: launch.limits.cpu.map(|cpu| signed(cpu.0)),
         pids_limit: (pids > 0).then(|| pids.into()),
         init: options.init,
-        // Namespaces of users have no right to a network namespace that they did not make.
+        // A user namespace has no privileges over a network namespace that it did not create.
         userns_mode: (kind == EngineKind::Docker).then(|| "host".to_owned()),
         readonly_rootfs: Some(options.read_only),
         privileged: Some(options.privileged),
@@ -174,8 +175,8 @@ fn mounts(container: &ImageLaunch, facts: &ImageFacts, files: &[FileMount]) -> V
         ..EngineMount::default()
     });
     let asked = container.mounts.iter().map(|mount| engine_mount(mount, container));
-    // What the image declares as a volume would else get a new one with every task. That is right for one
-    // that runs once: the engine removes it with the container.
+    // Otherwise every task would get a fresh volume for each one that the image declares. That is
+    // right for a one-off task, where the engine removes it with the container.
     let once = container.options.labels.contains_key(RUN_LABEL);
     let declared = facts
         .volumes
@@ -240,7 +241,8 @@ fn engine_mount(mount: &Mount, container: &ImageLaunch) -> EngineMount {
     }
 }
 
-/// Names a volume: one without a name belongs to the slot, by its path in the task.
+/// Returns a volume's name. An anonymous volume belongs to the slot, and is named after its path in
+/// the task.
 pub(super) fn volume_name(volume: &VolumeSource, target: &str, slot: &str) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c } else { '-' };
     match &volume.name {

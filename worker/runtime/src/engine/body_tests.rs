@@ -51,7 +51,7 @@ fn mounted(body: &ContainerCreateBody) -> Vec<(String, String)> {
 }
 
 #[test]
-fn docker_gets_the_runtime_of_the_cluster_and_podman_the_path_of_the_network() {
+fn docker_gets_the_oci_runtime_and_podman_the_namespace_path() {
     let docker = body(&launch(), &container(Vec::new()), EngineKind::Docker);
     assert_eq!(host(&docker).runtime.as_deref(), Some(RUNTIME));
     assert_eq!(host(&docker).network_mode.as_deref(), Some("none"));
@@ -63,7 +63,7 @@ fn docker_gets_the_runtime_of_the_cluster_and_podman_the_path_of_the_network() {
 }
 
 #[test]
-fn a_task_in_its_nodes_network_is_in_that_of_the_engine() {
+fn a_task_without_a_namespace_uses_the_host_network() {
     let mut launch = launch();
     launch.netns = None;
     let docker = body(&launch, &container(Vec::new()), EngineKind::Docker);
@@ -72,7 +72,7 @@ fn a_task_in_its_nodes_network_is_in_that_of_the_engine() {
 }
 
 #[test]
-fn what_the_service_does_not_say_is_left_to_the_image() {
+fn the_images_defaults_apply_unless_the_service_overrides_them() {
     let body = body(&launch(), &container(Vec::new()), EngineKind::Docker);
     assert_eq!((&body.cmd, &body.entrypoint), (&None, &None));
     assert_eq!((&body.user, &body.working_dir, &body.stop_signal), (&None, &None, &None));
@@ -84,7 +84,7 @@ fn what_the_service_does_not_say_is_left_to_the_image() {
 }
 
 #[test]
-fn an_empty_entrypoint_is_none_and_not_the_one_of_the_image() {
+fn an_empty_entrypoint_clears_the_images_entrypoint() {
     let mut container = container(Vec::new());
     container.image.entrypoint = Some(Vec::new());
     let body = body(&launch(), &container, EngineKind::Docker);
@@ -115,7 +115,7 @@ fn volumes_that_the_image_declares_belong_to_the_slot_unless_something_is_mounte
 }
 
 #[test]
-fn volumes_of_an_image_that_runs_once_go_with_the_container() {
+fn volumes_of_a_one_off_task_are_removed_with_the_container() {
     let mut once = container(Vec::new());
     let label = (RUN_LABEL.to_owned(), "web".to_owned());
     once.options.labels = [label].into();
@@ -125,7 +125,7 @@ fn volumes_of_an_image_that_runs_once_go_with_the_container() {
 }
 
 #[test]
-fn limits_leave_no_way_around_by_swap() {
+fn swap_cannot_bypass_the_memory_limit() {
     let mut launch = launch();
     launch.limits =
         Limits { cpu: Some(NanoCpus(500_000_000)), memory_bytes: Some(64 << 20), pids: None };

@@ -15,10 +15,10 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use weft_proto::defaults;
 
-/// Time for an answer of the engine, in seconds. Creating and starting a container takes less than
-/// one, but minutes on a disk that is busy with pulls.
+/// Timeout for engine requests, in seconds. Creating and starting a container takes less than a
+/// second, but minutes on a disk that is busy with pulls.
 const TIMEOUT_S: u64 = 120;
-/// Time for the first answer. An engine that hangs takes connections, but says nothing.
+/// Timeout for the first response. A hung engine accepts connections but never responds.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Sockets of engines, in order of preference.
 const SOCKETS: [&str; 2] = ["/run/docker.sock", "/run/podman/podman.sock"];
@@ -26,18 +26,18 @@ const SOCKETS: [&str; 2] = ["/run/docker.sock", "/run/podman/podman.sock"];
 /// Engine to use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum EngineChoice {
-    /// Docker if it is there, or else Podman.
+    /// Detect it: Docker if present, otherwise Podman.
     #[default]
     Found,
     /// The one that listens on this socket.
     Socket(PathBuf),
-    /// None: no container images on this node.
+    /// No engine: this node runs no container images.
     Off,
 }
 
 impl EngineChoice {
-    /// Returns the socket to connect to; `None` if there is no engine. `tasks_at`: the engine that has
-    /// this node's tasks. Another one would say that they do not exist.
+    /// Returns the socket to connect to; `None` if there is no engine. `tasks_at` is the engine
+    /// that holds this node's tasks. Any other would report that they do not exist.
     pub fn socket(&self, tasks_at: Option<PathBuf>) -> Option<PathBuf> {
         match self {
             EngineChoice::Off => None,
@@ -49,8 +49,8 @@ impl EngineChoice {
     }
 }
 
-/// Checks whether a path leads to the socket on which Weft itself speaks Docker's API, beside its other one:
-/// people link Docker's usual path to it.
+/// Checks whether a path resolves to the socket on which Weft itself serves the Docker API, next to
+/// its control socket. Users link Docker's usual path to it.
 fn is_own(path: &Path) -> bool {
     let path = path.canonicalize();
     path.is_ok_and(|path| path.with_file_name(defaults::SOCKET_NAME).exists())
@@ -65,26 +65,24 @@ pub enum EngineKind {
     Podman,
 }
 
-/// Connection to an engine that has answered.
+/// A connection to an engine that has responded.
 #[derive(Clone, Debug)]
 pub struct Engine {
     /// Client with the API version of the engine.
     pub(super) docker: Docker,
-    /// Product.
     pub(super) kind: EngineKind,
-    /// Socket.
     pub(super) socket: PathBuf,
     /// Ulimits for tasks without their own, by name.
     pub(super) limits: Vec<(&'static str, i64)>,
-    /// Directory of its images and containers, if it tells.
+    /// Its data directory for images and containers, if it reports one.
     pub(super) root: Option<PathBuf>,
 }
 
-/// Ulimits that Podman gives to containers unless they ask for others.
+/// The default ulimit that Podman sets for containers.
 const PODMAN_LIMIT: u64 = 1 << 20;
 
-/// Podman's own limits, where they are below those that it gives to containers: without the right to
-/// raise them, it could start none.
+/// Returns Podman's own limits where they are below its defaults for containers. Without permission
+/// to raise them, it could not start any container.
 fn lower_limits(socket: &Path) -> Vec<(&'static str, i64)> {
     let limits = peer(socket)
         .and_then(|pid| Process::new(pid).ok())
@@ -112,14 +110,14 @@ pub(super) fn peer(socket: &Path) -> Option<i32> {
 /// Errors of an engine.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
-    /// There is none.
+    /// No engine was found.
     #[error("{}", missing(|program| Path::new(program).exists()))]
     Missing,
     /// It cannot be used yet.
     #[error("{0}")]
     NotReady(String),
-    /// It does not answer: it may be restarting.
-    #[error("the container engine does not answer at {}", socket.display())]
+    /// It is not responding, and may be restarting.
+    #[error("the container engine at {} is not responding", socket.display())]
     Silent {
         /// Its socket.
         socket: PathBuf,
@@ -127,36 +125,37 @@ pub enum EngineError {
         #[source]
         source: Error,
     },
-    /// It answered with an error.
+    /// It responded with an error.
     #[error("{0}")]
     Refused(String),
-    /// Its disk has no room for an image or a container.
+    /// Its disk has no space for an image or a container.
     #[error("the disk of its node is full: {0}")]
     DiskFull(String),
 }
 
-/// Programs of the engines.
+/// The binaries of the engines.
 const DOCKER: &str = "/usr/bin/dockerd";
 const PODMAN: &str = "/usr/bin/podman";
 
-/// Checks whether the node has an engine, even if that is off.
+/// Checks whether an engine is installed, even if it is not running.
 pub(super) fn is_installed() -> bool {
     [DOCKER, PODMAN].iter().any(|program| Path::new(program).exists())
 }
 
-/// Says how a node gets a container engine: often one is there, and only off.
+/// Returns advice on how to get a container engine. Often one is installed but not running.
 fn missing(exists: impl Fn(&str) -> bool) -> &'static str {
     if exists(DOCKER) {
-        "Docker is installed on this node, but does not run: systemctl enable --now docker"
+        "Docker is installed on this node, but is not running: systemctl enable --now docker"
     } else if exists(PODMAN) {
-        "Podman is installed on this node, but its socket is off: systemctl enable --now podman.socket"
+        "Podman is installed on this node, but its socket is disabled: systemctl enable --now \
+         podman.socket"
     } else {
         "this node has no container engine: install Docker or Podman"
     }
 }
 
 impl EngineError {
-    /// Sorts an error of the client: did the engine answer?
+    /// Classifies a client error by whether the engine responded.
     pub(super) fn of(error: Error, socket: &Path) -> Self {
         if let Error::DockerResponseServerError { message: said, .. }
         | Error::DockerStreamError { error: said } = &error
@@ -171,14 +170,14 @@ impl EngineError {
     }
 }
 
-/// Removes what Docker puts in front of its messages for its own users.
+/// Strips the prefix that Docker adds to its error messages.
 fn in_words(message: &str) -> String {
     let message = message.trim();
     let inner = message.strip_prefix("Error response from daemon: ").unwrap_or(message);
     inner.to_owned()
 }
 
-/// Status code of an answer; `None` if the engine did not answer.
+/// Returns the status code of the response; `None` if the engine did not respond.
 pub(super) fn status(error: &Error) -> Option<u16> {
     if let Error::DockerResponseServerError { status_code, .. } = error {
         return Some(*status_code);
@@ -186,7 +185,7 @@ pub(super) fn status(error: &Error) -> Option<u16> {
     None
 }
 
-/// Connects to the engine, and agrees with it on an API version.
+/// Connects to the engine and negotiates the API version.
 pub(super) async fn connect(socket: &Path) -> Result<Engine, EngineError> {
     match timeout(CONNECT_TIMEOUT, agree(socket)).await {
         Ok(connected) => connected,
@@ -226,10 +225,10 @@ async fn agree(socket: &Path) -> Result<Engine, EngineError> {
     })
 }
 
-/// Header with the login at a registry.
+/// The header with the registry credentials.
 const LOGIN_HEADER: &str = "X-Registry-Auth";
 
-/// Docker expects the alphabet for URLs, but the client encodes logins with the other one.
+/// Docker expects URL-safe base64, but bollard encodes credentials with the standard alphabet.
 fn url_safe(login: &HeaderValue) -> Option<HeaderValue> {
     let text = login.to_str().ok()?.replace('+', "-").replace('/', "_");
     let mut value = HeaderValue::try_from(text).ok()?;
@@ -240,7 +239,7 @@ fn url_safe(login: &HeaderValue) -> Option<HeaderValue> {
 /// State of the node's engine.
 #[derive(Clone, Debug, Default)]
 pub(super) enum EngineState {
-    /// Not asked yet, or silent for a moment: tasks wait for it.
+    /// Not contacted yet, or briefly unresponsive. Tasks wait for it.
     #[default]
     Unknown,
     /// Not usable, with the reason.
@@ -249,7 +248,7 @@ pub(super) enum EngineState {
     Ready(Engine, Setup),
 }
 
-/// Waits until the engine answers, however long that takes.
+/// Waits without a timeout until the engine responds.
 pub(super) async fn answering(states: &watch::Sender<EngineState>) -> Engine {
     let mut states = states.subscribe();
     loop {
@@ -257,7 +256,7 @@ pub(super) async fn answering(states: &watch::Sender<EngineState>) -> Engine {
             return engine.clone();
         }
         if states.changed().await.is_err() {
-            // The runtime ends.
+            // The runtime is shutting down.
             return std::future::pending().await;
         }
     }
@@ -280,7 +279,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_engine_that_is_only_off_is_not_to_be_installed() {
+    fn a_stopped_engine_is_not_reported_as_missing() {
         let says = |there: &[&str]| missing(|program| there.contains(&program));
         assert!(says(&["/usr/bin/podman"]).contains("--now podman.socket"));
         assert!(says(&["/usr/bin/podman", "/usr/bin/dockerd"]).contains("--now docker"));
@@ -288,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn the_api_of_weft_itself_is_no_engine() {
+    fn wefts_own_docker_api_is_not_an_engine() {
         let dir = tempfile::tempdir().unwrap();
         let [own, link, docker] =
             ["weft/docker.sock", "link", "docker.sock"].map(|n| dir.path().join(n));

@@ -10,17 +10,18 @@ use tokio::time::sleep;
 use tracing::info;
 use weft_proto::TaskId;
 
-/// Status codes: no such container; the name is taken, or the container does not run.
+/// Status codes: no such container; the name is in use, or the container is not running.
 const NOT_FOUND: u16 = 404;
 const CONFLICT: u16 = 409;
-/// How often, and after which pause, it is looked whether a container is gone: ten seconds in all, which a
-/// busy disk may need.
+/// Number and interval of the checks whether a container has been removed: ten seconds in total,
+/// which a busy disk may need.
 const REMOVAL_CHECKS: u32 = 100;
 const REMOVAL_PAUSE: Duration = Duration::from_millis(100);
-/// What Podman says instead of [`CONFLICT`], with a general status code.
+/// Messages that Podman returns with a generic status code instead of [`CONFLICT`].
 const CONFLICT_WORDS: [&str; 2] = ["already in use", "container state improper"];
 
-/// Whether a call does not fit the state of a container: its name is taken, or it does not run.
+/// Returns true if a call conflicts with the container's state: its name is in use, or it is not
+/// running.
 pub(super) fn is_conflict(error: &Error) -> bool {
     let Error::DockerResponseServerError { status_code, message } = error else {
         return false;
@@ -28,7 +29,7 @@ pub(super) fn is_conflict(error: &Error) -> bool {
     *status_code == CONFLICT || CONFLICT_WORDS.iter().any(|words| message.contains(words))
 }
 
-/// Starts a container. One that cannot be started has ended, which is no error.
+/// Starts a container. If it cannot be started, it is reported as exited, which is not an error.
 pub(super) async fn start_container(
     shared: &Shared,
     engine: &Engine,
@@ -79,24 +80,24 @@ pub(super) async fn kill(
     let options = KillContainerOptionsBuilder::default().signal(signal).build();
     match engine.docker.kill_container(container, Some(options)).await {
         Ok(()) => Ok(()),
-        // It has just ended, which its event tells.
+        // It has just exited, and an event will report that.
         Err(error) if status(&error) == Some(NOT_FOUND) || is_conflict(&error) => Ok(()),
         Err(error) => Err(shared.failed(task, engine, error)),
     }
 }
 
 pub(super) async fn remove_container(engine: &Engine, container: &str) -> Result<(), Error> {
-    // Volumes without a name, which nobody can use again, go with it.
+    // Anonymous volumes cannot be reused, so they are removed with it.
     let options = RemoveContainerOptionsBuilder::default().force(true).v(true).build();
     match engine.docker.remove_container(container, Some(options)).await {
         Err(error) if status(&error) == Some(NOT_FOUND) => Ok(()),
-        // Another call, of ours or of somebody else, removes it at this moment.
+        // Another call, by this daemon or another client, is already removing it.
         Err(error) if is_conflict(&error) => gone(engine, container).await.ok_or(error),
         removed => removed,
     }
 }
 
-/// Waits until a container is gone; `None` if it stays.
+/// Waits until a container has been removed; `None` on timeout.
 async fn gone(engine: &Engine, container: &str) -> Option<()> {
     for _ in 0..REMOVAL_CHECKS {
         let found = engine.docker.inspect_container(container, None).await;
@@ -113,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_engines_say_that_a_name_is_taken() {
+    fn name_conflicts_are_recognized_for_both_engines() {
         let said = |status_code, message: &str| {
             is_conflict(&Error::DockerResponseServerError {
                 status_code,

@@ -18,8 +18,8 @@ use weft_proto::TaskId;
 use weft_proto::spec::MountSource;
 
 impl Shared {
-    /// Creates the container of a task. After a failure nothing of the task is left here, its
-    /// secrets least of all.
+    /// Creates the container of a task. A failure leaves nothing of the task behind, in particular
+    /// no secrets.
     pub(super) async fn create(
         &self,
         engine: &Engine,
@@ -38,7 +38,7 @@ impl Shared {
         if created.is_err()
             && let Err(error) = self.files.remove(task)
         {
-            warn!(%task, %error, "the files of a task without a container cannot be removed");
+            warn!(%task, %error, "cannot remove the files of a task without a container");
         }
         let created = created?;
         info!(%task, container = created, image = facts.name, "container created");
@@ -88,7 +88,7 @@ impl Shared {
         self.unless_stopped(task, &cancel, client::ready(&self.state)).await
     }
 
-    /// Tells what a task waits for. From then on it can be stopped by `cancel`.
+    /// Reports what a task is waiting for. From then on, `cancel` can stop it.
     pub(super) fn tell(&self, task: TaskId, cancel: &CancellationToken, message: String) {
         let preparation = Preparation { message, cancel: cancel.clone() };
         self.preparing.lock().insert(task, preparation);
@@ -124,7 +124,7 @@ async fn create_container(
     };
     let failed = |error| EngineError::of(error, &engine.socket);
     let created = match create().await {
-        // Left by an earlier attempt, whose answer was lost.
+        // Left over from an earlier attempt whose response was lost.
         Err(error) if is_conflict(&error) => {
             remove_container(engine, name).await.map_err(failed)?;
             create().await
@@ -134,8 +134,8 @@ async fn create_container(
     Ok(created.map_err(failed)?.id)
 }
 
-/// Names the drivers of a task's volumes that are not the engine's own. One that is not installed is looked for
-/// by the engine for long, and one volume after another.
+/// Lists the plugin drivers of a task's volumes. The engine searches a long time for a driver that
+/// is not installed, and does so for each volume in turn.
 fn volume_drivers(container: &ImageLaunch) -> Option<String> {
     let names = container
         .mounts
@@ -153,8 +153,7 @@ fn volume_drivers(container: &ImageLaunch) -> Option<String> {
     (!names.is_empty()).then_some(names)
 }
 
-/// Creates the missing directories of the node that a task mounts, if it asks for that: not every
-/// engine does.
+/// Creates missing host directories for bind mounts that request it, since not every engine does.
 fn create_directories(container: &ImageLaunch) -> Result<(), EngineError> {
     for mount in &container.mounts {
         let MountSource::Bind(bind) = &mount.source else {
@@ -201,7 +200,7 @@ mod tests {
     const CREATE: &str = "POST /containers/create";
 
     #[tokio::test]
-    async fn a_refused_container_leaves_no_secret_behind() {
+    async fn a_rejected_container_leaves_no_secret_behind() {
         let mut engine = FakeEngine::new();
         engine.start();
         let runtime = engine.runtime();

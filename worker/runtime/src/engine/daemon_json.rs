@@ -1,5 +1,5 @@
-//! Adds and removes Weft's entries in Docker's `daemon.json`. Pure: all other text stays as its
-//! owner wrote it.
+//! Adds and removes Weft's entries in Docker's `daemon.json`, preserving all other text exactly.
+//! Pure.
 
 use crate::engine::RUNTIME;
 use crate::engine::oci::OCI_RUNTIME;
@@ -14,14 +14,14 @@ const LIVE_RESTORE: &str = "live-restore";
 pub(super) struct Missing {
     /// The runtime.
     pub(super) runtime: bool,
-    /// Containers go on while Docker restarts.
+    /// Keeps containers running while Docker restarts.
     pub(super) live_restore: bool,
 }
 
-/// Adds the missing entries, and tells which of them the file did not have.
+/// Adds the missing entries, and returns which of them were added.
 ///
 /// # Errors
-/// The text is no JSON object.
+/// The text is not a JSON object.
 pub(super) fn merge(
     text: &str,
     program: &Path,
@@ -32,10 +32,10 @@ pub(super) fn merge(
         _ => text.to_owned(),
     };
     let known: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
-    let top = object_at(&text, None).filter(|_| known.is_object()).ok_or("it is no JSON object")?;
+    let top = object_at(&text, None).filter(|_| known.is_object()).ok_or("it is not a JSON object")?;
     let added = Missing {
         runtime: missing.runtime && known[RUNTIMES].get(RUNTIME).is_none(),
-        // An owner who switched it off has a reason.
+        // An administrator who disabled it explicitly has a reason.
         live_restore: missing.live_restore && known.get(LIVE_RESTORE).is_none(),
     };
     if added.runtime {
@@ -57,10 +57,10 @@ pub(super) fn merge(
 /// Removes the entries that [`merge`] added.
 ///
 /// # Errors
-/// The text is no JSON object.
+/// The text is not a JSON object.
 pub(super) fn remove(text: &str, program: &Path, added: Missing) -> Result<String, String> {
     let mut wanted: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    let top = wanted.as_object_mut().ok_or("it is no JSON object")?;
+    let top = wanted.as_object_mut().ok_or("it is not a JSON object")?;
     if added.runtime
         && let Some(runtimes) = top.get_mut(RUNTIMES).and_then(Value::as_object_mut)
     {
@@ -85,7 +85,7 @@ pub(super) fn remove(text: &str, program: &Path, added: Missing) -> Result<Strin
         let line = format!("\n  {member}");
         shorter = shorter.replacen(&format!("{line},"), "", 1).replacen(&line, "", 1);
     }
-    // Somebody may have written the file anew since.
+    // The file may have been reformatted since.
     let same = serde_json::from_str::<Value>(&shorter).is_ok_and(|left| left == wanted);
     Ok(match same {
         true => shorter,
@@ -98,7 +98,7 @@ fn runtime_entry(program: &Path) -> String {
     format!("\"{RUNTIME}\": {value}")
 }
 
-/// Puts a member in front of the others of the object whose brace is at `open`.
+/// Inserts a member at the start of the object whose opening brace is at `open`.
 fn insert(text: &str, open: usize, member: &str) -> String {
     let (head, tail) = text.split_at(open + 1);
     let comma = if tail.trim_start().starts_with('}') { "" } else { "," };
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_added_and_removed_and_the_rest_stays_as_it_was() {
+    fn entries_are_added_and_removed_and_the_rest_is_preserved() {
         let nvidia =
             "{\n    \"runtimes\": { \"nvidia\": {\"path\": \"n\"} },\n    \"debug\": true\n}\n";
         for text in [
@@ -177,21 +177,21 @@ mod tests {
     }
 
     #[test]
-    fn what_the_owner_switched_off_stays_off() {
+    fn an_explicitly_disabled_setting_stays_disabled() {
         let merged = added("{\"live-restore\": false}");
         let value: Value = serde_json::from_str(&merged).unwrap();
         assert_eq!(value["live-restore"], false);
     }
 
     #[test]
-    fn a_damaged_file_is_not_touched() {
+    fn an_invalid_file_is_not_modified() {
         let merged = |text| merge(text, Path::new("/usr/bin/weft"), ALL);
         assert!(merged("{\"debug\": true").is_err());
-        assert_eq!(merged("[{}]"), Err("it is no JSON object".to_owned()));
+        assert_eq!(merged("[{}]"), Err("it is not a JSON object".to_owned()));
     }
 
     #[test]
-    fn entries_are_removed_from_a_file_that_was_written_anew() {
+    fn entries_are_removed_from_a_reformatted_file() {
         let value: Value = serde_json::from_str(&added("{\"debug\":true}")).unwrap();
         let back = remove(&value.to_string(), Path::new("/usr/bin/weft"), ALL).unwrap();
         assert_eq!(serde_json::from_str::<Value>(&back).unwrap(), json!({ "debug": true }));

@@ -1,4 +1,4 @@
-//! Lets tasks wait while the engine's disk is full, and go on when there is room again.
+//! Makes tasks wait while the engine's disk is full, and resumes them when space is freed.
 
 use crate::engine::Shared;
 use crate::engine::client::{Engine, EngineError, EngineKind};
@@ -10,24 +10,25 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use weft_proto::TaskId;
 
-/// Pause between two looks whether there is more room.
+/// Interval between checks for free space.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Additional room that is worth another try, in bytes. Each try may download a whole image again.
+/// Increase in free space, in bytes, that justifies a retry. Each attempt may download a whole
+/// image again.
 const MORE_ROOM: u64 = 1 << 20;
-/// Time after which a task tries again in any case: a limit of the file system may have changed.
+/// Time after which a task retries regardless, since a quota may have changed.
 const TRY_ANYWAY: Duration = Duration::from_secs(10 * 60);
 
-/// Room on a file system, in bytes.
+/// The space on a file system, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// Used.
+    /// Space in use.
     pub used: u64,
-    /// Free for programs without special rights.
+    /// Space available to unprivileged users.
     pub free: u64,
 }
 
 impl DiskSpace {
-    /// Looks at the file system of a directory.
+    /// Reads the space on the file system that contains a directory.
     pub fn of(dir: &Path) -> Option<Self> {
         let found = statvfs(dir).ok()?;
         let used = found.blocks().saturating_sub(found.blocks_free());
@@ -37,7 +38,7 @@ impl DiskSpace {
         })
     }
 
-    /// Used part in percent, rounded up, as `df` says it.
+    /// Returns the usage in percent, rounded up, as `df` reports it.
     pub(super) fn used_percent(self) -> u8 {
         let all = u128::from(self.used) + u128::from(self.free);
         let percent = (u128::from(self.used) * 100).div_ceil(all.max(1));
@@ -45,7 +46,7 @@ impl DiskSpace {
     }
 }
 
-/// Whether an engine says that its disk is full.
+/// Returns true if an engine's error message means that its disk is full.
 pub(super) fn is_full(said: &str) -> bool {
     let said = said.to_lowercase();
     let words = ["no space left", "disk quota exceeded"];
@@ -53,8 +54,8 @@ pub(super) fn is_full(said: &str) -> bool {
 }
 
 impl Shared {
-    /// Repeats a step of a task for as long as the disk has no room for it, unless the task is stopped
-    /// meanwhile. Old images make room first.
+    /// Retries a step while the disk is full, unless the task is stopped meanwhile. Removes unused
+    /// images first.
     pub(super) async fn with_room<T, F>(
         &self,
         task: TaskId,
@@ -72,7 +73,7 @@ impl Shared {
                     Err(EngineError::DiskFull(why)) => why,
                     done => return done,
                 };
-                warn!(%task, %why, "a task waits for disk space");
+                warn!(%task, %why, "a task is waiting for disk space");
                 self.tell(task, cancel, waits(engine.kind, &why));
                 if self.make_room(engine).await == 0 {
                     self.more_room(engine, before).await;
@@ -82,12 +83,12 @@ impl Shared {
         self.unless_stopped(task, cancel, work).await
     }
 
-    /// Room on the engine's disk, if that can be found.
+    /// Returns the space on the engine's disk, if it can be determined.
     pub(super) fn disk_space(&self, engine: &Engine) -> Option<DiskSpace> {
         (self.config.disk_space)(engine.root.as_deref()?)
     }
 
-    /// Waits until there is more room than before.
+    /// Waits until there is more free space than before.
     async fn more_room(&self, engine: &Engine, before: Option<DiskSpace>) {
         let begun = Instant::now();
         while begun.elapsed() < TRY_ANYWAY {
@@ -101,15 +102,15 @@ impl Shared {
     }
 }
 
-/// Says what a task waits for, and what to do.
+/// Formats the status message of a waiting task, with advice.
 fn waits(engine: EngineKind, why: &str) -> String {
     let program = match engine {
         EngineKind::Docker => "docker",
         EngineKind::Podman => "podman",
     };
     format!(
-        "waits for disk space on its node, and goes on when there is some: make room, e.g. with \
-         \"{program} system prune\" ({why})"
+        "waits for disk space on its node, and continues once there is enough: free some, e.g. \
+         with \"{program} system prune\" ({why})"
     )
 }
 
@@ -130,7 +131,7 @@ mod tests {
         json!({ "message": "write /var/lib/docker/x: no space left on device" })
     }
 
-    /// Waits until the task says that it waits for room.
+    /// Waits until the task reports that it is waiting for disk space.
     async fn waits(runtime: &EngineRuntime, task: TaskId) {
         let mut changes = runtime.changes();
         let says = |said: String| said.contains("waits for disk space") && said.contains("prune");
@@ -140,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_task_waits_while_the_disk_is_full_and_goes_on_by_itself() {
+    async fn a_task_waits_while_the_disk_is_full_and_resumes_automatically() {
         let mut engine = FakeEngine::new();
         engine.set_free(0);
         engine.answer(CREATE, 500, full());
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_task_that_waits_for_room_can_be_stopped() {
+    async fn a_task_that_waits_for_disk_space_can_be_stopped() {
         let mut engine = FakeEngine::new();
         engine.answer(CREATE, 500, full());
         engine.start();
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_used_part_is_the_one_that_df_says() {
+    fn the_usage_matches_df() {
         let percent = |used, free| DiskSpace { used, free }.used_percent();
         assert_eq!((percent(0, 0), percent(1, 99), percent(801, 199)), (0, 1, 81));
         assert_eq!(percent(u64::MAX, 0), 100);

@@ -18,13 +18,13 @@ const TAIL_BYTES: usize = 4 << 10;
 pub(super) enum CheckError {
     /// It failed or could not be executed; the message has its exit code and last output.
     Failed(String),
-    /// The engine does not answer, which says nothing about the task.
+    /// The engine is not responding, which implies nothing about the task.
     Silent,
 }
 
 impl From<Error> for CheckError {
     fn from(error: Error) -> Self {
-        // An answer that cannot be read is one: it would be the same again.
+        // An unparsable response still counts as a response: a retry would get the same.
         let silent = matches!(
             error,
             Error::IOError { .. }
@@ -69,10 +69,10 @@ pub(super) async fn check(
     let ended = tokio::time::timeout(timeout, run).await;
     let seen = engine.docker.inspect_exec(&exec).await?;
     let Ok(output) = ended else {
-        // The engine has no call for it.
+        // The engine has no API to kill an exec instance.
         let pid = seen.pid.and_then(|pid| i32::try_from(pid).ok());
         if let Some(pid) = pid.filter(|pid| *pid > 1 && seen.running == Some(true)) {
-            // An error means that it has just ended.
+            // An error means that it has just exited.
             let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
         }
         let why = format!("it took longer than {timeout:?}");
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_engine_that_does_not_answer_is_asked_again() {
+    fn a_check_is_retried_only_if_the_engine_is_unresponsive() {
         let unreadable = serde_json::from_str::<u8>("no").unwrap_err();
         for (error, silent) in [
             (Error::from(unreadable), false),
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_check_tells_the_end_of_its_output() {
+    fn a_failed_check_reports_the_end_of_its_output() {
         assert_eq!(describe_failure(Some(1), b" \n"), "exit code 1");
         let long = ["x".repeat(300), "refused\n".to_owned()].concat();
         let text = describe_failure(Some(7), long.as_bytes());

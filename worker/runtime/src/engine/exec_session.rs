@@ -1,4 +1,5 @@
-//! Reaches into containers for people: commands by the engine, files by a process of our own.
+//! Implements task access for containers: commands through the engine, and file copies through a
+//! helper process.
 
 use crate::access::{Ending, NOT_EXECUTABLE, NOT_FOUND};
 use crate::byte_source::ByteSource;
@@ -27,11 +28,11 @@ use tokio::time::sleep;
 use weft_proto::TaskId;
 use weft_proto::access::{ExecOrder, TerminalSize};
 
-/// The engine answers before a command has started, and tells its end before the exit code: it is asked
-/// again in this interval, so many times.
+/// The engine responds before a command has started, and closes its stream before the exit code is
+/// known. These are the interval and number of the retries.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
 const ATTEMPTS: usize = 40;
-/// Time for a command to end after its person has left.
+/// Grace period for a command after its client has disconnected.
 const HANG_UP: Duration = Duration::from_secs(2);
 
 #[async_trait]
@@ -67,13 +68,13 @@ impl TaskAccess for EngineRuntime {
     async fn files(&self, task: TaskId, order: &FilesOrder) -> Result<OpenProgram, AccessError> {
         let entry = self.shared.tasks.get(task).map_err(AccessError::new)?;
         let TaskObservation::Running { pid, .. } = entry.observation else {
-            return Err(AccessError::new("the task does not run"));
+            return Err(AccessError::new("the task is not running"));
         };
         let start_ticks = start_ticks(pid)
             .ok()
             .flatten()
             .filter(|_| self.is_of_task(task, pid))
-            .ok_or_else(|| AccessError::new("the task does not run any more"))?;
+            .ok_or_else(|| AccessError::new("the task is no longer running"))?;
         let order = HelperOrder::Files {
             process: ProcessRecord { pid, start_ticks },
             cgroup: None,
@@ -112,15 +113,15 @@ struct ContainerProgram {
     piece: Bytes,
     /// `None` with a terminal, whose output is one stream.
     streams: Option<Multiplexed>,
-    /// The last of its output, where older engines say why they could not run it.
+    /// The end of its output, where older engines report why they could not run it.
     last: Bytes,
     ended: bool,
-    /// Sets the size of its terminal, as soon as the engine can. Ends with this.
+    /// Resizes its terminal as soon as the engine allows. Aborted on drop.
     sizing: JoinSet<()>,
 }
 
 impl ContainerProgram {
-    /// Returns how the command ended, once the engine knows it.
+    /// Returns how the command exited, once the engine knows.
     async fn ending(&self) -> Ending {
         for _ in 0..ATTEMPTS {
             let seen = self.docker.inspect_exec(&self.exec).await;
@@ -135,14 +136,14 @@ impl ContainerProgram {
         }
         Ending {
             code: 1,
-            message: "the container engine does not tell how the command ended".to_owned(),
+            message: "the container engine did not report the command's exit code".to_owned(),
         }
     }
 
-    /// Sets the size in the background: the engine refuses it before the command has started, and also after
-    /// its end, and nobody shall wait for that.
+    /// Resizes in the background. The engine rejects a resize before the command has started and
+    /// after it has exited, and the caller should not wait for the retries.
     fn set_size(&mut self, size: TerminalSize) {
-        // No more attempts with an older size.
+        // Cancels any retries with an older size.
         self.sizing = JoinSet::new();
         let (docker, exec) = (self.docker.clone(), self.exec.clone());
         self.sizing.spawn(async move {
@@ -157,7 +158,8 @@ impl ContainerProgram {
     }
 }
 
-/// Tells a command that does not exist from one that cannot be executed, which engines before 23 do not.
+/// Distinguishes a missing command from one that cannot be executed, which engines before version
+/// 23 do not.
 fn told_apart(code: i32, last: &[u8]) -> i32 {
     let last = String::from_utf8_lossy(last);
     let missing = ["executable file not found", "no such file or directory"];
@@ -168,7 +170,7 @@ fn told_apart(code: i32, last: &[u8]) -> i32 {
     }
 }
 
-/// Sends a signal to a command and its children, if it runs. The engine has no call for it.
+/// Sends a signal to a command and its children, if it is running. The engine has no API for that.
 async fn send(docker: &Docker, exec: &str, signal: Signal) {
     let seen = docker.inspect_exec(exec).await;
     let pid = seen
@@ -176,7 +178,7 @@ async fn send(docker: &Docker, exec: &str, signal: Signal) {
         .filter(|seen| seen.running == Some(true))
         .and_then(|seen| i32::try_from(seen.pid?).ok());
     if let Some(pid) = pid.filter(|pid| *pid > 1).map(Pid::from_raw) {
-        // It may have ended just now.
+        // It may have just exited.
         let _ = killpg(pid, signal).or_else(|_| kill(pid, signal));
     }
 }
@@ -241,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_that_does_not_exist_ends_with_127_on_every_engine() {
+    fn a_missing_command_exits_with_127_on_every_engine() {
         let refused = |why: &str| format!("OCI runtime exec failed: exec failed: {why}: unknown");
         let missing = refused("exec: \"x\": executable file not found in $PATH");
         assert_eq!(told_apart(126, missing.as_bytes()), 127);

@@ -1,5 +1,5 @@
-//! Answers as Podman does, for tests: a few calls of Docker's API, on a socket of its own. A Docker
-//! would be set up for tasks, and this machine may have a real one.
+//! A fake engine for tests: serves a few Docker API calls on its own socket. It poses as Podman,
+//! because a Docker engine would be reconfigured, and this machine may have a real one.
 
 use crate::TaskLaunch;
 use crate::engine::{
@@ -21,7 +21,7 @@ use weft_proto::spec::{ContainerOptions, Image};
 type Calls = Arc<Mutex<Vec<String>>>;
 type Answers = Arc<Mutex<BTreeMap<String, (u16, Value)>>>;
 
-/// An engine that knows one image and no container, unless it is told otherwise.
+/// An engine with one image and no containers, unless configured otherwise.
 #[derive(Debug)]
 pub(super) struct FakeEngine {
     dir: tempfile::TempDir,
@@ -31,7 +31,7 @@ pub(super) struct FakeEngine {
 }
 
 impl FakeEngine {
-    /// An engine that is off. Its directory is in memory, as secrets are.
+    /// Creates a stopped engine. Its directory is on a tmpfs, as secrets require.
     pub(super) fn new() -> Self {
         let dir = tempfile::tempdir_in("/dev/shm").unwrap();
         let podman = json!([{ "Name": "Podman Engine", "Version": "4.3.1" }]);
@@ -52,12 +52,12 @@ impl FakeEngine {
         }
     }
 
-    /// Sets the answer to a call; others are answered with 404.
+    /// Sets the response to a call. Unknown calls get 404.
     pub(super) fn answer(&self, call: &str, status: u16, answer: Value) {
         self.answers.lock().insert(call.to_owned(), (status, answer));
     }
 
-    /// Starts to listen.
+    /// Starts listening.
     pub(super) fn start(&mut self) {
         let _ = std::fs::remove_file(self.socket());
         let listener = UnixListener::bind(self.socket()).unwrap();
@@ -80,7 +80,7 @@ impl FakeEngine {
         self.dir.path().join("engine.sock")
     }
 
-    /// File that says that this node had an engine.
+    /// The file that records that this node had an engine.
     pub(super) fn record(&self) -> PathBuf {
         self.dir.path().join("record.json")
     }
@@ -90,12 +90,12 @@ impl FakeEngine {
         self.dir.path().join("files")
     }
 
-    /// File that says which images were pulled for tasks.
+    /// The file that records which images were pulled for tasks.
     pub(super) fn images(&self) -> PathBuf {
         self.dir.path().join("images.json")
     }
 
-    /// Sets the room on its disk, in bytes.
+    /// Sets the free space on its disk, in bytes.
     pub(super) fn set_free(&self, bytes: u64) {
         std::fs::write(self.dir.path().join("free"), bytes.to_string()).unwrap();
     }
@@ -121,7 +121,7 @@ impl FakeEngine {
     }
 }
 
-/// Answers one call, and closes the connection. Events never come.
+/// Responds to one call and closes the connection. The event stream stays empty.
 async fn serve(mut stream: UnixStream, answers: Answers, calls: Calls) {
     let mut request = Vec::new();
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
@@ -155,7 +155,7 @@ async fn serve(mut stream: UnixStream, answers: Answers, calls: Calls) {
         body.len()
     );
     let _ = stream.write_all(text.as_bytes()).await;
-    // Whoever closes before it has read everything resets the connection.
+    // Closing a socket with unread data would reset the connection.
     let _ = stream.shutdown().await;
     while stream.read(&mut [0; 4096]).await.is_ok_and(|read| read > 0) {}
 }

@@ -1,8 +1,8 @@
-//! Keeps what the daemon gives to a container: its resolv.conf, hosts file, secrets and configs, and
-//! a link to its network namespace, by which the runtime finds it.
+//! Stores the files that the daemon provides to a container: resolv.conf, the hosts file, secrets
+//! and configs, and a link through which the OCI runtime finds its network namespace.
 //!
-//! The directory is in memory: the engine keeps a container's description on disk for good, so
-//! secrets must not be in it, only the paths of these files.
+//! The directory is on a tmpfs. The engine persists a container's configuration on disk, so that
+//! must contain only the paths of these files, never the secrets themselves.
 
 use crate::{TaskFile, TaskLaunch};
 use nix::mount::MsFlags;
@@ -22,7 +22,7 @@ const RESOLV_CONF: &str = "resolv.conf";
 const HOSTS: &str = "hosts";
 const LAUNCH: &str = "launch.json";
 const RUNNING: &str = "running.json";
-/// Beginning of the names of secrets and configs.
+/// File name prefix of secrets and configs.
 const FILE: &str = "file.";
 /// Size of the file system, so that secrets cannot exhaust the memory.
 const SIZE: &str = "mode=0700,size=256m";
@@ -34,7 +34,7 @@ pub(super) struct FileMount {
     pub(super) target: PathBuf,
 }
 
-/// What a restarted daemon knows of a running container before the engine answers.
+/// What a restarted daemon knows about a running container before the engine responds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RunningRecord {
     pub(super) pid: u32,
@@ -48,7 +48,7 @@ pub(super) struct TaskFiles {
 }
 
 impl TaskFiles {
-    /// Opens the directory, and mounts a file system in memory there unless it is in one.
+    /// Opens the directory, and mounts a tmpfs on it unless it is already on one.
     pub(super) fn open(root: PathBuf) -> io::Result<Self> {
         fs::create_dir_all(&root)?;
         if statfs(&root)?.filesystem_type() != TMPFS_MAGIC {
@@ -100,12 +100,12 @@ impl TaskFiles {
             write_file(&source, file)?;
             mounts.push(FileMount { source, target: file.target.clone() });
         }
-        // Last: without it, the task counts as not prepared.
+        // Written last: without it, the task counts as not prepared.
         fs::write(dir.join(LAUNCH), serde_json::to_vec(&launch.without_files())?)?;
         Ok(mounts)
     }
 
-    /// Removes the secrets and configs of a task that has ended: nobody reads them again.
+    /// Removes the secrets and configs of a task that has exited, since they are never read again.
     pub(super) fn remove_secrets(&self, task: TaskId) -> io::Result<()> {
         let entries = match fs::read_dir(self.dir(task)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

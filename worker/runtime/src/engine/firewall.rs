@@ -1,8 +1,8 @@
 //! Lets the routing mesh through the firewall that Docker sets up.
 //!
-//! Docker drops all forwarded packets but its own where it was the first that needed forwarding, as at a start of
-//! the machine. Then nobody outside would reach a published port. The rules are appended, so whatever an
-//! administrator refuses stays refused: only the end of the chain changes.
+//! If Docker is the first to enable forwarding, as happens at boot, it drops all forwarded packets
+//! except its own. Published ports would then be unreachable from outside. The rules are appended,
+//! so anything that an administrator blocks stays blocked: only the end of the chain changes.
 
 use std::io;
 use std::process::Stdio;
@@ -11,19 +11,20 @@ use tokio::process::Command;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-/// Programs by which Docker changes the firewall. They know which of the kernel's two it uses.
+/// The programs that Docker uses to change the firewall. They select the right kernel backend,
+/// legacy or nftables.
 pub const IPTABLES: &[&str] = &["iptables", "ip6tables"];
 
 /// Link between the host and the routing mesh.
 const MESH_LINK: &str = "weft0";
-/// Chain that there is where Docker has set up the firewall.
+/// A chain that exists wherever Docker has set up the firewall.
 const DOCKER_CHAIN: &str = "DOCKER-USER";
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Directions of packets at the link.
 const DIRECTIONS: [&str; 2] = ["-i", "-o"];
 
-/// Accepts packets to and from the mesh that no other rule decides about.
+/// Accepts packets to and from the mesh that no other rule matches.
 pub(super) async fn accept_mesh(programs: &[&str]) {
     for program in programs {
         if !is_of_docker(program).await {
@@ -35,7 +36,7 @@ pub(super) async fn accept_mesh(programs: &[&str]) {
             }
             match succeeds(program, &rule("-A", direction)).await {
                 true => {
-                    info!(program, direction, "Docker's firewall lets the routing mesh through")
+                    info!(program, direction, "allowed the routing mesh in Docker's firewall")
                 }
                 false => warn!(
                     program,
@@ -50,7 +51,7 @@ pub(super) async fn accept_mesh(programs: &[&str]) {
 /// Removes the rules.
 pub(super) async fn forget_mesh(programs: &[&str]) {
     for program in programs {
-        // Elsewhere, an administrator made them.
+        // Without Docker's chain, the rules must be an administrator's.
         if !is_of_docker(program).await {
             continue;
         }
@@ -73,7 +74,7 @@ fn rule(verb: &'static str, direction: &'static str) -> [&'static str; 6] {
 /// Runs a program that may be missing.
 async fn succeeds(program: &str, args: &[&str]) -> bool {
     let mut command = Command::new(program);
-    // Others change the firewall too: it waits for them.
+    // Other programs change the firewall too, so wait for the lock.
     command.args(["-w", "5"]).args(args);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     command.kill_on_drop(true);

@@ -19,10 +19,10 @@ use weft_proto::spec::{
 /// Status code for an image that the engine does not have.
 const NOT_FOUND: u16 = 404;
 
-/// What an image says of its containers.
+/// The properties of an image that affect its containers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ImageFacts {
-    /// Name by which the engine has it.
+    /// The name under which the engine stores it.
     pub(super) name: String,
     /// Paths that it declares as volumes.
     pub(super) volumes: Vec<String>,
@@ -34,8 +34,8 @@ pub(super) struct ImageFacts {
     pub(super) pulled: bool,
 }
 
-/// Returns the facts of an image, after pulling it as its policy says. `progress` gets the state of
-/// the pull, for users.
+/// Pulls an image as its pull policy requires, and inspects it. `progress` receives status messages
+/// for users.
 pub(super) async fn ensure(
     engine: &Engine,
     container: &ImageLaunch,
@@ -86,13 +86,13 @@ pub(super) async fn ensure(
     let pulled = known != found.id;
     let facts = facts(name.clone(), found, pulled);
     if facts.is_err() && pulled {
-        // It is of no use here. If it cannot be removed, it is only in the way.
+        // The image is useless on this node. If removing it fails, it only wastes space.
         drop(engine.docker.remove_image(&name, None::<RemoveImageOptions>, None).await);
     }
     facts
 }
 
-/// Asks the registry of an image for its digest and processors.
+/// Queries an image's registry for its digest and architectures.
 pub(super) async fn ask_registry(
     engine: &Engine,
     image: &ImageRef,
@@ -114,7 +114,7 @@ pub(super) async fn ask_registry(
     Ok((digest, processors.collect()))
 }
 
-/// Login for the engine; `None` if there is none, or if it is damaged.
+/// Returns the registry credentials for the engine; `None` if they are missing or invalid.
 pub(super) fn credentials(image: &ImageRef, login: Option<&Data>) -> Option<DockerCredentials> {
     let login: DockerCredentials = serde_json::from_slice(login?.bytes()).ok()?;
     Some(DockerCredentials { serveraddress: Some(image.registry().to_owned()), ..login })
@@ -150,7 +150,7 @@ impl Layers {
     fn add(&mut self, step: &CreateImageInfo) -> Option<i64> {
         let detail = step.progress_detail.as_ref()?;
         let (current, total) = (detail.current?, detail.total.filter(|total| *total > 0)?);
-        // Extracting begins at 0 again.
+        // Extraction restarts the count at 0.
         if step.status.as_deref() != Some("Downloading") {
             return None;
         }
@@ -165,7 +165,7 @@ impl Layers {
     }
 }
 
-/// Says what a failed pull means, and what to do.
+/// Explains a failed pull and suggests a fix.
 fn explain(image: &Image, has_login: bool, why: &str) -> EngineError {
     let (name, registry) = (&image.reference, image.reference.registry());
     let lower = why.to_lowercase();
@@ -174,7 +174,7 @@ fn explain(image: &Image, has_login: bool, why: &str) -> EngineError {
     let meaning = if says(&["no matching manifest", "no match for platform", "no image found in"]) {
         format!("image {name} {WRONG_PROCESSOR}, {}: {FOR_OTHERS}", image_processor(ARCH))
     } else if says(&["toomanyrequests", "rate limit"]) {
-        format!("registry {registry} allows no more pulls of {name} for now: run \"{login}\"")
+        format!("registry {registry} is rate limiting pulls of {name}: run \"{login}\"")
     } else if says(&["unauthorized", "no basic auth", "authentication required"]) {
         match has_login {
             true => format!(
@@ -182,11 +182,11 @@ fn explain(image: &Image, has_login: bool, why: &str) -> EngineError {
                  \"{login}\""
             ),
             false => {
-                format!("registry {registry} wants a login for image {name}: run \"{login}\"")
+                format!("registry {registry} requires a login for image {name}: run \"{login}\"")
             }
         }
     } else if says(&["denied", "not found", "manifest unknown", "does not exist", "name unknown"]) {
-        // Docker Hub says so of images that do not exist, too.
+        // Docker Hub also reports "denied" for images that do not exist.
         format!(
             "there is no image {name} on this node or in registry {registry}: check its name; push \
              it if it was only built on another node; if it is private, run \"{login}\""
@@ -199,11 +199,11 @@ fn explain(image: &Image, has_login: bool, why: &str) -> EngineError {
     EngineError::Refused(format!("{meaning} ({why})"))
 }
 
-/// What to do with an image that does not run on the processor of a node.
-const FOR_OTHERS: &str = "the service runs on other kinds of nodes only; when there is an image for this kind \
-                          too, run: weft service update --force";
+/// Advice for an image that does not support the node's architecture.
+const FOR_OTHERS: &str = "the service only runs on nodes with another architecture; once there is an image for this \
+     one too, run: weft service update --force";
 
-/// Whether the kernel emulates other processors.
+/// Returns true if the kernel emulates other architectures.
 fn emulates() -> bool {
     std::fs::read_dir("/proc/sys/fs/binfmt_misc")
         .into_iter()
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_pull_says_what_it_means_and_what_to_do() {
+    fn a_failed_pull_is_explained_with_advice() {
         for (why, words) in [
             ("manifest for a:1 not found: manifest unknown", "check its name"),
             ("Get https://r/v2/: unauthorized: authentication required", "weft registry login"),
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_for_another_processor_is_refused_before_it_starts() {
+    fn an_image_for_another_architecture_is_rejected_before_it_starts() {
         let made_for = |processor: &str| {
             let found = ImageInspect {
                 architecture: Some(processor.to_owned()),

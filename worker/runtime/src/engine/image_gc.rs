@@ -1,8 +1,8 @@
-//! Removes images that nothing needs any more (image garbage collection, as in Kubernetes): those unused for
-//! long, and the longest unused ones first when the disk is nearly full.
+//! Garbage-collects unused images, as Kubernetes does: those unused for a long time, and the least
+//! recently used ones when the disk is nearly full.
 //!
-//! An image stays while a task has it, while a service may need it for a rollback or when it is started
-//! again, and if it was not pulled for a task.
+//! An image is kept while a task uses it, while a service may need it for a rollback or restart,
+//! and if it was not pulled for a task.
 
 use crate::engine::client::{Engine, status};
 use crate::engine::pulled_images::Images;
@@ -14,46 +14,46 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tracing::{debug, info, warn};
 
-/// Pause between two looks for old images, as in Kubernetes.
+/// Interval between collections, as in Kubernetes.
 const EVERY: Duration = Duration::from_secs(5 * 60);
-/// Least time without a task before an image makes room for others: the next task of a service that just
-/// restarts needs it at once.
+/// Minimum unused time before an image is evicted for space. A service that is restarting needs its
+/// image again right away.
 const MIN_AGE: Duration = Duration::from_secs(10 * 60);
-/// Status codes: no such image; a container of somebody needs it.
+/// Status codes: no such image; a container is using it.
 const NOT_FOUND: u16 = 404;
 const CONFLICT: u16 = 409;
 
-/// When images go that nothing needs.
+/// The policy for removing unused images.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ImageLimits {
-    /// Time since a task had the image last; zero: no limit.
+    /// Maximum time since a task last used the image; zero means no limit.
     pub max_age: Duration,
-    /// Used part of the disk, in percent, from which on images make room; 100: never.
+    /// Disk usage in percent at which eviction starts; 100 disables it.
     pub high: u8,
-    /// Used part of the disk, in percent, down to which they do.
+    /// Disk usage in percent at which eviction stops.
     pub low: u8,
 }
 
 impl Default for ImageLimits {
-    /// A week, since a rollback is rarely later; and the thresholds of Kubernetes.
+    /// One week, since rollbacks rarely come later, and the thresholds of Kubernetes.
     fn default() -> Self {
         Self { max_age: Duration::from_secs(7 * 24 * 60 * 60), high: 85, low: 80 }
     }
 }
 
-/// Whether images make room on the disk.
+/// The disk pressure, which decides whether images are evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pressure {
-    /// No: the disk is below the high threshold.
+    /// Disk usage is below the high threshold.
     None,
-    /// Until the disk is below the low threshold.
+    /// Evict until disk usage is below the low threshold.
     High,
-    /// A task waits for room: as many as there are.
+    /// A task is waiting for space: evict all unused images.
     Full,
 }
 
 impl Pressure {
-    /// Judges how full the disk is, after some images may have been removed.
+    /// Reevaluates the pressure after some images may have been removed.
     fn update(self, used: Option<u8>, limits: ImageLimits) -> Self {
         match (self, used) {
             (Pressure::Full, _) => Pressure::Full,
@@ -66,7 +66,7 @@ impl Pressure {
     }
 }
 
-/// Chooses the next image to remove: the longest unused one, if a limit asks for it.
+/// Chooses the next image to remove: the least recently used one, if a limit requires it.
 fn next(images: &Images, now: SystemTime, limits: ImageLimits, pressure: Pressure) -> Option<&str> {
     let (name, image) = images.iter().min_by_key(|(_, image)| image.used_at)?;
     let age = now.duration_since(image.used_at).unwrap_or_default();
@@ -75,7 +75,7 @@ fn next(images: &Images, now: SystemTime, limits: ImageLimits, pressure: Pressur
     (old || makes_room).then_some(name)
 }
 
-/// Removes old images now and then, until it is dropped.
+/// Removes unused images periodically, until the future is dropped.
 pub(super) async fn collect_regularly(shared: Arc<Shared>) {
     shared.pulled.skip_absence((shared.config.now)());
     loop {
@@ -86,7 +86,8 @@ pub(super) async fn collect_regularly(shared: Arc<Shared>) {
 }
 
 impl Shared {
-    /// Removes all images that nothing needs, for a task that waits for room. Returns their number.
+    /// Removes all unused images for a task that is waiting for space. Returns how many were
+    /// removed.
     pub(super) async fn make_room(&self, engine: &Engine) -> usize {
         self.collect_images(engine, Pressure::Full).await
     }
@@ -105,7 +106,8 @@ impl Shared {
             return 0;
         }
         let Some(needed) = self.images.needed(unused.keys().cloned().collect()).await else {
-            debug!("no image is removed: no manager says which ones services still need");
+            debug!("skipping image garbage collection: no manager reported which images services \
+                 still need");
             return 0;
         };
         unused.retain(|name, _| !needed.contains(name));
@@ -126,11 +128,11 @@ impl Shared {
                     pressure = pressure.update(disk, limits);
                     removed += 1;
                 }
-                // Somebody else pulled or removed it.
+                // Another client has pulled or removed it.
                 Err(error) if status(&error) == Some(NOT_FOUND) => {}
                 Err(error) => {
                     if status(&error) != Some(CONFLICT) {
-                        warn!(image = name, %error, "an old image cannot be removed");
+                        warn!(image = name, %error, "cannot remove an old image");
                     }
                     self.pulled.put_back(name, image, now);
                 }
@@ -139,19 +141,19 @@ impl Shared {
         removed
     }
 
-    /// Used part of the engine's disk in percent, if it can be found.
+    /// Returns the usage of the engine's disk in percent, if it can be determined.
     fn used_disk(&self, engine: &Engine) -> Option<u8> {
         Some(self.disk_space(engine)?.used_percent())
     }
 }
 
-/// Removes a name of an image, and the image if it has no other.
+/// Removes a tag, and the image itself if that was its last one.
 async fn remove(engine: &Engine, name: &str, id: &str) -> Result<(), Error> {
     let found = engine.docker.inspect_image(name).await?;
     if found.id.as_deref() != Some(id) {
         return Err(Error::DockerResponseServerError {
             status_code: NOT_FOUND,
-            message: "it is another image by now".to_owned(),
+            message: "the name now refers to another image".to_owned(),
         });
     }
     let options = None::<RemoveImageOptions>;
@@ -181,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_goes_when_it_is_old_or_the_disk_is_nearly_full() {
+    fn an_image_is_removed_when_it_is_old_or_the_disk_is_nearly_full() {
         let images = images(&[("new", 200), ("old", 100)]);
         let next = |now, pressure| super::next(&images, hour(now), LIMITS, pressure);
         assert_eq!(next(201, Pressure::None), None);
@@ -194,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_image_stays_while_a_manager_says_that_a_service_needs_it() {
+    async fn an_image_is_kept_while_a_manager_reports_that_a_service_needs_it() {
         let mut engine = FakeEngine::new();
         let pulled = images(&[("old:1", 0), ("web:1", 0)]);
         std::fs::write(engine.images(), serde_json::to_vec(&pulled).unwrap()).unwrap();
@@ -220,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn images_make_room_from_the_high_threshold_down_to_the_low_one() {
+    fn images_are_evicted_from_the_high_threshold_down_to_the_low_one() {
         let update = |pressure: Pressure, used| pressure.update(Some(used), LIMITS);
         assert_eq!(update(Pressure::None, 84), Pressure::None);
         assert_eq!(update(Pressure::None, 85), Pressure::High);

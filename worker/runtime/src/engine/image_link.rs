@@ -1,42 +1,43 @@
-//! Asks the managers which images services may still need: a node does not know what a rollback would start.
+//! Queries the managers for the images that services may still need, since a node does not know
+//! what a rollback would start.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// Time for an answer. Without one, all images stay.
+/// Timeout for the response. Without one, all images are kept.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Images that no task of this node has.
+/// A query about images that no task on this node uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImageQuestion {
-    /// Number of the question; 0: none yet.
+    /// Sequence number; 0 before the first query.
     pub number: u64,
     /// Names of the images.
     pub images: BTreeSet<String>,
 }
 
-/// Answer to an [`ImageQuestion`].
+/// The response to an [`ImageQuestion`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImageAnswer {
-    /// Number of the question.
+    /// Sequence number of the query.
     pub number: u64,
-    /// Images that have to stay.
+    /// Images that must be kept.
     pub needed: BTreeSet<String>,
 }
 
-/// Connects the agent with the garbage collection of images.
+/// Connects the agent to the image garbage collector.
 #[derive(Clone, Debug, Default)]
 pub struct ImageLink {
-    /// The latest question.
+    /// The latest query.
     pub question: watch::Sender<ImageQuestion>,
-    /// The latest answer.
+    /// The latest response.
     pub answer: watch::Sender<ImageAnswer>,
 }
 
 impl ImageLink {
-    /// Returns those of the images that have to stay; `None` if no manager answers.
+    /// Returns the subset of the images that must be kept; `None` if no manager responds.
     pub(super) async fn needed(&self, images: BTreeSet<String>) -> Option<BTreeSet<String>> {
         let mut answers = self.answer.subscribe();
         let number = self.question.borrow().number + 1;
@@ -52,7 +53,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_to_an_earlier_question_does_not_count() {
+    async fn a_response_to_an_earlier_query_is_ignored() {
         let link = ImageLink::default();
         let images = BTreeSet::from(["a:1".to_owned()]);
         assert_eq!(link.needed(images.clone()).await, None, "nobody answers");

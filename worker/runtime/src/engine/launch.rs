@@ -6,7 +6,8 @@ use std::time::Duration;
 use weft_proto::object::Data;
 use weft_proto::spec::{ContainerOptions, Image, Mount};
 
-/// Image and options of a task's container. Where something is `None`, the image's own holds.
+/// The image and options of a task's container. Where a field is `None`, the image's default
+/// applies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImageLaunch {
     /// Name of the container, unique on the engine: several nodes may share one.
@@ -17,7 +18,7 @@ pub struct ImageLaunch {
     pub working_dir: Option<String>,
     /// Stop signal by name.
     pub stop_signal: Option<String>,
-    /// Grace period, for those who stop the container by hand.
+    /// Grace period that applies when the container is stopped directly through the engine.
     pub stop_grace: Duration,
     /// Mounts, with all placeholders filled in.
     pub mounts: Vec<Mount>,
@@ -25,7 +26,8 @@ pub struct ImageLaunch {
     pub slot: String,
     /// Options.
     pub options: ContainerOptions,
-    /// Login at the image's registry: a JSON object with `username` and `password`. Not stored.
+    /// Credentials for the image's registry: a JSON object with `username` and `password`. Not
+    /// stored.
     #[serde(skip)]
     pub login: Option<Data>,
     /// Labels by which the engine's users find the task.

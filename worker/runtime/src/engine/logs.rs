@@ -31,7 +31,7 @@ pub(super) fn stream(engine: Engine, container: &str, task: TaskId, query: LogQu
             piece.map_err(|error| RuntimeError::Logs { task, source: io::Error::other(error) })?;
         Ok(line(piece))
     });
-    // The engine knows whole seconds only.
+    // The engine filters by whole seconds only.
     let wanted = move |line: &Result<Option<LogLine>, RuntimeError>| match line {
         Ok(Some(line)) => query.since.is_none_or(|since| line.time >= since),
         Ok(None) => false,
@@ -57,7 +57,7 @@ fn line(piece: LogOutput) -> Option<LogLine> {
     Some(LogLine { time, stream, bytes, partial })
 }
 
-/// Removes the newline, or tells that the line continues. A terminal ends lines with two characters.
+/// Strips the newline, and returns whether the line is partial. A terminal ends lines with CRLF.
 fn without_newline(bytes: Bytes) -> (Bytes, bool) {
     let Some(text) = bytes.strip_suffix(b"\n") else {
         return (bytes, true);
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_have_the_time_and_stream_that_the_engine_gives() {
+    fn lines_have_the_time_and_stream_reported_by_the_engine() {
         let message = |text: &'static str| Bytes::from_static(text.as_bytes());
         let err = LogOutput::StdErr { message: message("2026-12-21T22:00:00.5Z no answer\n") };
         let err = line(err).unwrap();

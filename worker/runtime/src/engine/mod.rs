@@ -1,8 +1,8 @@
-//! Implements the task runtime with the containers of an engine: Docker, or Podman.
+//! Implements the task runtime on top of a container engine: Docker or Podman.
 //!
-//! The containers are ordinary ones of the engine, so its tools show and reach them. Only their
-//! network is the cluster's: it exists before the container does, and the container is put into it
-//! by [`oci`] (Docker) or by its path (Podman).
+//! The containers are ordinary ones, so the engine's own tools can list and access them. Only their
+//! network belongs to the cluster. It exists before the container does, and the container joins it
+//! through [`oci`] (Docker) or by its path (Podman).
 //!
 //! ```text
 //! daemon --create, start--> engine --weft oci-runtime--> runc --> the task
@@ -79,7 +79,7 @@ use weft_proto::spec::{Digest, HealthCheck, ImageRef};
 /// Name of the runtime in Docker's configuration.
 pub const RUNTIME: &str = "weft";
 
-/// Time for the engine to report the end of a killed container.
+/// Timeout for the engine to report the exit of a killed container.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The configuration of an engine runtime.
@@ -87,7 +87,7 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct EngineConfig {
     /// Engine to use.
     pub choice: EngineChoice,
-    /// Directory for the containers' own files; secrets among them, so it is kept in memory.
+    /// Directory for the files provided to containers. They include secrets, so it is on a tmpfs.
     pub files_dir: PathBuf,
     /// File that records the changes to the engine's configuration.
     pub record: PathBuf,
@@ -97,11 +97,11 @@ pub struct EngineConfig {
     pub node: String,
     /// Path of `weft`, which the engine starts as its runtime.
     pub program: PathBuf,
-    /// When images that nothing needs are removed.
+    /// When to remove unused images.
     pub image_limits: ImageLimits,
     /// Provides the time.
     pub now: Clock,
-    /// Provides the room on the file system of a directory.
+    /// Provides the space on the file system that contains a directory.
     pub disk_space: fn(&Path) -> Option<DiskSpace>,
     /// Programs that change Docker's firewall: [`IPTABLES`].
     pub iptables: &'static [&'static str],
@@ -111,7 +111,7 @@ pub struct EngineConfig {
 #[derive(Debug)]
 pub struct EngineRuntime {
     shared: Arc<Shared>,
-    /// Ends with the runtime.
+    /// Aborted when the runtime is dropped.
     _watcher: JoinSet<()>,
 }
 
@@ -123,7 +123,7 @@ struct Shared {
     tasks: TaskTable<Entry>,
     pulled: PulledImages,
     images: ImageLink,
-    /// Held while old images are removed: one question to the managers at a time.
+    /// Held during image garbage collection, so that only one query to the managers is pending.
     collecting: tokio::sync::Mutex<()>,
     state: channel::Sender<EngineState>,
     support: channel::Sender<ImageSupport>,
@@ -153,7 +153,7 @@ impl EngineRuntime {
             images: ImageLink::default(),
             collecting: tokio::sync::Mutex::default(),
             state: channel::Sender::default(),
-            // A node whose engine is just restarting runs images all the same.
+            // A node whose engine is only restarting still counts as able to run images.
             support: channel::Sender::new(ImageSupport {
                 usable: record.exists(),
                 note: String::new(),
@@ -174,13 +174,13 @@ impl EngineRuntime {
         self.shared.support.subscribe()
     }
 
-    /// Asks the managers which images services may still need.
+    /// Returns the channel for querying the managers about images that services may still need.
     pub fn image_link(&self) -> ImageLink {
         self.shared.images.clone()
     }
 
-    /// Asks the registry of an image for its present digest, and for the processors that it is made
-    /// for. `None` if there is no engine that could ask.
+    /// Queries an image's registry for its current digest and supported architectures. Returns
+    /// `None` if there is no engine to send the query through.
     pub async fn ask_registry(
         &self,
         image: &ImageRef,
@@ -195,12 +195,12 @@ impl EngineRuntime {
         }
     }
 
-    /// Says whether images can run here, for `weft doctor`.
+    /// Reports whether images can run here, for `weft doctor`.
     pub fn finding(&self) -> Finding {
         support::judge(&self.shared.state.borrow())
     }
 
-    /// Takes Weft's entries out of the engine's configuration, for a node that leaves its cluster.
+    /// Removes Weft's entries from the engine's configuration when the node leaves its cluster.
     ///
     /// # Errors
     /// The configuration cannot be changed.
@@ -236,7 +236,7 @@ impl Shared {
         }
     }
 
-    /// Sets the state of the engine, and tells whether the node runs images now.
+    /// Sets the state of the engine, and publishes whether the node can run images.
     fn set_state(&self, state: EngineState) {
         if let Some(support) = ImageSupport::of(&state) {
             self.support.send_if_modified(|known| {
@@ -248,12 +248,12 @@ impl Shared {
         self.state.send_replace(state);
     }
 
-    /// Sets the state of a task. One that has ended needs its secrets no more.
+    /// Sets the state of a task, and removes its secrets if it has exited.
     fn set(&self, task: TaskId, seen: TaskObservation) {
         if seen.exit().is_some()
             && let Err(error) = self.files.remove_secrets(task)
         {
-            warn!(%task, %error, "the secrets of a task that has ended cannot be removed");
+            warn!(%task, %error, "cannot remove the secrets of an exited task");
         }
         self.tasks.set(task, seen);
     }
@@ -364,7 +364,8 @@ impl Runtime for EngineRuntime {
                     .await
                     .map_err(|error| shared.failed(task, &engine, error))?,
                 Err(error) if entry.observation.exit().is_none() => return Err(error),
-                // Its engine is gone. Should that return, the container is found again, and removed.
+                // Its engine is gone. If that comes back, the container is rediscovered and
+                // removed.
                 Err(_) => {}
             }
         }
@@ -389,7 +390,7 @@ impl Runtime for EngineRuntime {
             match exec::check(&engine, &container, command, timeout).await {
                 Ok(()) => return Ok(()),
                 Err(CheckError::Failed(why)) => return Err(why),
-                // That says nothing about the task.
+                // This implies nothing about the task's health.
                 Err(CheckError::Silent) => tokio::time::sleep(watch::RETRY).await,
             }
         }

@@ -1,8 +1,8 @@
-//! Implements `weft oci-runtime`, the OCI runtime that Docker starts for tasks: it puts the
-//! container into the network namespace that the daemon made, and becomes `runc`.
+//! Implements `weft oci-runtime`, the OCI runtime that Docker starts for tasks. It puts the
+//! container into the network namespace that the daemon created, and then executes `runc`.
 //!
-//! Docker cannot be told the path of a namespace. But it gives its runtime the whole description of
-//! a container before anything in it runs.
+//! Docker does not accept the path of a namespace, but it passes the container's full OCI spec to
+//! the runtime before anything in the container runs.
 
 use crate::engine::files::NETNS;
 use serde_json::{Value, json};
@@ -18,10 +18,11 @@ pub const OCI_RUNTIME: &str = "oci-runtime";
 /// The runtime that creates containers, as Docker finds it.
 const RUNC: &str = "runc";
 
-/// Files that the daemon mounts into each container, beside which it links the namespace.
+/// Files that the daemon mounts into each container. The link to the namespace is next to their
+/// sources.
 const OWN_FILES: [&str; 2] = ["/etc/resolv.conf", "/etc/hosts"];
 
-/// Runs the verb with the arguments of an OCI runtime. Returns only after a failure.
+/// Runs the subcommand with the arguments of an OCI runtime. Returns only on failure.
 pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
     if args.iter().any(|arg| arg == "create")
@@ -30,7 +31,7 @@ pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
     {
         return fail(&args, &error.to_string());
     }
-    // All other verbs are runc's own.
+    // Everything else is left to runc.
     let error = Command::new(RUNC).args(&args).exec();
     fail(&args, &format!("cannot run {RUNC}: {error}"))
 }
@@ -40,17 +41,17 @@ fn after<'a>(args: &'a [OsString], flag: &str) -> Option<&'a OsString> {
     args.get(at + 1)
 }
 
-/// Tells Docker the reason. It shows this file to its users, and not what is printed.
+/// Writes the error to the log file. Docker shows that file to its users, not stderr.
 fn fail(args: &[OsString], why: &str) -> ExitCode {
     let line = json!({ "level": "error", "msg": format!("weft: {why}") });
     if let Some(log) = after(args, "--log") {
-        // Without the file, Docker says that the runtime failed.
+        // Without the file, Docker only reports that the runtime failed.
         drop(fs::write(log, format!("{line}\n")));
     }
     ExitCode::FAILURE
 }
 
-/// Writes the path of the task's network namespace into the container's description.
+/// Writes the path of the task's network namespace into the container's OCI spec.
 fn enter(path: &Path) -> io::Result<()> {
     let mut spec: Value = serde_json::from_slice(&fs::read(path)?)?;
     let netns = netns(&spec, |dir| fs::read_link(dir.join(NETNS)).ok())
@@ -98,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_joins_the_namespace_beside_its_files() {
+    fn a_container_joins_the_namespace_linked_next_to_its_files() {
         let mut spec = spec();
         let link = |dir: &Path| {
             (dir == Path::new("/run/weft/containers/t1")).then(|| PathBuf::from("/run/netns/t1"))
@@ -112,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_of_others_is_refused_in_the_file_that_docker_shows() {
+    fn a_foreign_container_is_rejected_in_the_log_that_docker_shows() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("config.json"), spec().to_string()).unwrap();
         let log = dir.path().join("log.json");
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_with_the_network_of_the_host_is_refused() {
+    fn a_container_with_the_host_network_is_rejected() {
         let mut spec = spec();
         spec["linux"]["namespaces"] = json!([{ "type": "mount" }]);
         assert_eq!(join(&mut spec, Path::new("/run/netns/t1")), None);

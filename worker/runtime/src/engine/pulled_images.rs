@@ -1,5 +1,5 @@
-//! Records which images were pulled for tasks, and when a task had them last. Only these are ever removed:
-//! what others pulled, built or loaded is not in the record.
+//! Records which images were pulled for tasks, and when each was last used. Only these are ever
+//! removed: images that others pulled, built or loaded are not in the record.
 
 use crate::engine::image::ImageFacts;
 use parking_lot::Mutex;
@@ -11,15 +11,15 @@ use std::time::{Duration, SystemTime};
 use tracing::warn;
 use weft_kernel::durable;
 
-/// Interval of writing the record if only times have changed: the disk need not know them exactly.
+/// Interval between writes if only timestamps have changed, since those need not be exact on disk.
 const SAVE_EVERY: Duration = Duration::from_secs(60 * 60);
 
 /// An image that was pulled for a task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Pulled {
-    /// ID of the image. Under the same name there may be another one by now, of somebody else.
+    /// The image's ID. Another client may since have pointed the name at a different image.
     pub(super) id: String,
-    /// Time when a task had it last.
+    /// When a task last used it.
     pub(super) used_at: SystemTime,
 }
 
@@ -51,11 +51,12 @@ impl PulledImages {
         Self { path, known: Mutex::new(known) }
     }
 
-    /// Does not count the time for which the node was off: its tasks return, and need their images.
+    /// Excludes the node's downtime from the images' ages: its tasks will return and need their
+    /// images.
     pub(super) fn skip_absence(&self, now: SystemTime) {
         let mut known = self.known.lock();
         let away = known.saved_at.and_then(|at| now.duration_since(at).ok());
-        // The record is an hour old at most while a daemon runs.
+        // While a daemon runs, the record is at most an hour old.
         let Some(away) = away.filter(|away| *away >= 2 * SAVE_EVERY) else {
             return;
         };
@@ -66,7 +67,7 @@ impl PulledImages {
         self.save(&mut known, now);
     }
 
-    /// Records that a task has an image.
+    /// Records that a task uses an image.
     pub(super) fn note(&self, facts: &ImageFacts, now: SystemTime) {
         let mut known = self.known.lock();
         if facts.pulled {
@@ -79,7 +80,7 @@ impl PulledImages {
         }
     }
 
-    /// Returns the images that no task has. `in_use`: names of the others.
+    /// Returns the images that no task uses. `in_use` has the names of the others.
     pub(super) fn unused(&self, in_use: &BTreeSet<String>, now: SystemTime) -> Images {
         let mut known = self.known.lock();
         for name in in_use {
@@ -96,7 +97,7 @@ impl PulledImages {
             .collect()
     }
 
-    /// Takes an image out of the record. Returns false if a task has come for it since it was `seen`.
+    /// Removes an image from the record. Returns false if a task has used it since it was `seen`.
     pub(super) fn take(&self, name: &str, seen: &Pulled, now: SystemTime) -> bool {
         let mut known = self.known.lock();
         let same = known.images.get(name) == Some(seen);
@@ -107,7 +108,7 @@ impl PulledImages {
         same
     }
 
-    /// Puts back what could not be removed.
+    /// Restores the record of an image that could not be removed.
     pub(super) fn put_back(&self, name: String, image: Pulled, now: SystemTime) {
         let mut known = self.known.lock();
         known.images.entry(name).or_insert(image);
@@ -157,19 +158,19 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_pulled_for_a_task_is_recorded() {
+    fn only_images_pulled_for_tasks_are_recorded() {
         let dir = tempfile::tempdir().unwrap();
         let images = record(&dir);
         images.note(&facts("theirs:1", "1", false), day(1));
         images.note(&facts("ours:1", "2", true), day(1));
         images.note(&facts("ours:1", "2", false), day(2));
-        // The next daemon knows the same.
+        // The record survives a daemon restart.
         let images = record(&dir);
         assert_eq!(last_used(&images, day(30)), [("ours:1".to_owned(), day(2))]);
     }
 
     #[test]
-    fn a_node_that_was_off_keeps_its_images() {
+    fn a_node_that_was_down_keeps_its_images() {
         let dir = tempfile::tempdir().unwrap();
         let images = record(&dir);
         images.note(&facts("a:1", "1", true), day(1));
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_that_a_task_has_just_come_for_is_not_taken_away() {
+    fn an_image_that_a_task_has_just_used_is_not_removed() {
         let dir = tempfile::tempdir().unwrap();
         let images = record(&dir);
         images.note(&facts("a:1", "1", true), day(1));

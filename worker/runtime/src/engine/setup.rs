@@ -1,8 +1,8 @@
-//! Sets up Docker for tasks: registers the runtime and `live-restore` in its configuration, and lets
-//! it read that again, without a restart.
+//! Sets up Docker for tasks: adds the OCI runtime and `live-restore` to its configuration, and
+//! reloads it without a restart.
 //!
-//! A Docker in Swarm mode only gets the runtime, so that services can move over on the same machine: it
-//! refuses `live-restore`, and would not start again.
+//! Docker in Swarm mode gets only the runtime, so that services can be migrated on the same
+//! machine. It rejects `live-restore`, and would fail to start again.
 
 use crate::engine::RUNTIME;
 use crate::engine::client::{Engine, EngineError, EngineKind, peer};
@@ -17,25 +17,25 @@ use std::{fs, io};
 use tracing::{info, warn};
 use weft_kernel::durable;
 
-/// Configuration of Docker, unless it was started with another.
+/// Docker's default configuration file.
 const DAEMON_JSON: &str = "/etc/docker/daemon.json";
-/// File with the PID of Docker, for where systemd opened its socket.
+/// Docker's PID file, needed when systemd owns its socket.
 const PID_FILE: &str = "/run/docker.pid";
 const DOCKERD: &str = "dockerd";
-/// Time for Docker to apply its configuration, and interval of looking.
+/// Timeout for Docker to apply its configuration, and the polling interval.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 const APPLY_POLL: Duration = Duration::from_millis(100);
 
-/// What an engine says of its setup.
+/// How completely an engine is set up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Setup {
     /// It can run tasks, and keeps them while it restarts.
     Complete,
-    /// It can run tasks, which end when it restarts.
+    /// It can run tasks, but they stop when it restarts.
     WithoutLiveRestore,
     /// The same, because it is part of a swarm.
     InSwarm,
-    /// It does not know the runtime.
+    /// Weft's OCI runtime is not registered.
     WithoutRuntime,
 }
 
@@ -59,7 +59,7 @@ struct Changes {
     socket: PathBuf,
     /// Program that is registered as a runtime.
     program: PathBuf,
-    /// Changed file; `None` if all was there.
+    /// The modified file; `None` if no change was needed.
     config: Option<PathBuf>,
     runtime: bool,
     live_restore: bool,
@@ -111,10 +111,10 @@ fn judge(info: &SystemInfo) -> Found {
     Found { setup, in_swarm }
 }
 
-/// Sets up an engine, unless it is already. Returns what it can do now.
+/// Sets up an engine if necessary, and returns the resulting state.
 ///
 /// # Errors
-/// It cannot run tasks; the message says why, and what to do.
+/// It cannot run tasks. The message explains why, and what to do.
 pub(super) async fn ensure(
     engine: &Engine,
     program: &Path,
@@ -139,8 +139,8 @@ pub(super) async fn ensure(
     Ok(look_at(engine).await?.setup)
 }
 
-/// Adds what is missing to Docker's configuration, and waits until it is in force. What Docker says
-/// is not enough: it may still use an entry that was removed from the file.
+/// Adds the missing entries to Docker's configuration, and waits until they take effect. Querying
+/// Docker is not enough: it may still use an entry that was removed from the file.
 async fn change(
     engine: &Engine,
     program: &Path,
@@ -178,7 +178,7 @@ async fn change(
     })
 }
 
-/// Takes the recorded changes back.
+/// Reverts the recorded changes.
 pub(super) async fn undo(record: &SetupRecord) -> Result<(), EngineError> {
     let Some(changes) = record.load() else {
         return Ok(());
@@ -191,17 +191,17 @@ pub(super) async fn undo(record: &SetupRecord) -> Result<(), EngineError> {
             let left = remove(&text, &changes.program, added).map_err(failed)?;
             write(path, &left).map_err(|error| failed(error.to_string()))?;
         }
-        // Without Docker there is nobody to tell.
+        // If Docker is not running, there is nothing to reload.
         if let Ok(daemon) = Dockerd::find(&changes.socket) {
             daemon.reload().map_err(failed)?;
         }
     }
-    // What stays only says that this machine had an engine.
+    // A leftover record only indicates that this machine had an engine.
     let _ = fs::remove_file(&record.path);
     Ok(())
 }
 
-/// The running daemon of Docker.
+/// The running Docker daemon.
 #[derive(Debug)]
 struct Dockerd {
     pid: Pid,
@@ -234,7 +234,7 @@ impl Dockerd {
         self.flags.iter().any(named)
     }
 
-    /// Lets it read its configuration again.
+    /// Makes it reload its configuration.
     fn reload(&self) -> Result<(), String> {
         kill(self.pid, Signal::SIGHUP).map_err(|errno| format!("it cannot be reloaded: {errno}"))
     }
@@ -267,7 +267,7 @@ fn read_or_empty(path: &Path) -> io::Result<String> {
     }
 }
 
-/// Replaces the file, which keeps its permissions, and its place if it is a link.
+/// Replaces the file, preserving its permissions and following a symbolic link.
 fn write(path: &Path, text: &str) -> io::Result<()> {
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let permissions = fs::metadata(&path).map(|found| found.permissions());

@@ -8,10 +8,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use weft_proto::defaults;
 use weft_proto::spec::HealthCheck;
 
-/// Greatest number of a signal that ends programs; the engine reports 128 and the number.
+/// The highest number of a terminating signal. The engine reports 128 plus the number.
 const LAST_SIGNAL: i64 = 31;
 
-/// Observed state of a task by its container.
+/// Derives the observed state of a task from its container.
 pub(super) fn observation(state: &ContainerState) -> TaskObservation {
     match state.status {
         Some(Status::CREATED) => TaskObservation::Prepared,
@@ -44,7 +44,7 @@ fn exit(state: &ContainerState) -> Exit {
     }
 }
 
-/// Parses a time. The engine has the year 1 for never.
+/// Parses a time. The engine uses the year 1 to mean never.
 fn time(text: Option<&str>) -> Option<SystemTime> {
     parse_time(text?)
 }
@@ -90,14 +90,14 @@ mod tests {
     }
 
     #[test]
-    fn an_end_by_a_signal_is_told_as_such() {
+    fn an_exit_by_signal_is_reported_as_such() {
         assert_eq!(reason(&ended(0)), ExitReason::Code(0));
         assert_eq!(reason(&ended(137)), ExitReason::Signal(9));
         assert_eq!(reason(&ended(255)), ExitReason::Code(255));
     }
 
     #[test]
-    fn a_container_that_never_ran_says_why() {
+    fn a_container_that_never_ran_reports_why() {
         let state = ContainerState {
             error: Some("exec: \"x\": not found".to_owned()),
             started_at: Some("0001-01-01T00:00:00Z".to_owned()),

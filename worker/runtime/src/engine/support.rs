@@ -1,12 +1,12 @@
-//! Describes whether a node runs container images, for the scheduler and for people. Pure.
+//! Describes whether a node can run container images, for the scheduler and for users. Pure.
 
 use crate::engine::client::EngineState;
 use crate::engine::setup::Setup;
 use weft_proto::finding::Finding;
 
-/// Name of the check of `weft doctor`.
+/// Name of the check in `weft doctor`.
 const ABOUT: &str = "containers";
-/// What to do where Docker would end all containers when it restarts.
+/// Advice for when a Docker restart would stop all containers.
 const KEEP_CONTAINERS: &str =
     "set \"live-restore\": true in /etc/docker/daemon.json, and run: systemctl reload docker";
 
@@ -20,12 +20,13 @@ pub struct ImageSupport {
 }
 
 impl ImageSupport {
-    /// A node that shall not run images.
+    /// A node that is configured not to run images.
     pub fn off() -> Self {
         Self { usable: false, note: "none: switched off with --container-engine none".to_owned() }
     }
 
-    /// Judges the state of the engine. A silent one changes nothing: it may be restarting.
+    /// Derives the support from the engine's state. An unresponsive engine changes nothing, since
+    /// it may be restarting.
     pub(super) fn of(state: &EngineState) -> Option<Self> {
         Some(match state {
             EngineState::Unknown => return None,
@@ -34,7 +35,7 @@ impl ImageSupport {
                 usable: true,
                 note: match setup {
                     Setup::WithoutLiveRestore | Setup::InSwarm => {
-                        format!("{:?}, which ends them when it restarts", engine.kind)
+                        format!("{:?}, which stops them when it restarts", engine.kind)
                     }
                     Setup::Complete | Setup::WithoutRuntime => {
                         format!("{:?}", engine.kind)
@@ -45,28 +46,28 @@ impl ImageSupport {
     }
 }
 
-/// Says whether images can run on this node, and whether they survive a restart of the engine.
+/// Reports whether images can run on this node, and whether containers survive an engine restart.
 pub(super) fn judge(state: &EngineState) -> Finding {
     match state {
         EngineState::Unknown => Finding::warning(
             ABOUT,
-            "the container engine does not answer at the moment: images wait for it",
-            "if it stays silent, look at: systemctl status docker podman.socket",
+            "the container engine is not responding at the moment: tasks with images wait for it",
+            "if this persists, check: systemctl status docker podman.socket",
         ),
         EngineState::Unusable(why) => {
             let text = format!("container images cannot run on this node: {why}");
-            let remedy = "services without an image need nothing of this; for others, mend it or add \
-                a node with Docker or Podman";
+            let remedy = "services without an image are not affected; for others, fix it or add a node \
+                 with Docker or Podman";
             Finding::warning(ABOUT, text, remedy)
         }
         EngineState::Ready(_, Setup::WithoutLiveRestore) => Finding::warning(
             ABOUT,
-            "Docker ends all containers when it restarts, because live-restore is off",
+            "Docker stops all containers when it restarts, because live-restore is off",
             KEEP_CONTAINERS,
         ),
         EngineState::Ready(_, Setup::InSwarm) => Finding::warning(
             ABOUT,
-            "Docker ends all containers when it restarts, as long as it is in Swarm mode",
+            "Docker stops all containers when it restarts, as long as it is in Swarm mode",
             "when nothing is left there: docker swarm leave, and then: systemctl restart weft",
         ),
         EngineState::Ready(engine, _) => {
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_without_an_engine_says_what_is_missing() {
+    fn a_node_without_an_engine_reports_what_is_missing() {
         let state = EngineState::Unusable("install Docker or Podman".to_owned());
         let support = ImageSupport::of(&state).unwrap();
         assert!(!support.usable);

@@ -4,10 +4,10 @@ use crate::engine::client::{EngineError, EngineState, status};
 use bollard::query_parameters::{ListVolumesOptions, RemoveVolumeOptions};
 use std::collections::BTreeSet;
 
-/// Status code of an answer about a volume that does not exist.
+/// Status code for a volume that does not exist.
 const MISSING: u16 = 404;
 
-/// Returns the names of all volumes; `None` while the engine does not answer.
+/// Returns the names of all volumes; `None` while the engine is unresponsive.
 pub(super) async fn list(state: &EngineState) -> Option<BTreeSet<String>> {
     let engine = match state {
         EngineState::Unknown => return None,
@@ -24,8 +24,8 @@ pub(super) async fn list(state: &EngineState) -> Option<BTreeSet<String>> {
     Some(volumes.into_iter().map(|volume| volume.name).collect())
 }
 
-/// Removes a volume. Succeeds if there is none. `had_engine`: the node has an engine with volumes, even if
-/// that is off now.
+/// Removes a volume. Succeeds if it does not exist. `had_engine` is true if the node has an engine
+/// with volumes, even if that is currently down.
 pub(super) async fn remove(
     state: &EngineState,
     had_engine: bool,
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_engine_that_is_only_off_still_has_its_volumes() {
+    async fn a_stopped_engine_still_has_its_volumes() {
         let off = EngineState::Unusable("no answer".to_owned());
         assert_eq!(remove(&off, true, "db").await, Err("no answer".to_owned()));
         assert_eq!(remove(&off, false, "db").await, Ok(()));

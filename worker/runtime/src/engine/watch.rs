@@ -1,8 +1,8 @@
-//! Follows the containers of this node's tasks: a list first, then the engine's events.
+//! Watches the containers of this node's tasks: lists them first, then follows the engine's events.
 //!
-//! Level-triggered: an event only says which container to look at. When the engine stops answering,
-//! all tasks keep their last known state until it answers again. After two minutes the node no longer
-//! counts as having an engine, and tasks that wait for it fail; those that run go on.
+//! Level-triggered: an event only indicates which container to inspect. While the engine is
+//! unresponsive, all tasks keep their last known state. After two minutes the node no longer counts
+//! as having an engine: tasks that are waiting for it fail, and running tasks keep running.
 
 use crate::engine::body::{NODE_LABEL, TASK_LABEL};
 use crate::engine::client::{Engine, EngineError, EngineKind, EngineState, connect, status};
@@ -27,15 +27,15 @@ use tracing::{info, warn};
 use weft_proto::TaskId;
 use weft_proto::spec::HealthCheck;
 
-/// Pause before an engine that does not answer is asked again: a restart takes about a second.
+/// Delay before retrying an unresponsive engine. A restart takes about a second.
 pub(super) const RETRY: Duration = Duration::from_millis(500);
-/// Pause before a node without a usable engine looks for one again.
+/// Delay before a node without a usable engine searches for one again.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
-/// Time after which a silent engine counts as gone: many times that of a restart.
+/// Time after which an unresponsive engine counts as gone. Much longer than a restart.
 const GONE_AFTER: Duration = Duration::from_secs(120);
-/// Interval of asking an engine whether it still answers, since one that hangs ends no connection.
+/// Interval between pings, needed because a hung engine does not close its connections.
 const PING_EVERY: Duration = Duration::from_secs(30);
-/// Pause before a container in a passing state is looked at again, and how often that is done.
+/// Interval and number of the retries for a container in a transient state.
 const PASSING: Duration = Duration::from_millis(100);
 const PASSING_LOOKS: u32 = 50;
 /// Status code for a container that does not exist.
@@ -44,7 +44,7 @@ const NOT_FOUND: u16 = 404;
 /// clean-up, and for `destroy`.
 const EVENTS: [&str; 6] = ["start", "die", "oom", "destroy", "cleanup", "remove"];
 
-/// Follows the engine until it is dropped.
+/// Watches the engine until the future is dropped.
 pub(super) async fn follow(shared: Arc<Shared>) {
     // The engine may start after this daemon.
     let mut heard = Instant::now();
@@ -52,7 +52,7 @@ pub(super) async fn follow(shared: Arc<Shared>) {
         let pause = match find(&shared, heard).await {
             Ok((engine, setup)) => {
                 let error = follow_engine(&shared, &engine, setup).await;
-                warn!(%error, "the container engine does not answer: its tasks count as unchanged");
+                warn!(%error, "the container engine is not responding: its tasks keep their last known state");
                 shared.set_state(EngineState::Unknown);
                 heard = Instant::now();
                 RETRY
@@ -70,20 +70,20 @@ pub(super) async fn follow(shared: Arc<Shared>) {
     }
 }
 
-/// Says why a node runs no images. `None` as long as its engine may only be restarting.
+/// Returns why a node cannot run images; `None` while its engine may only be restarting.
 fn verdict(why: &EngineError, had_engine: bool, silent_for: Duration) -> Option<String> {
     let silent = matches!(why, EngineError::Missing | EngineError::Silent { .. });
     match silent && had_engine {
         true if silent_for < GONE_AFTER => None,
-        // Without the exact time, since managers keep this text.
+        // Omits the exact time, since managers store this text.
         true => {
-            Some(format!("{why} (no answer for more than {} minutes)", GONE_AFTER.as_secs() / 60))
+            Some(format!("{why} (no response for more than {} minutes)", GONE_AFTER.as_secs() / 60))
         }
         false => Some(why.to_string()),
     }
 }
 
-/// Connects to an engine, and sets it up. `heard`: when one answered last.
+/// Connects to an engine and sets it up. `last_seen` is when an engine last responded.
 async fn find(shared: &Shared, heard: Instant) -> Result<(Engine, Setup), EngineError> {
     let waits = heard.elapsed() < GONE_AFTER || shared.tasks.any_running();
     let tasks_at = shared.record.socket().filter(|_| waits);
@@ -96,7 +96,7 @@ async fn find(shared: &Shared, heard: Instant) -> Result<(Engine, Setup), Engine
     Ok((engine, setup))
 }
 
-/// Follows an engine until it stops answering.
+/// Watches an engine until it stops responding.
 async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error {
     let label = format!("{NODE_LABEL}={}", shared.config.node);
     let now = (shared.config.now)().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -105,7 +105,7 @@ async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error 
     if engine.kind == EngineKind::Docker {
         filters.insert("event", EVENTS.to_vec());
     }
-    // From before the list, so that nothing between the two is missed.
+    // Subscribe from a time before the listing, so that no event in between is missed.
     let options =
         EventsOptionsBuilder::default().since(&now.as_secs().to_string()).filters(&filters).build();
     let mut events = Box::pin(engine.docker.events(Some(options)));
@@ -163,10 +163,10 @@ async fn sync(shared: &Shared, engine: &Engine, label: &str) -> Result<(), Error
     Ok(())
 }
 
-/// Updates the state of one container's task.
+/// Inspects one container and updates the state of its task.
 ///
 /// # Errors
-/// The engine does not answer.
+/// The engine is not responding.
 async fn look(shared: &Shared, engine: &Engine, container: &str) -> Result<(), Error> {
     for _ in 0..PASSING_LOOKS {
         let looked = match engine.docker.inspect_container(container, None).await {
@@ -180,25 +180,26 @@ async fn look(shared: &Shared, engine: &Engine, container: &str) -> Result<(), E
             removed(shared, container);
             return Ok(());
         }
-        // It is being removed, or between two states: Podman calls a container "stopped" until it
-        // has cleaned up behind it.
+        // It is being removed, or between two states: Podman reports a container as "stopped" until
+        // its cleanup is complete.
         if status(&error).is_none() && !matches!(error, Error::JsonDataError { .. }) {
             return Err(error);
         }
         tokio::time::sleep(PASSING).await;
     }
-    warn!(container, "the engine does not describe a container");
+    warn!(container, "cannot inspect a container");
     Ok(())
 }
 
-/// Ends the task of a container that somebody removed. One that was only prepared is prepared again.
+/// Marks a task as exited when its container was removed externally. A task that was only prepared
+/// is prepared again.
 fn removed(shared: &Shared, container: &str) {
     for task in shared.tasks.ids() {
         match shared.tasks.get(task) {
             Ok(entry) if entry.container != container => {}
             Ok(entry) if entry.observation == TaskObservation::Prepared => {
                 if let Err(error) = shared.files.remove(task) {
-                    warn!(%task, %error, "the files of a removed container cannot be removed");
+                    warn!(%task, %error, "cannot remove the files of a removed container");
                 }
                 shared.tasks.remove(task);
             }
@@ -238,21 +239,21 @@ async fn update(
         let health = image_health(engine, found.image.as_deref()).await?;
         shared.tasks.set_health(task, health);
     }
-    // Whoever starts it knows more.
+    // The call that is starting it has newer information.
     if entry.observation != TaskObservation::Starting || seen != TaskObservation::Prepared {
         shared.set(task, seen);
     }
     Ok(())
 }
 
-/// State of a container whose files were lost in a reboot, and its process with them. Only a
-/// success was one before.
+/// Returns the state of a container whose files and process were lost in a reboot. Only a
+/// successful exit is known to predate the reboot.
 fn after_reboot(seen: TaskObservation, now: SystemTime) -> TaskObservation {
     let at = match &seen {
         TaskObservation::Running { .. } | TaskObservation::Starting => return seen,
         TaskObservation::Exited(exit) if exit.is_success() => return seen,
         TaskObservation::Exited(exit) => exit.at,
-        // So Podman describes those that ran.
+        // This is how Podman reports containers that were running.
         TaskObservation::Prepared => now,
     };
     TaskObservation::Exited(Exit { reason: ExitReason::Rebooted, oom_killed: false, at })
@@ -264,7 +265,7 @@ fn task_of(found: &ContainerInspectResponse) -> Option<(TaskId, String, TaskObse
     Some((task, found.id.clone()?, observation(found.state.as_ref()?)))
 }
 
-/// Health check of a container's image, since the container's own is switched off.
+/// Returns the health check of a container's image, since the container's own is disabled.
 async fn image_health(engine: &Engine, image: Option<&str>) -> Result<Option<HealthCheck>, Error> {
     let Some(image) = image else {
         return Ok(None);
@@ -282,7 +283,7 @@ impl Shared {
         if let TaskObservation::Running { pid, started_at } = *seen {
             let record = RunningRecord { pid, started_at };
             if let Err(error) = self.files.set_running(task, record) {
-                warn!(%task, %error, "cannot record that the container runs");
+                warn!(%task, %error, "cannot record that the container is running");
             }
         }
     }
@@ -294,7 +295,7 @@ impl Shared {
         self.set_state(EngineState::Unusable(why));
     }
 
-    /// Ends the tasks whose processes have ended while there is no engine to tell it.
+    /// Marks tasks as lost if their processes exited while no engine was there to report it.
     fn end_lost_tasks(&self) {
         for task in self.tasks.ids() {
             let Ok(entry) = self.tasks.get(task) else {
@@ -304,7 +305,7 @@ impl Shared {
             if let TaskObservation::Running { pid, .. } = entry.observation
                 && !runs_in(pid, netns.as_deref())
             {
-                let why = "it ended while its container engine was gone";
+                let why = "it exited while its container engine was down";
                 self.set(task, self.lost(why));
             }
         }
@@ -319,7 +320,8 @@ impl Shared {
     }
 }
 
-/// Whether a process runs, and is in a network namespace: another one may have got its PID.
+/// Returns true if a process is running in the given network namespace, which guards against PID
+/// reuse.
 pub(super) fn runs_in(pid: u32, netns: Option<&Path>) -> bool {
     let inode = |path: &Path| fs::metadata(path).map(|found| found.ino()).ok();
     let own = inode(Path::new(&format!("/proc/{pid}/ns/net")));

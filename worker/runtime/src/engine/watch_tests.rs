@@ -6,7 +6,7 @@ use crate::fixture::task_id;
 use crate::{Runtime, RuntimeError};
 use serde_json::json;
 
-/// Files of a task as an earlier daemon left them; it ran if it has a PID.
+/// Writes a task's files as an earlier daemon left them. With a PID, the task was running.
 fn left_by_earlier_daemon(engine: &FakeEngine, task: TaskId, pid: Option<u32>) {
     let files = TaskFiles::open(engine.files()).unwrap();
     files.write(&launch(task)).unwrap();
@@ -37,7 +37,7 @@ async fn a_node_whose_engine_is_gone_takes_no_tasks_and_keeps_those_that_run() {
         panic!("{error}");
     };
     let why = why.to_string();
-    assert!(why.contains("no answer for more than 2 minutes"), "{why}");
+    assert!(why.contains("no response for more than 2 minutes"), "{why}");
     let said = support.wait_for(|support| !support.usable).await;
     assert!(said.unwrap().note.contains("no answer"));
 
@@ -51,7 +51,7 @@ async fn a_node_whose_engine_is_gone_takes_no_tasks_and_keeps_those_that_run() {
 }
 
 #[tokio::test]
-async fn a_container_is_known_by_its_id_and_made_again_if_it_was_removed_before_its_start() {
+async fn a_container_is_tracked_by_id_and_recreated_if_removed_before_its_start() {
     let mut engine = FakeEngine::new();
     let (here, gone) = (task_id(1), task_id(2));
     left_by_earlier_daemon(&engine, here, None);
@@ -66,7 +66,7 @@ async fn a_container_is_known_by_its_id_and_made_again_if_it_was_removed_before_
     assert_eq!(entry.container, "c1");
     assert!(matches!(entry.observation, TaskObservation::Running { pid: 7, .. }));
 
-    // Removed by hand while the daemon was away, and again while it watches.
+    // Removed manually while the daemon was down, and again while it is watching.
     removed(&runtime.shared, "c1");
     assert!(runtime.observe()[&here].exit().is_some());
     drop(runtime);
@@ -78,7 +78,7 @@ async fn a_container_is_known_by_its_id_and_made_again_if_it_was_removed_before_
 }
 
 #[test]
-fn a_silent_engine_counts_as_gone_after_two_minutes_only() {
+fn an_unresponsive_engine_counts_as_gone_only_after_two_minutes() {
     let silent_for = |seconds| verdict(&EngineError::Missing, true, Duration::from_secs(seconds));
     assert_eq!(silent_for(119), None);
     assert_eq!(silent_for(240), silent_for(120));
@@ -91,7 +91,7 @@ fn a_silent_engine_counts_as_gone_after_two_minutes_only() {
 }
 
 #[test]
-fn what_a_power_failure_ended_did_not_fail() {
+fn a_task_stopped_by_a_power_failure_has_not_failed() {
     let rebooted = exited(ExitReason::Rebooted);
     let after = |seen| after_reboot(seen, UNIX_EPOCH);
     assert_eq!(after(exited(ExitReason::Code(255))), rebooted);

@@ -41,7 +41,7 @@ mod tests {
     use std::time::UNIX_EPOCH;
 
     #[test]
-    fn a_record_reads_back_whatever_bytes_it_holds() {
+    fn a_record_with_arbitrary_bytes_round_trips() {
         let line = LogLine {
             time: UNIX_EPOCH,
             stream: LogStream::Stderr,
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_record_is_not_a_line() {
+    fn a_truncated_record_is_not_a_line() {
         assert_eq!(decode(b"1970-01-01T00:00:00.000000000Z stdo"), None);
     }
 }

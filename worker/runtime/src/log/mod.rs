@@ -73,7 +73,7 @@ pub enum Tail {
 pub struct LogQuery {
     /// The start.
     pub tail: Tail,
-    /// True to follow the log until the task has ended.
+    /// True to follow the log until the task has exited.
     pub follow: bool,
     /// Skips older lines.
     pub since: Option<SystemTime>,

@@ -11,7 +11,7 @@ use std::time::SystemTime;
 /// Number of lines per batch: enough to make the thread switch cheap, few enough to save memory.
 const BATCH_LINES: usize = 256;
 
-/// Size in bytes from which a batch gets no further lines.
+/// Size in bytes at which a batch is complete.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// A line, with the positions of its first and last record.
@@ -27,7 +27,7 @@ struct Line {
 struct Joiner {
     /// The incomplete line of each stream.
     open: [Option<(Position, SystemTime, Vec<u8>)>; 2],
-    /// Complete lines, in the order of their ends.
+    /// Complete lines, in order of completion.
     ready: VecDeque<Line>,
 }
 
@@ -129,7 +129,7 @@ impl LogReader {
             keep(line.first, line.last);
             behind = (line.last.0, line.last.1 + 1);
         }
-        // Wherever incomplete lines will end, it is behind the last complete one.
+        // Incomplete lines can only end after the last complete one.
         let incomplete = || scan.joiner.incomplete();
         incomplete().for_each(|first| keep(first, behind));
         if lines.is_empty() {
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn older_lines_than_asked_for_are_left_out() {
+    fn lines_before_since_are_skipped() {
         let dir = written(10);
         let query = LogQuery {
             since: Some(UNIX_EPOCH + Duration::from_secs(7)),
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tail_of_nothing_goes_on_with_what_comes_next() {
+    fn a_tail_of_zero_continues_with_new_lines() {
         let dir = written(3);
         let query = LogQuery { tail: Tail::Last(0), ..LogQuery::default() };
         let mut reader = LogReader::open(dir.path(), query).unwrap();
@@ -234,7 +234,7 @@ mod tests {
             writer.write(stream, UNIX_EPOCH, text.as_bytes()).unwrap();
         };
         write(LogStream::Stdout, "first\n");
-        // Euros have three bytes, so records end within characters.
+        // The euro sign has three bytes, so record boundaries fall inside characters.
         write(LogStream::Stdout, &"€".repeat(RECORD_BYTES));
         write(LogStream::Stderr, "between\n");
         write(LogStream::Stdout, "end\nlast\n");
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_line_comes_out_whole_and_counts_once() {
+    fn a_long_line_is_returned_whole_and_counts_once() {
         let dir = tempfile::tempdir().unwrap();
         long(dir.path());
         let whole = "€".repeat(RECORD_BYTES) + "end";
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_beyond_all_measure_is_cut_between_characters() {
+    fn an_oversized_line_is_split_at_a_character_boundary() {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = LogWriter::open(dir.path()).unwrap();
         let text = "€".repeat(LINE_BYTES);
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tail_that_begins_with_unfinished_lines_goes_on_when_they_end() {
+    fn a_tail_that_starts_with_incomplete_lines_continues_when_they_complete() {
         let text = "x".repeat(RECORD_BYTES + 1);
         for wanted in 0..4 {
             let dir = tempfile::tempdir().unwrap();
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_start_of_a_line_without_an_end_is_not_lost() {
+    fn an_unterminated_line_is_not_lost() {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = LogWriter::open(dir.path()).unwrap();
         let text = "x".repeat(RECORD_BYTES + 1);

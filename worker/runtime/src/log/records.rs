@@ -25,7 +25,7 @@ impl RecordReader {
         Self { dir: dir.to_owned(), current: None, unfinished: Vec::new() }
     }
 
-    /// Goes to a position; if its file was rotated away, to the oldest record that is kept.
+    /// Seeks to a position, or to the oldest remaining record if its file was rotated away.
     pub(super) fn seek(&mut self, (number, offset): Position) -> io::Result<()> {
         match File::open(file(&self.dir, number)) {
             Ok(mut opened) => {

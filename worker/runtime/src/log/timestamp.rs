@@ -28,7 +28,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn known_times_have_their_known_text() {
+    fn known_times_have_the_expected_format() {
         let at = |seconds, nanos| format(UNIX_EPOCH + Duration::new(seconds, nanos));
         assert_eq!(at(0, 0), "1970-01-01T00:00:00.000000000Z");
         assert_eq!(at(951_782_400, 5), "2000-02-29T00:00:00.000000005Z");
@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn rubbish_is_no_time() {
+    fn invalid_timestamps_are_rejected() {
         assert_eq!(parse("2025-13-20T14:22:45.000000000Z"), None);
         assert_eq!(parse("yesterday"), None);
     }

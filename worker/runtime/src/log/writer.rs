@@ -20,7 +20,7 @@ pub(crate) struct LogWriter {
     file_bytes: u64,
     /// True if the last record may be truncated, such as by a full disk.
     torn: bool,
-    /// The present incomplete line of each stream.
+    /// The current incomplete line of each stream.
     open_lines: [Vec<u8>; 2],
 }
 
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_very_long_line_is_cut_into_partial_records() {
+    fn a_very_long_line_is_split_into_partial_records() {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = LogWriter::open(dir.path()).unwrap();
         let mut long = vec![b'x'; RECORD_BYTES * 2 + 1];
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_a_full_disk_cut_short_takes_no_other_with_it() {
+    fn a_record_truncated_by_a_full_disk_does_not_corrupt_the_next() {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = LogWriter::open(dir.path()).unwrap();
         let full = OpenOptions::new().write(true).open("/dev/full").unwrap();
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn old_files_go_and_the_newest_lines_stay() {
+    fn old_files_are_deleted_and_the_newest_lines_kept() {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = LogWriter::with_file_size(dir.path(), 500).unwrap();
         for n in 0..100 {

@@ -1,4 +1,4 @@
-//! Reaches into running tasks with processes of their own.
+//! Implements task access for process tasks, through helper processes.
 
 use super::ProcessRuntime;
 use crate::session_process::HelperOrder;
@@ -34,12 +34,12 @@ impl TaskAccess for ProcessRuntime {
 }
 
 fn files(dir: &TaskDir, task: TaskId, order: FilesOrder) -> io::Result<HelperOrder> {
-    let not_running = || io::Error::other("the task does not run");
+    let not_running = || io::Error::other("the task is not running");
     let record = dir.launch()?.ok_or_else(not_running)?;
     let running = dir.running()?.ok_or_else(not_running)?;
     Ok(HelperOrder::Files {
         process: running.process,
-        // What it writes outside of mounts is memory.
+        // Writes outside of mounts go to memory, so they are charged to the task.
         cgroup: Some((record.cgroups, task)),
         order,
     })

@@ -19,7 +19,7 @@ struct DirState {
     launched: LaunchRecordState,
     /// True if a supervisor was started.
     supervised: bool,
-    /// True if the supervisor runs.
+    /// True if the supervisor is running.
     supervisor_lives: bool,
     exit: Option<Exit>,
 }
@@ -83,7 +83,7 @@ impl Shared {
         for entry in fs::read_dir(path).map_err(failed)? {
             let name = entry.map_err(failed)?.file_name();
             let Some(task) = name.to_str().and_then(|name| name.parse::<TaskId>().ok()) else {
-                warn!(name = %name.display(), "not a task directory, left alone");
+                warn!(name = %name.display(), "not a task directory, ignoring it");
                 continue;
             };
             if self.adopt(task).map_err(failed)? {
@@ -97,7 +97,7 @@ impl Shared {
     fn adopt(&self, task: TaskId) -> io::Result<bool> {
         let dir = self.task_dir(task);
         let record = tolerate_damage(task, dir.launch())?;
-        // The lock is checked first: a supervisor that ends in between leaves its exit record.
+        // The lock is checked first: a supervisor that exits in between leaves its exit record.
         let supervisor_lives = supervisor_lives(&dir)?;
         let verdict = classify(DirState {
             launched: match record {
@@ -113,7 +113,7 @@ impl Shared {
         if verdict == Adoption::Discard {
             if let Err(error) = self.discard(task) {
                 let error = &error as &(dyn Error + 'static);
-                warn!(%task, error, "what is left of a task stays until the next start");
+                warn!(%task, error, "cannot clean up a task, retrying at the next start");
             }
             return Ok(false);
         }
@@ -133,7 +133,7 @@ impl Shared {
             Adoption::Living => alive()?,
             Adoption::Ended(_) | Adoption::Lost => match self.end(&dir, task) {
                 Ok(exit) => TaskObservation::Exited(exit),
-                // A process of it hangs: the task is watched until that has ended.
+                // One of its processes is stuck: the task is watched until that has exited.
                 Err(_) => alive()?,
             },
         };
@@ -143,8 +143,8 @@ impl Shared {
         Ok(living)
     }
 
-    /// Kills what is left of a task whose supervisor has ended, and returns how the task ended. No
-    /// process of it is alive then, whatever its records say.
+    /// Kills the remaining processes of a task whose supervisor has exited, and returns the task's
+    /// exit. Afterwards none of its processes is alive, regardless of its records.
     pub(super) fn end(&self, dir: &TaskDir, task: TaskId) -> Result<Exit, RuntimeError> {
         self.cgroups.kill_all(Group::Task(task))?;
         Ok(match dir.exit() {
@@ -207,7 +207,7 @@ fn tolerate_damage<T>(task: TaskId, read: io::Result<Option<T>>) -> io::Result<O
 /// the exit again.
 pub(super) fn record(dir: &TaskDir, task: TaskId, exit: &Exit) {
     if let Err(error) = dir.write_exit(exit) {
-        warn!(%task, %exit, %error, "the end of the task cannot be recorded");
+        warn!(%task, %exit, %error, "cannot record the task's exit");
     }
 }
 
@@ -224,14 +224,14 @@ mod tests {
     };
 
     #[test]
-    fn a_living_supervisor_means_a_living_task() {
+    fn a_running_supervisor_means_a_running_task() {
         assert_eq!(classify(RUNS), Adoption::Living);
         let early = DirState { supervised: false, ..RUNS };
         assert_eq!(classify(early), Adoption::Living);
     }
 
     #[test]
-    fn an_exit_record_is_believed_whatever_else_is_there() {
+    fn an_exit_record_takes_precedence() {
         let exit = Exit { reason: ExitReason::Code(3), oom_killed: false, at: UNIX_EPOCH };
         let found = DirState { exit: Some(exit.clone()), ..RUNS };
         assert_eq!(classify(found), Adoption::Ended(exit));

@@ -1,5 +1,6 @@
-//! Limits how many tasks end at the same time. Threads share the processors evenly: beside a hundred that end
-//! tasks, those that answer other nodes would wait for seconds, and a manager would lose the lead.
+//! Limits how many tasks are torn down concurrently. Threads share the CPUs evenly, so next to a
+//! hundred teardown threads, those that respond to other nodes would wait for seconds, and a
+//! manager would lose leadership.
 
 use super::blocking;
 use crate::RuntimeError;
@@ -8,12 +9,13 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-/// Number of tasks that end at the same time for each CPU.
+/// Number of concurrent teardowns per CPU.
 const ENDS_PER_CPU: usize = 2;
-/// Longest wait for a turn: others may hang on a disk or a process that does not end.
+/// Maximum wait for a permit, since other teardowns may be stuck on a disk or an unkillable
+/// process.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
-/// Gives tasks their turns to end.
+/// Limits concurrent teardowns.
 #[derive(Debug)]
 pub(super) struct EndTurns(Semaphore);
 
@@ -28,7 +30,7 @@ impl EndTurns {
         Self(Semaphore::new(ENDS_PER_CPU * cpus))
     }
 
-    /// Runs a part of a task's end on a thread for it, once few others do.
+    /// Waits for a permit, and then runs a teardown step on a blocking thread.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, RuntimeError> + Send + 'static,
@@ -37,7 +39,7 @@ impl EndTurns {
         blocking(work).await
     }
 
-    /// Waits for a turn; `None` if that takes too long.
+    /// Waits for a permit; `None` on timeout.
     async fn next(&self) -> Option<SemaphorePermit<'_>> {
         timeout(LONGEST_WAIT, self.0.acquire()).await.ok()?.ok()
     }
@@ -49,7 +51,7 @@ mod tests {
     use futures::FutureExt;
 
     #[tokio::test(start_paused = true)]
-    async fn few_tasks_end_at_the_same_time_and_none_waits_for_ever() {
+    async fn concurrency_is_limited_and_no_teardown_waits_forever() {
         let turns = EndTurns::new(1);
         let first = turns.next().now_or_never().flatten().unwrap();
         let second = turns.next().now_or_never().flatten().unwrap();

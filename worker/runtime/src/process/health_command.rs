@@ -9,11 +9,12 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 use weft_proto::TaskId;
 
-/// Additional time for starting and ending the command on a busy machine.
+/// Additional time for starting and stopping the command on a busy machine.
 const MARGIN: Duration = Duration::from_secs(5);
 /// Number of characters reported from the end of the command's output.
 const REPORTED_CHARS: usize = 200;
-/// Number of bytes kept of each stream for that: enough in any script, with blank lines at the end.
+/// Number of bytes kept of each stream for that: enough for multibyte characters and trailing blank
+/// lines.
 const TAIL_BYTES: usize = 4 << 10;
 
 impl Shared {
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn of_a_check_that_prints_without_end_only_the_end_is_held() {
+    async fn only_the_end_of_unbounded_output_is_kept() {
         let noise = tokio::io::repeat(b'x').take(8 << 20);
         let held = read_tail(Some(noise.chain(&b"no answer"[..]))).await.unwrap();
         assert!(held.ends_with(b"xno answer"));

@@ -1,8 +1,8 @@
-//! Tells whether a task that cannot hear its stop signal has anything left to do.
+//! Detects whether a task that does not handle its stop signal is idle.
 //!
-//! The default action of signals does not apply to the first process of a PID namespace. So `sleep`
-//! would sit out its whole grace period for nothing. But a shell that waits for a server is deaf in
-//! the same way, and so is a server without a handler in the middle of a request.
+//! Default signal actions do not apply to PID 1 of a namespace, so `sleep` would use up its whole
+//! grace period for nothing. But a shell that wraps a server ignores the signal in the same way,
+//! and so does a server without a handler in the middle of a request.
 
 use super::Shared;
 use crate::cgroup::Group;
@@ -10,12 +10,12 @@ use crate::process::ports;
 use procfs::process::Process;
 use weft_proto::TaskId;
 
-/// What a task was seen to do.
+/// A sample of a task's activity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Activity {
     processes: usize,
     connections: usize,
-    /// How often its first process gave up a CPU: unchanged while it only sleeps.
+    /// Context switches of its init process. Unchanged while that only sleeps.
     switches: u64,
 }
 
@@ -28,7 +28,7 @@ impl Activity {
 }
 
 impl Shared {
-    /// Observes a running task; `None` if that is not possible, such as at its end.
+    /// Samples a running task; `None` if that fails, such as when it is exiting.
     pub(super) fn activity(&self, task: TaskId, pid: u32) -> Option<Activity> {
         let processes = self.cgroups.processes(Group::Task(task)).ok()?.len();
         let own_network = self.tasks.launch(task)?.netns.is_some();
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn threads_of_a_process_are_seen_to_work() {
+    fn the_activity_of_all_threads_counts() {
         let own = || switches(std::process::id()).unwrap();
         let before = own();
         std::thread::sleep(std::time::Duration::from_millis(1));

@@ -1,5 +1,4 @@
-//! Implements the task runtime with processes of this machine, each under a supervisor (shim) of
-//! its own.
+//! Implements the task runtime with host processes, each under its own supervisor (shim).
 
 mod access;
 mod adopt;
@@ -55,7 +54,7 @@ pub struct ProcessRuntimeConfig {
 }
 
 impl ProcessRuntimeConfig {
-    /// Uses the running program as supervisor. It must pass `shim` and `task-init` on to
+    /// Uses the running binary as the supervisor. It must dispatch `shim` and `task-init` to
     /// [`shim::main`](crate::shim::main).
     pub fn new(tasks_dir: PathBuf, cgroup_base: String, now: Clock) -> Self {
         Self {
@@ -68,19 +67,20 @@ impl ProcessRuntimeConfig {
     }
 }
 
-/// Time after which the next task starts, whether this one has or not: a mount may hang.
+/// Time after which a starting task releases its permit even if it has not started, since a mount
+/// may hang.
 const START_TURN: Duration = Duration::from_secs(2);
 
 /// Runs tasks as processes. Dropping it leaves them running; opening it again adopts them.
 #[derive(Debug)]
 pub struct ProcessRuntime {
     shared: Arc<Shared>,
-    /// One watcher per running task. Watchers end with the runtime, tasks do not.
+    /// One watcher per running task. Watchers stop when the runtime is dropped; tasks do not.
     watchers: Arc<Watchers>,
     starts: StartTurns,
 }
 
-/// Watches tasks until they have ended.
+/// Watches tasks until they exit.
 #[derive(Debug, Default)]
 struct Watchers(Mutex<JoinSet<()>>);
 
@@ -101,8 +101,8 @@ struct Shared {
 }
 
 impl ProcessRuntime {
-    /// Opens the task directories, adopts the tasks that still run, and determines how the others
-    /// ended. Must be called in a tokio runtime.
+    /// Opens the task directories, adopts the tasks that are still running, and determines how the
+    /// others exited. Must be called in a tokio runtime.
     #[boxed]
     pub async fn open(config: ProcessRuntimeConfig) -> Result<Self, RuntimeError> {
         let cgroups = Cgroups::detect(&config.cgroup_base)?;
@@ -144,8 +144,8 @@ impl Runtime for ProcessRuntime {
         let turn = self.starts.next().await;
         if tasks.begin_start(task)? {
             let (shared, watchers) = (Arc::clone(&self.shared), Arc::clone(&self.watchers));
-            // All of it on the other thread, which ends its work even if this future is dropped: a
-            // supervisor that nobody watches would leave the task starting for ever.
+            // All of this runs on the blocking thread, which finishes even if this future is
+            // dropped. An unwatched supervisor would leave the task starting forever.
             blocking(move || match supervise::spawn(&shared, task) {
                 Ok(shim) => {
                     info!(%task, "task supervised");
@@ -259,18 +259,18 @@ impl Shared {
     }
 }
 
-/// Lists the open ports in the network namespace of a process; empty if it has ended.
+/// Lists the open ports in the network namespace of a process; empty if it has exited.
 pub(crate) fn open_ports(pid: u32) -> BTreeSet<Port> {
     ports::open(pid).unwrap_or_default()
 }
 
-/// Lists the addresses that accept TCP connections in the network namespace of a process; empty if it has
-/// ended.
+/// Lists the addresses that accept TCP connections in the network namespace of a process; empty if
+/// it has exited.
 pub(crate) fn tcp_listeners(pid: u32) -> Vec<SocketAddr> {
     ports::tcp_listeners(pid).unwrap_or_default()
 }
 
-/// Runs blocking file system operations on a thread for them.
+/// Runs file system operations on a blocking thread.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, RuntimeError> + Send + 'static,
 ) -> Result<T, RuntimeError> {

@@ -27,12 +27,12 @@ pub(super) fn tcp_listeners(pid: u32) -> ProcResult<Vec<SocketAddr>> {
     listeners(&Path::new("/proc").join(pid.to_string()))
 }
 
-/// Counts the TCP connections of a process, or all those in its network namespace if that is the
-/// task's own. They include those that the program has not accepted yet, and its last output on its
-/// way to the other side.
+/// Counts the TCP connections of a process, or all those in its network namespace if the task has
+/// its own. Includes connections that have not been accepted yet, and closed ones that are still
+/// sending their last data.
 pub(super) fn connections(pid: u32, own_network: bool) -> ProcResult<usize> {
     let dir = Path::new("/proc").join(pid.to_string());
-    // The list of all connections is made from a table of the whole machine, which takes milliseconds.
+    // Listing all connections scans a machine-wide table, which takes milliseconds.
     if sockets(&dir) == Some(listeners(&dir)?.len()) {
         return Ok(0);
     }
@@ -87,7 +87,7 @@ fn listeners(dir: &Path) -> ProcResult<Vec<SocketAddr>> {
     if let Some(listening) = netns.ok().and_then(|netns| tcp_listeners::list(&netns).ok()) {
         return Ok(listening);
     }
-    // A kernel that cannot list sockets otherwise.
+    // Fallback for kernels that cannot list sockets any other way.
     Ok(tcp(dir)?
         .filter(|socket| socket.state == TcpState::Listen)
         .map(|socket| socket.local_address)
@@ -143,7 +143,7 @@ mod tests {
     use std::net::{TcpListener, TcpStream, UdpSocket};
 
     #[test]
-    fn sockets_that_others_reach_are_open_ports() {
+    fn externally_reachable_sockets_are_open_ports() {
         let own = || open(std::process::id()).unwrap();
         let tcp = TcpListener::bind("0.0.0.0:0").unwrap();
         let both = TcpListener::bind("[::]:0").unwrap();

@@ -1,6 +1,6 @@
-//! Limits how many tasks start at the same time: fewer when many are to start on a busy machine, so that
-//! a manager there keeps its processor time for heartbeats. A few start at once even there, since
-//! somebody waits for them.
+//! Limits how many tasks start concurrently. The limit drops when many are queued on a busy
+//! machine, so that a manager there keeps enough CPU time for heartbeats. A small number of tasks
+//! still start concurrently, since a user is waiting for them.
 
 use parking_lot::Mutex;
 use std::fs;
@@ -10,27 +10,27 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// Number of tasks that start at the same time for each CPU. More would not start earlier, and would
-/// take the CPUs from the daemon.
+/// Number of concurrent starts per CPU. More would not finish sooner, and would starve the daemon.
 const STARTS_PER_CPU: usize = 2;
 
-/// Threads that run or wait for a CPU, for each CPU, from which on a machine is busy: each then waits
-/// as long as the others run, some milliseconds each.
+/// Runnable threads per CPU at which a machine counts as busy. Each thread then waits a few
+/// milliseconds for each of the others.
 const BUSY: usize = 4;
 
-/// Interval at which a waiting task looks whether the machine is still busy. A start takes longer.
+/// Interval at which a waiting task checks whether the machine is still busy. A start takes longer
+/// than this.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// Gives tasks their turns to start.
+/// Limits concurrent task starts.
 #[derive(Debug)]
 pub(super) struct StartTurns {
     cpus: usize,
-    /// Returns the number of threads of the machine that run or wait for a CPU.
+    /// Returns the number of runnable threads on the machine.
     runnable: fn() -> Option<usize>,
     starting: Mutex<usize>,
     waiting: AtomicUsize,
     ended: Notify,
-    /// Held by the task whose turn is next, so that only one looks at the machine.
+    /// Held by the task at the front of the queue, so that only one polls the load.
     queue: tokio::sync::Mutex<()>,
 }
 
@@ -43,7 +43,7 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// The turn of one task. Dropping it gives it back.
+/// A permit to start one task, released when dropped.
 #[derive(Debug)]
 pub(super) struct Turn<'a>(&'a StartTurns);
 
@@ -66,7 +66,7 @@ impl StartTurns {
         }
     }
 
-    /// Waits for a turn. Cancel-safe.
+    /// Waits for a permit. Cancel-safe.
     pub(super) async fn next(&self) -> Turn<'_> {
         self.waiting.fetch_add(1, Ordering::Relaxed);
         let _waiting = Waiting(&self.waiting);
@@ -97,8 +97,8 @@ impl Drop for Turn<'_> {
     }
 }
 
-/// Decides whether the first of `waiting` tasks may start beside `starting` others. One always may: on a
-/// machine that is busy for good, many tasks start one after the other.
+/// Decides whether the first of `waiting` tasks may start alongside `starting` others. One always
+/// may, so on a permanently busy machine tasks start one at a time.
 fn may_start(
     starting: usize,
     waiting: usize,
@@ -110,7 +110,7 @@ fn may_start(
     starting == 0 || (starting < most && (waiting <= most || !busy()))
 }
 
-/// Reads how many threads of the machine run or wait for a CPU; `None` if the kernel does not say.
+/// Reads the number of runnable threads on the machine; `None` if it is unavailable.
 fn runnable_threads() -> Option<usize> {
     parse(&fs::read_to_string("/proc/loadavg").ok()?)
 }
@@ -127,7 +127,7 @@ mod tests {
     use futures::FutureExt;
 
     #[test]
-    fn one_task_always_starts_and_others_only_where_there_is_room() {
+    fn one_task_always_starts_and_others_only_with_spare_capacity() {
         let [calm, busy, unknown]: [fn() -> Option<usize>; 3] = [|| Some(8), || Some(9), || None];
         for runnable in [calm, busy, unknown] {
             assert!(may_start(0, 100, 2, runnable));
@@ -139,14 +139,14 @@ mod tests {
     }
 
     #[test]
-    fn the_kernel_says_how_many_threads_are_runnable() {
+    fn runnable_threads_are_parsed_from_loadavg() {
         assert_eq!(parse("0.20 0.18 0.12 3/80 11206\n"), Some(3));
         assert_eq!(parse("0.20 0.18"), None);
         assert!(runnable_threads().is_some());
     }
 
     #[tokio::test]
-    async fn a_turn_that_is_given_back_is_the_next_ones() {
+    async fn a_released_permit_goes_to_the_next_task() {
         let turns = StartTurns::new(1, || Some(100));
         let first = turns.next().now_or_never().unwrap();
         let second = turns.next().now_or_never().unwrap();

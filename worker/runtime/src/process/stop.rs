@@ -17,8 +17,8 @@ use weft_proto::TaskId;
 /// started may have joined it in between.
 const KILL_ROUND: Duration = Duration::from_millis(200);
 
-/// Interval of looks at a task that cannot hear its stop signal: long enough that a program at work
-/// is seen to work.
+/// Sampling interval for a task that does not handle its stop signal. Long enough to detect a
+/// working program.
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The signal that needs no handler.
@@ -46,7 +46,7 @@ impl Shared {
             Ok(Ok(None)) => {}
             Ok(Err(error)) => return Err(error),
             Err(_) => {
-                info!(%task, grace_ms = policy.grace.as_millis(), "task did not end in time, killed");
+                info!(%task, grace_ms = policy.grace.as_millis(), "task did not exit within its grace period, killing it");
             }
         }
         self.kill(task).await
@@ -58,7 +58,7 @@ impl Shared {
         }
         let unstarted = self.cancel_prepared(task).await?;
         if !unstarted && let Err(error) = self.kill(task).await {
-            warn!(%task, %error, "supervisor hangs, killed");
+            warn!(%task, %error, "supervisor is stuck, killing it");
             self.kill_supervisor(task).await?;
         }
         let shared = Arc::clone(self);
@@ -67,7 +67,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Ends a task that was only prepared. Returns false if it was started.
+    /// Cancels a task that was only prepared. Returns false if it was already started.
     async fn cancel_prepared(self: &Arc<Self>, task: TaskId) -> Result<bool, RuntimeError> {
         let exit = Exit {
             reason: ExitReason::NotStarted("stopped before it was started".to_owned()),
@@ -88,7 +88,7 @@ impl Shared {
         Ok(true)
     }
 
-    /// Sends the stop signal, and returns how the task ended; `None` if waiting is pointless.
+    /// Sends the stop signal, and returns how the task exited; `None` if waiting is pointless.
     async fn stop_gracefully(
         self: &Arc<Self>,
         task: TaskId,
@@ -102,7 +102,8 @@ impl Shared {
         let ended = self.tasks.wait(task, |seen| seen.exit().is_some());
         let idle = async {
             let mut before = None;
-            // Asked again and again: a program that is still starting sets its handler later.
+            // Checked repeatedly, because a program that is still starting installs its handler
+            // later.
             while !self.send_stop_signal(task, pid, signal)? {
                 let shared = Arc::clone(self);
                 let seen = self.ends.run(move || Ok(shared.activity(task, pid))).await?;
@@ -120,7 +121,7 @@ impl Shared {
         }
     }
 
-    /// Signals the init process of a task. Returns false if it cannot hear the signal.
+    /// Signals the init process of a task. Returns false if the signal would have no effect.
     fn send_stop_signal(&self, task: TaskId, pid: u32, signal: i32) -> Result<bool, RuntimeError> {
         let failed = |source| RuntimeError::Signal { task, signal, source };
         let named = Signal::from_named_raw(signal)
@@ -132,7 +133,7 @@ impl Shared {
             .map_err(failed)?
             .flatten()
         else {
-            return Ok(true); // ended by itself; the record of that is on its way
+            return Ok(true); // already exited; the exit record will follow
         };
         // The default action of signals does not apply to the init process of a PID namespace.
         let deaf = disposition(pid, signal) == Disposition::Default
@@ -144,7 +145,7 @@ impl Shared {
         Ok(true)
     }
 
-    /// Kills all processes of a task, and returns how it ended.
+    /// Kills all processes of a task, and returns how it exited.
     async fn kill(self: &Arc<Self>, task: TaskId) -> Result<TaskObservation, RuntimeError> {
         let rounds = KILL_DEADLINE.as_millis() / KILL_ROUND.as_millis();
         for _ in 0..rounds {

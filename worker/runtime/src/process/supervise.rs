@@ -23,7 +23,7 @@ use weft_proto::TaskId;
 /// Polling interval for the record of an adopted supervisor that has not written it yet.
 const IDENTITY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Delay before a failed attempt to watch or end a task is repeated.
+/// Delay before retrying a failed attempt to watch or tear down a task.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Spawns the supervisor of a task.
@@ -50,7 +50,7 @@ pub(super) fn spawn(shared: &Shared, task: TaskId) -> Result<Process, RuntimeErr
             .spawn()?;
         let handed = send_files(&mut child, &files);
         if handed.is_err() {
-            // No watcher would notice its end.
+            // No watcher would notice its exit.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -66,7 +66,7 @@ fn send_files(child: &mut Child, files: &[TaskFile]) -> io::Result<Process> {
         Process::open(child.id())?.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
     if let Some(mut pipe) = child.stdin.take() {
         match pipe.write_all(&task_file::encode(files)?) {
-            // The supervisor has ended, and records the reason itself.
+            // The supervisor has exited, and records the reason itself.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
             written => written?,
         }
@@ -74,18 +74,18 @@ fn send_files(child: &mut Child, files: &[TaskFile]) -> io::Result<Process> {
     Ok(shim)
 }
 
-/// Watches a task until it has ended. `shim`: its supervisor, if this daemon started it.
+/// Watches a task until it exits. `shim` is its supervisor, if this daemon started it.
 pub(super) async fn watch(shared: Arc<Shared>, task: TaskId, mut shim: Option<Process>) {
     let dir = shared.task_dir(task);
     while let Err(error) = wait_for_supervisor(&shared, task, &dir, shim.take()).await {
         // Most likely file descriptors ran out. That is no reason to kill a task.
-        warn!(%task, %error, "task cannot be watched, trying again");
+        warn!(%task, %error, "cannot watch task, retrying");
         sleep(RETRY).await;
     }
     record_exit(&shared, task, &dir).await;
 }
 
-/// Returns when the supervisor has ended.
+/// Waits for the supervisor to exit.
 async fn wait_for_supervisor(
     shared: &Shared,
     task: TaskId,
@@ -111,7 +111,7 @@ async fn wait_for_supervisor(
     ended.await
 }
 
-/// Opens the supervisor of a task; `None` if it has ended.
+/// Opens the supervisor of a task; `None` if it has exited.
 async fn identify(dir: &TaskDir) -> io::Result<Option<Process>> {
     loop {
         if let Some(record) = dir.shim()? {
@@ -136,7 +136,7 @@ async fn wait_until_running(dir: &TaskDir) -> RunningRecord {
     }
 }
 
-/// Records how a task ended, after its supervisor has.
+/// Records a task's exit after its supervisor has exited.
 async fn record_exit(shared: &Arc<Shared>, task: TaskId, dir: &TaskDir) {
     loop {
         let (worker, of) = (Arc::clone(shared), dir.clone());
@@ -147,7 +147,7 @@ async fn record_exit(shared: &Arc<Shared>, task: TaskId, dir: &TaskDir) {
             }
             Err(error) => {
                 let error = &error as &(dyn Error + 'static);
-                warn!(%task, error, "something of the task does not end, trying again");
+                warn!(%task, error, "cannot tear down task, retrying");
             }
         }
         sleep(RETRY).await;

@@ -15,8 +15,8 @@ pub(super) struct Account {
     pub(super) home: String,
 }
 
-/// Looks up `user`, `uid`, `user:group` or `uid:gid`; root if absent. `groups` are names or GIDs of
-/// supplementary groups beside its own.
+/// Looks up `user`, `uid`, `user:group` or `uid:gid`; root if absent. `groups` are the names or
+/// GIDs of additional supplementary groups.
 pub(super) fn find(wanted: Option<&str>, groups: &[String]) -> Result<Account, SetupError> {
     let read = || Accounts::read().map_err(step("cannot read the task's users and groups"));
     let mut account = match wanted {
@@ -125,7 +125,7 @@ mod tests {
     const GROUP: &str = "root:x:0:\nwww:x:34:\nlogs:x:4:syslog,www\n";
 
     #[test]
-    fn a_name_brings_its_groups_and_home() {
+    fn a_user_name_resolves_its_groups_and_home() {
         let account = resolve("www", PASSWD, GROUP).unwrap();
         assert_eq!((account.uid, account.gid), (33, 34));
         assert_eq!(account.groups, [34, 4]);
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_names_are_refused() {
+    fn unknown_names_are_rejected() {
         assert!(matches!(resolve("nobody", PASSWD, GROUP), Err(SetupError::NoSuchUser(_))));
         assert!(matches!(resolve("www:x", PASSWD, GROUP), Err(SetupError::NoSuchGroup(_))));
     }

@@ -24,14 +24,14 @@ const DEFAULT: CapabilitySet = CapabilitySet::CHOWN
 /// The capabilities of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Capabilities {
-    /// What root has, and no process can exceed.
+    /// The capabilities of root, which no process can exceed.
     pub(super) bounding: CapabilitySet,
-    /// What another user has: only what was asked for.
+    /// The capabilities of other users: only those that were added explicitly.
     pub(super) added: CapabilitySet,
 }
 
-/// Applies `--cap-add` and `--cap-drop` to the default set, by Docker's rules: `ALL` on one side is
-/// all but the other side.
+/// Applies `--cap-add` and `--cap-drop` to the default set by Docker's rules: `ALL` in one list
+/// means everything not in the other.
 pub(super) fn of(options: &LaunchOptions) -> Result<Capabilities, SetupError> {
     let (add, drop) = (parse(&options.cap_add)?, parse(&options.cap_drop)?);
     let bounding = match (add, drop) {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_capability_is_refused() {
+    fn an_unknown_capability_is_rejected() {
         let options =
             LaunchOptions { cap_add: vec!["NET_ADMIM".to_owned()], ..LaunchOptions::default() };
         assert!(

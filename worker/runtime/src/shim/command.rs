@@ -73,13 +73,13 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_command_is_named_with_the_path_searched() {
+    fn a_missing_command_is_reported_with_the_search_path() {
         let error = find("ngnix", "/usr/sbin:/usr/bin").unwrap_err();
         assert_eq!(error.to_string(), "command \"ngnix\" not found in PATH (/usr/sbin:/usr/bin)");
     }
 
     #[test]
-    fn a_file_that_cannot_be_executed_is_told_from_a_missing_one() {
+    fn a_non_executable_file_is_distinguished_from_a_missing_one() {
         assert!(matches!(find("/etc/passwd", ""), Err(SetupError::NotExecutable(_))));
         assert!(matches!(find("/etc/nothing", ""), Err(SetupError::NoSuchFile(_))));
         assert!(matches!(find("passwd", "/etc"), Err(SetupError::NotExecutable(_))));

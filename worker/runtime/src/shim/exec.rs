@@ -1,5 +1,5 @@
 //! Implements `task-exec`: executes another command in a running task's cgroup and namespaces, with
-//! its privileges. [`enter`] is also for the commands of people.
+//! its privileges. Exec sessions use [`enter`] too.
 
 use super::init::environment;
 use super::reaper::Reaper;
@@ -22,11 +22,11 @@ use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-/// Exit code if the command could not be executed, the same as of `docker exec`.
+/// Exit code if the command could not be executed, as in `docker exec`.
 pub(super) const NOT_RUN: u8 = 126;
-/// Exit code after a timeout, the same as of `timeout`.
+/// Exit code after a timeout, as in `timeout(1)`.
 pub(super) const TOO_LONG: u8 = 124;
-/// Interval of checks whether the command has ended.
+/// Polling interval while waiting for the command to exit.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// Executes `command` in the task of `dir`, with a timeout in milliseconds, and returns its exit
@@ -52,7 +52,7 @@ pub(super) fn exit_code(status: ExitStatus) -> u8 {
     code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
 }
 
-/// Who enters a task, where that differs from the task itself.
+/// Overrides of the task's own settings for a process that enters it.
 #[derive(Debug, Default)]
 pub(super) struct Visitor<'a> {
     /// User and group.
@@ -63,8 +63,8 @@ pub(super) struct Visitor<'a> {
     pub(super) streams: &'a [OwnedFd],
 }
 
-/// Enters a running task with this process: its cgroup, namespaces, limits, user and working directory.
-/// Returns the task's environment. Only children are in its process namespace.
+/// Moves this process into a running task: its cgroup, namespaces, limits, user and working
+/// directory. Returns the task's environment. Only its children join the PID namespace.
 pub(super) fn enter(
     dir: &TaskDir,
     visitor: &Visitor<'_>,
@@ -78,19 +78,20 @@ pub(super) fn enter(
     let running = dir
         .running()
         .and_then(|record| record.ok_or_else(not_running))
-        .map_err(step("the task does not run"))?;
+        .map_err(step("the task is not running"))?;
     // The record identifies the process even if its PID was reused.
     let process = Process::reopen(running.process)
         .and_then(|found| found.ok_or_else(not_running))
-        .map_err(step("the task does not run"))?;
+        .map_err(step("the task is not running"))?;
 
     record.cgroups.join(Group::Task(launch.id))?;
-    // The daemon's standing is not for others. Best effort: a container may forbid it.
+    // Do not inherit the daemon's OOM score. Best effort: a container may forbid it.
     let _ = fs::write("/proc/self/oom_score_adj", launch.options.oom_score_adj.to_string());
     priority::reset();
     nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
-    // Until a child has become the command, the task sees it: its program and its open files are the node's.
-    nix::sys::prctl::set_dumpable(false).map_err(step("cannot hide from the task"))?;
+    // The task can see a child before it executes the command, while its binary and open files are
+    // still the host's.
+    nix::sys::prctl::set_dumpable(false).map_err(step("cannot make the process non-dumpable"))?;
     let all = CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWNET
@@ -104,7 +105,7 @@ pub(super) fn enter(
     for pipe in visitor.streams {
         // Lets a user other than root open /dev/stdout.
         let (uid, gid) = (Uid::from_raw(account.uid), Gid::from_raw(account.gid));
-        nix::unistd::fchown(pipe, Some(uid), Some(gid)).map_err(step("cannot give away output"))?;
+        nix::unistd::fchown(pipe, Some(uid), Some(gid)).map_err(step("cannot change the owner of the output pipes"))?;
     }
     privileges::drop_to(&account, capabilities::of(&launch.options)?)?;
     let cwd = visitor.working_dir.unwrap_or(&launch.working_dir);
@@ -142,7 +143,7 @@ fn execute(
         .spawn()
         .map_err(command::cannot_execute(name.as_ref(), program.as_ref()))?;
     let ended = match reaper {
-        // It ends the command in time.
+        // The reaper enforces the timeout.
         Some(_) => child.wait().map(Some),
         None => wait(child, timeout),
     };
@@ -158,7 +159,7 @@ fn wait(mut child: Child, timeout: Duration) -> io::Result<Option<ExitStatus>> {
         }
         if Instant::now() >= until {
             let group = Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX));
-            // The group may have ended just now.
+            // The group may have just exited.
             let _ = nix::sys::signal::killpg(group, Signal::SIGKILL);
             child.wait()?;
             return Ok(None);

@@ -52,7 +52,7 @@ pub(super) fn mount_files(files: &[TaskFile]) -> Result<(), SetupError> {
         bind_file(path, &file.target)?;
     }
     nix::mount::umount2(STAGE, MntFlags::MNT_DETACH)
-        .map_err(step("cannot let go of the task's files"))?;
+        .map_err(step("cannot unmount the staging directory of the task's files"))?;
     fs::remove_dir(STAGE).map_err(step("cannot remove the mount point of the task's files"))
 }
 
@@ -60,7 +60,7 @@ fn flags() -> MsFlags {
     MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC
 }
 
-/// Mounts a tmpfs with room for these files and no more.
+/// Mounts a tmpfs that is just large enough for these files.
 fn mount_tmpfs(dir: &Path, files: &[&TaskFile]) -> Result<(), SetupError> {
     rootfs::make_dir(dir, 0o755)?;
     let bytes = files.iter().map(|file| file.data.bytes().len() + SLACK);
@@ -74,7 +74,7 @@ fn mount_tmpfs(dir: &Path, files: &[&TaskFile]) -> Result<(), SetupError> {
         }
         other => other,
     };
-    mounted.map_err(step(format!("cannot mount memory at {}", dir.display())))
+    mounted.map_err(step(format!("cannot mount a tmpfs at {}", dir.display())))
 }
 
 fn write(path: &Path, file: &TaskFile) -> Result<(), SetupError> {
@@ -100,7 +100,7 @@ fn remount_read_only(dir: &Path) -> Result<(), SetupError> {
 /// Bind-mounts a file to its target. Missing parent directories are created in the task's own
 /// tmpfs.
 fn bind_file(source: &Path, target: &Path) -> Result<(), SetupError> {
-    let failed = || step(format!("cannot make {}", target.display()));
+    let failed = || step(format!("cannot create {}", target.display()));
     if target.is_dir() {
         let error = io::Error::from(io::ErrorKind::IsADirectory);
         return Err(failed()(error));

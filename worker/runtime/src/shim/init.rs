@@ -1,5 +1,5 @@
-//! Implements `task-init`, the first process (PID 1) of a task: mounts its root, drops privileges,
-//! executes its command.
+//! Implements `task-init`, the first process (PID 1) of a task: mounts its root, drops privileges
+//! and executes its command.
 
 use super::reaper::Reaper;
 use super::rootfs::Root;
@@ -21,7 +21,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 use std::{fs, io};
 
-/// Default `PATH`, the same as of a root login.
+/// Default `PATH`, the same as for a root login.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Executes the task's command, and only returns after an error. The error message goes to the
@@ -52,19 +52,19 @@ fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError
     let launch = record.launch;
     // The first step, so that everything from here on counts against the task's limits.
     record.cgroups.join(Group::Task(launch.id))?;
-    // The supervisor's does not suit a task. Best effort: a container may forbid it.
+    // Do not inherit the supervisor's OOM score. Best effort: a container may forbid it.
     let _ = fs::write("/proc/self/oom_score_adj", launch.options.oom_score_adj.to_string());
     nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP)
-        .map_err(step("cannot make a control group namespace"))?;
+        .map_err(step("cannot create a cgroup namespace"))?;
     nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
     let Root { run, reaper } = rootfs::enter_root(dir, &launch)?;
     files::mount_files(&files)?;
     drop(files);
-    // Only now: the list of users may be a mount or a config.
+    // Only possible now, because `/etc/passwd` may be a mount or a config.
     let account = account::find(launch.user.as_deref(), &launch.options.groups)?;
     let (uid, gid) = (Uid::from_raw(account.uid), Gid::from_raw(account.gid));
     // Lets the task's user create files there.
-    nix::unistd::fchown(&run, Some(uid), Some(gid)).map_err(step("cannot give away /run"))?;
+    nix::unistd::fchown(&run, Some(uid), Some(gid)).map_err(step("cannot change the owner of /run"))?;
     drop(run);
     if launch.options.read_only {
         rootfs::make_read_only()?;
@@ -74,7 +74,7 @@ fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError
     let capabilities = capabilities::of(&launch.options)?;
     for pipe in [io::stdout().as_fd(), io::stderr().as_fd()] {
         // Lets a task that is not root open /dev/stdout.
-        nix::unistd::fchown(pipe, Some(uid), Some(gid)).map_err(step("cannot give away output"))?;
+        nix::unistd::fchown(pipe, Some(uid), Some(gid)).map_err(step("cannot change the owner of the output pipes"))?;
     }
     priority::reset();
     privileges::drop_to(&account, capabilities)?;

@@ -29,12 +29,12 @@ const RESOURCES: [(&str, Resource); 16] = [
     ("stack", Resource::RLIMIT_STACK),
 ];
 
-/// Sets limits that suit one task instead of the daemon, and then those that were asked for.
+/// Replaces the daemon's limits with defaults for a task, and then applies the configured ones.
 pub(super) fn set(options: &LaunchOptions) -> Result<(), SetupError> {
     let failed = "cannot set resource limits";
     let (_, daemon) = getrlimit(Resource::RLIMIT_NOFILE).map_err(step(failed))?;
     let (soft, hard) = OPEN_FILES;
-    // Only the kernel's root may raise the hard limit, which a container need not have.
+    // Raising the hard limit needs `CAP_SYS_RESOURCE`, which a container may lack.
     setrlimit(Resource::RLIMIT_NOFILE, soft, hard)
         .or_else(|_| setrlimit(Resource::RLIMIT_NOFILE, soft.min(daemon), hard.min(daemon)))
         .map_err(step(failed))?;

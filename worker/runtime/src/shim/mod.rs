@@ -1,8 +1,9 @@
-//! Implements the programs behind a task: its supervisor (shim), its init process, and `task-exec`.
+//! Implements the helper programs of a task: its supervisor (shim), its init process, and
+//! `task-exec`.
 //!
-//! They are hidden subcommands of the daemon's own binary, so that one file is all there is to
-//! install, and they find all they need in the task's directory.
-#![deny(clippy::print_stderr, reason = "it panics where nobody hears it: `log_error` instead")]
+//! They are hidden subcommands of the daemon's own binary, so that there is only one file to
+//! install. They read everything they need from the task's directory.
+#![deny(clippy::print_stderr, reason = "it panics if stderr cannot be written: use `log_error` instead")]
 
 mod account;
 mod capabilities;
@@ -47,10 +48,10 @@ pub const TASK_INIT: &str = "task-init";
 /// Name of the subcommand that executes another command in a task.
 pub const TASK_EXEC: &str = "task-exec";
 
-/// Name of the subcommand that runs a command inside a task and reaps what is left to it.
+/// Name of the subcommand that runs a command inside a task and reaps orphaned processes.
 pub const TASK_REAPER: &str = "task-reaper";
 
-/// Name of the subcommand that reaches into a running task for a person.
+/// Name of the subcommand that runs an exec session or a file copy in a running task.
 pub const TASK_SESSION: &str = "task-session";
 
 /// All subcommands of this module.

@@ -1,4 +1,4 @@
-//! Mounts what the user asked for inside a task's root: host directories, volumes, memory.
+//! Sets up the configured mounts in a task's root: bind mounts, volumes and tmpfs.
 
 use super::account::Account;
 use super::rootfs::{OLD_ROOT, below, bind, make_dir, mask, mount, remount};
@@ -18,8 +18,8 @@ pub(super) struct Mounts<'a> {
     hidden: &'a [PathBuf],
 }
 
-/// Checks the sources of all mounts, and creates missing ones where the user wants that. Must be
-/// called in the host's root.
+/// Checks the sources of all mounts, and creates missing ones where configured. Must be called in
+/// the host's root.
 pub(super) fn check<'a>(
     launch: &'a TaskLaunch,
     hidden: &'a [PathBuf],
@@ -31,7 +31,8 @@ pub(super) fn check<'a>(
 fn check_source(bind: &Bind, hidden: &[PathBuf]) -> Result<Bind, SetupError> {
     let shown = || bind.source.display().to_string();
     if let Origin::Volume { .. } = bind.origin {
-        // Created later, when the task's own files can be seen, and links of the host lead elsewhere.
+        // Created later, once the task's own files are visible. The host's symbolic links would
+        // resolve differently by then.
         return Ok(Bind { source: without_links(&bind.source), ..bind.clone() });
     }
     if let Origin::Host { create: true, .. } = bind.origin
@@ -67,7 +68,7 @@ fn without_links(path: &Path) -> PathBuf {
         Some((known.canonicalize().ok()?, rest))
     });
     match known {
-        // Joining nothing would add a slash.
+        // Joining an empty path would add a trailing slash.
         Some((known, rest)) if rest == Path::new("") => known,
         Some((known, rest)) => known.join(rest),
         None => path.to_owned(),
@@ -89,7 +90,7 @@ impl Mounts<'_> {
         Ok(())
     }
 
-    /// Makes all mounts, outer ones first, so that none hides another.
+    /// Performs all mounts, outermost first, so that none hides another.
     pub(super) fn apply(&self) -> Result<(), SetupError> {
         let binds = self.binds.iter().map(|bind| (&bind.target, Wanted::Bind(bind)));
         let tmpfs = self.tmpfs.iter().map(|tmpfs| (&tmpfs.target, Wanted::Tmpfs(tmpfs)));
@@ -115,8 +116,8 @@ fn on_host(path: &Path) -> PathBuf {
     below(Path::new(OLD_ROOT), path)
 }
 
-/// Refuses a target outside the task's root. An earlier task could have left a symbolic link to the
-/// host's root in a volume, and that is still mounted here.
+/// Rejects a target outside the task's root. An earlier task could have left a symbolic link in a
+/// volume that points to the host's root, which is still mounted here.
 fn check_target(target: &Path) -> Result<(), SetupError> {
     let known = target.ancestors().find_map(|path| path.canonicalize().ok());
     match known.is_none_or(|path| path.starts_with(OLD_ROOT)) {
@@ -132,7 +133,7 @@ fn mount_tmpfs(wanted: &Tmpfs) -> Result<(), SetupError> {
     let options = format!("mode={:o}{}", wanted.mode, size.unwrap_or_default());
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | read_only(wanted.read_only);
     mount("tmpfs", target, Some("tmpfs"), flags, &options)
-        .map_err(step(format!("cannot mount memory at {}", target.display())))
+        .map_err(step(format!("cannot mount a tmpfs at {}", target.display())))
 }
 
 fn mount_bind(wanted: &Bind, hidden: &[PathBuf]) -> Result<(), SetupError> {
@@ -152,7 +153,7 @@ fn mount_bind(wanted: &Bind, hidden: &[PathBuf]) -> Result<(), SetupError> {
             .map_err(step(format!("mount target {}", target.display())))?;
     }
     if wanted.origin == Origin::Daemon {
-        // Without the mounts below it: the daemon's sources have none.
+        // Not recursive: the daemon's sources have no submounts.
         bind(&source, target, MsFlags::empty())?;
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | read_only(wanted.read_only);
         remount(target, flags)?;
@@ -172,7 +173,7 @@ fn mount_bind(wanted: &Bind, hidden: &[PathBuf]) -> Result<(), SetupError> {
         .try_for_each(|path| mask(&path))
 }
 
-/// Resolves a directory in a volume, whose links must not lead out of it.
+/// Resolves a subpath of a volume. Symbolic links must not escape the volume.
 fn volume_part(volume: &Path, subpath: &Path) -> Result<PathBuf, SetupError> {
     let volume = on_host(volume);
     let part = volume.join(subpath);
@@ -184,7 +185,7 @@ fn volume_part(volume: &Path, subpath: &Path) -> Result<PathBuf, SetupError> {
     }
 }
 
-/// Forbids devices and set-user-ID programs in a mount and those below it, and writes if wanted.
+/// Sets `nodev` and `nosuid` on a mount and its submounts, and optionally makes them read-only.
 fn restrict(target: &Path, wanted: bool) -> Result<(), SetupError> {
     let failed = "cannot list the task's mounts";
     let target = target.canonicalize().map_err(step(failed))?;
@@ -199,7 +200,7 @@ fn restrict(target: &Path, wanted: bool) -> Result<(), SetupError> {
         }
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | kept_flags(&mount);
         match remount(&point, flags | read_only(wanted)) {
-            // Another mount lies over it, so nothing in the task can reach it.
+            // Another mount covers it, so nothing in the task can reach it.
             Err(SetupError::Step { source, .. })
                 if point != target
                     && [io::ErrorKind::NotFound, io::ErrorKind::InvalidInput]
@@ -210,7 +211,7 @@ fn restrict(target: &Path, wanted: bool) -> Result<(), SetupError> {
     Ok(())
 }
 
-/// Reads a path of `/proc/self/mountinfo`, where blanks and backslashes are octal numbers.
+/// Decodes a path from `/proc/self/mountinfo`, where spaces and backslashes are octal escapes.
 fn unescape(path: &Path) -> PathBuf {
     let codes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
     let text = path.to_string_lossy().into_owned();
@@ -236,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_volume_behind_a_link_of_the_host_is_found_before_and_after_it_is_made() {
+    fn a_volume_behind_a_host_symlink_is_found_before_and_after_it_is_created() {
         let dir = tempfile::tempdir().unwrap();
         let home = dir.path().canonicalize().unwrap();
         fs::create_dir(home.join("disk")).unwrap();
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_with_blanks_are_found_among_the_mounts() {
+    fn paths_with_spaces_are_found_among_the_mounts() {
         let listed = Path::new("/my\\040data/a\\134b");
         assert_eq!(unescape(listed), Path::new("/my data/a\\b"));
     }

@@ -28,8 +28,8 @@ impl Output {
         Self { log, now, lost: false }
     }
 
-    /// Copies output to the log until the task has ended. All processes in a PID namespace end with
-    /// its init process, so no output follows then.
+    /// Copies output to the log until the task has exited. All processes in a PID namespace die
+    /// with its init process, so no output can follow.
     pub(super) fn copy_until_exit(
         &mut self,
         child: &mut Child,
@@ -38,7 +38,7 @@ impl Output {
         let pid = i32::try_from(child.id())
             .ok()
             .and_then(rustix::process::Pid::from_raw)
-            .ok_or_else(|| io::Error::other("impossible process number"))?;
+            .ok_or_else(|| io::Error::other("invalid PID"))?;
         let pidfd = rustix::process::pidfd_open(pid, PidfdFlags::empty())?;
         let mut open = vec![(LogStream::Stdout, stdout), (LogStream::Stderr, stderr)];
         for (_, pipe) in &open {
@@ -84,7 +84,7 @@ impl Output {
     }
 
     /// Logs a failed write once. A full disk loses output, but must never block the task on its
-    /// pipes; and repeated messages would fill the disk as soon as it has room again.
+    /// pipes. Repeated messages would fill the disk as soon as space is freed.
     fn log_failure(&mut self, written: io::Result<()>) {
         if let Err(error) = &written
             && !self.lost

@@ -1,5 +1,5 @@
-//! Starts tasks at a lower CPU priority than the daemon's, so that hundreds of starts do not keep a
-//! manager from its heartbeats.
+//! Starts tasks at a lower CPU priority than the daemon's, so that hundreds of starts do not delay
+//! a manager's heartbeats.
 
 use rustix::process::setpriority_process;
 use rustix::thread::CapabilitySet;

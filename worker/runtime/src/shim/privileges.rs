@@ -19,7 +19,7 @@ pub(super) fn drop_to(account: &Account, capabilities: Capabilities) -> Result<(
         }
         match rustix::thread::remove_capability_from_bounding_set(capability) {
             Ok(()) => {}
-            Err(Errno::INVAL) => break, // one above the last this kernel has
+            Err(Errno::INVAL) => break, // beyond the last capability of this kernel
             Err(error) => return Err(step("cannot drop capabilities")(error)),
         }
     }
@@ -43,7 +43,7 @@ pub(super) fn drop_to(account: &Account, capabilities: Capabilities) -> Result<(
     rustix::thread::set_capabilities(None, sets).map_err(step("cannot set capabilities"))?;
     for capability in ambient.iter() {
         rustix::thread::configure_capability_in_ambient_set(capability, true)
-            .map_err(step("cannot pass capabilities on"))?;
+            .map_err(step("cannot raise ambient capabilities"))?;
     }
     Ok(())
 }

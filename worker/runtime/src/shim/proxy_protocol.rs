@@ -39,7 +39,7 @@ const BUFFER_BYTES: usize = 16 << 10;
 /// Delay after a failed accept, such as when file descriptors ran out.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Time for clients to receive the last output of a program that has ended.
+/// Grace period for clients to receive the last output of a program that has exited.
 const LAST_WORDS: Duration = Duration::from_secs(5);
 
 /// A running relay for one task.
@@ -69,10 +69,10 @@ impl ProxyProtocolRelay {
         let (finish, finished) = oneshot::channel();
         let work = move || {
             priority::reset();
-            // Connections to the program must be made in its namespace.
+            // Connections to the program must be opened in its namespace.
             let served = inside.run_in(|| serve(listeners, finished));
             if let Err(error) = served.map_err(io::Error::other).flatten() {
-                log_error(format_args!("supervisor: the PROXY protocol has ended: {error}"));
+                log_error(format_args!("supervisor: the PROXY protocol relay failed: {error}"));
             }
         };
         let thread =
@@ -80,10 +80,10 @@ impl ProxyProtocolRelay {
         Ok(Self { finish, thread })
     }
 
-    /// Ends the relay after the program has ended, and returns when clients have received its
+    /// Stops the relay after the program has exited, and blocks until clients have received its
     /// output.
     pub(super) fn finish(self) {
-        // The thread may have ended already.
+        // The thread may have exited already.
         let _ = self.finish.send(());
         let _ = self.thread.join();
     }
@@ -121,7 +121,7 @@ fn serve(listeners: Vec<(u16, StdListener)>, finished: oneshot::Receiver<()>) ->
             let listener = TcpListener::from_std(listener)?;
             acceptors.spawn(accept_clients(listener, port, callers.clone()));
         }
-        // An error means that the supervisor has ended.
+        // An error means that the supervisor is exiting.
         let _ = finished.await;
         acceptors.shutdown().await;
         callers.close();
@@ -141,7 +141,7 @@ async fn accept_clients(listener: TcpListener, port: u16, callers: TaskTracker) 
     }
 }
 
-/// Relays one connection, until either side ends it.
+/// Relays one connection until either side closes it.
 async fn relay(mut caller: TcpStream, from: SocketAddr, port: u16) {
     let Ok(at) = caller.local_addr() else { return };
     let plain = |addr: SocketAddr, port| SocketAddr::new(addr.ip().to_canonical(), port);

@@ -1,12 +1,12 @@
-//! Implements `task-reaper`: runs a command inside a task as its child, and reaps every process
-//! that is left to it.
+//! Implements `task-reaper`: runs a command inside a task as its child, and reaps all orphaned
+//! processes.
 //!
-//! As a task's first process (`--init`) it passes signals on and ends with the command. For a health
-//! check it is a second parent beside the first process, which may be a program that does not know
-//! how to reap: what a check leaves behind is killed and reaped here.
+//! As a task's init process (`--init`), it forwards signals and exits with the command. For a
+//! health check it is a subreaper, because the task's init process may not reap children: any
+//! process that a check leaves behind is killed and reaped here.
 //!
-//! It runs from a read-only mount of the daemon's program. A task could otherwise open the program
-//! through `/proc/<pid>/exe`, and overwrite it on the host.
+//! It runs from a read-only mount of the daemon's binary. Otherwise a task could open the binary
+//! through `/proc/<pid>/exe` and overwrite it on the host.
 
 use super::exec::{NOT_RUN, TOO_LONG};
 use super::setup_error::{SetupError, step};
@@ -28,23 +28,23 @@ use std::process::{Command, ExitCode, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Path in tasks where the daemon's program is mounted read-only.
+/// Path inside tasks where the daemon's binary is mounted read-only.
 pub(super) const PROGRAM: &str = "/dev/weft-init";
 
-/// The role of a task's first process, as an argument.
+/// The role argument for a task's init process.
 pub(super) const INIT: &str = "init";
 
-/// The role that makes a command the leader of a new session, whose terminal is standard input, as an
-/// argument.
+/// The role argument that makes a command the leader of a new session, with stdin as its
+/// controlling terminal.
 pub(super) const TERMINAL: &str = "terminal";
 
-/// Interval of checks whether killed processes have ended.
+/// Polling interval while waiting for killed processes to exit.
 const KILL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Time for killed processes to end; one that takes longer hangs in the kernel.
+/// Timeout for killed processes to exit. One that takes longer is stuck in the kernel.
 const KILL_DEADLINE: Duration = Duration::from_secs(2);
 
-/// Signals that a fault in the reaper itself raises. They are not passed on.
+/// Signals raised by a fault in the reaper itself. They are not forwarded.
 const FAULTS: [Signal; 7] = [
     Signal::SIGSEGV,
     Signal::SIGBUS,
@@ -55,12 +55,12 @@ const FAULTS: [Signal; 7] = [
     Signal::SIGSYS,
 ];
 
-/// The program of this module inside a task, open so that no mount of the task's hides it.
+/// The reaper binary inside a task, held open so that no mount of the task can hide it.
 #[derive(Debug)]
 pub(super) struct Reaper(File);
 
 impl Reaper {
-    /// Opens the program in the present root; `None` if it is not there, as in a task that an earlier
+    /// Opens the binary in the current root; `None` if it is missing, as in a task that an earlier
     /// release started.
     pub(super) fn open() -> Option<Self> {
         File::open(PROGRAM).ok().map(Self)
@@ -97,7 +97,7 @@ pub(super) fn run(args: &[OsString]) -> ExitCode {
     }
 }
 
-/// Becomes a command that leads a session in the terminal of a person. Returns only if that fails.
+/// Executes a command as the session leader of a user's terminal. Returns only on failure.
 fn lead_session(program: &OsStr, words: &[OsString]) -> SetupError {
     let led = rustix::process::setsid()
         .and_then(|_| rustix::process::ioctl_tiocsctty(io::stdin()))
@@ -111,8 +111,8 @@ fn lead_session(program: &OsStr, words: &[OsString]) -> SetupError {
     command::cannot_execute(name, program)(error)
 }
 
-/// Runs a task's command as the child of its first process. Standard input is the supervisor's status
-/// socket: it takes an error message, and its end means that the command runs.
+/// Runs a task's command as the child of its init process. Stdin is the supervisor's status socket:
+/// it carries any error message, and closing it signals that the command is running.
 fn be_first(program: &OsStr, words: &[OsString]) -> Result<u8, SetupError> {
     let failed = "cannot use the supervisor's socket";
     let status = io::stdin().as_fd().try_clone_to_owned();
@@ -127,21 +127,21 @@ fn be_first(program: &OsStr, words: &[OsString]) -> Result<u8, SetupError> {
             return sent.map(|()| NOT_RUN).map_err(step(failed));
         }
     };
-    // A stop signal is only sent to a task that runs, so none came before this.
+    // Stop signals are only sent to running tasks, so none can have arrived before this.
     drop(status);
     loop {
         match next(child, &signals, None).map_err(step("cannot wait for the command"))? {
             Event::Ended(code) => return Ok(code),
-            // It may have ended just now.
+            // It may have just exited.
             Event::Signal(signal) => _ = kill(child, signal),
             Event::TimedOut => {}
         }
     }
 }
 
-/// Runs a health check, and leaves no process of it behind.
+/// Runs a health check, and leaves none of its processes behind.
 fn check(program: &OsStr, words: &[OsString], timeout: Duration) -> Result<u8, SetupError> {
-    // The parent is outside the task; when the daemon kills it, the check ends too.
+    // The parent is outside the task. When the daemon kills it, the check stops too.
     nix::sys::prctl::set_pdeathsig(Signal::SIGTERM)
         .and_then(|()| nix::sys::prctl::set_child_subreaper(true))
         .map_err(step("cannot become the parent of the command"))?;
@@ -173,7 +173,8 @@ fn start(program: &OsStr, words: &[OsString]) -> Result<Pid, SetupError> {
     Ok(Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX)))
 }
 
-/// Receives signals by a descriptor. Called after the start: a child inherits blocked signals.
+/// Receives signals through a signalfd. Called after the spawn, since a child inherits blocked
+/// signals.
 fn catch_signals() -> Result<SignalFd, SetupError> {
     let mut mask = SigSet::all();
     for fault in FAULTS {
@@ -184,7 +185,7 @@ fn catch_signals() -> Result<SignalFd, SetupError> {
         .map_err(step("cannot catch signals"))
 }
 
-/// The next thing that happens to a command.
+/// An event while waiting for a command.
 enum Event {
     Ended(u8),
     Signal(Signal),
@@ -215,7 +216,7 @@ fn next(child: Pid, signals: &SignalFd, until: Option<Instant>) -> io::Result<Ev
     }
 }
 
-/// Reaps all processes that have ended, and returns the exit code of `child` if it is one of them.
+/// Reaps all exited processes, and returns the exit code of `child` if it is one of them.
 fn reap(child: Pid) -> Option<u8> {
     loop {
         let (pid, status) = match rustix::process::wait(WaitOptions::NOHANG) {
@@ -231,14 +232,14 @@ fn reap(child: Pid) -> Option<u8> {
     }
 }
 
-/// Kills and reaps all children. The children of those are then children of this process.
+/// Kills and reaps all children. Their own children are then reparented to this process.
 fn end_children() {
     let until = Instant::now() + KILL_DEADLINE;
     while Instant::now() < until {
         match rustix::process::wait(WaitOptions::NOHANG) {
             Ok(None) => {
                 for child in children() {
-                    // It may have ended just now.
+                    // It may have just exited.
                     let _ = kill(child, Signal::SIGKILL);
                 }
                 sleep(KILL_INTERVAL);

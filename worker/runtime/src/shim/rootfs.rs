@@ -1,11 +1,11 @@
 //! Mounts the root file system of a task, in the mount namespace of the calling process.
 //!
-//! The root is an overlay over the host's: a task sees the host's programs and libraries and writes
-//! to memory. `upper` must not lie below `lower` (ELOOP), hence a tmpfs of its own, whose pages
-//! count against the task's memory limit. What else the host has mounted is not visible through the
-//! overlay, except system directories on file systems of their own, which get an overlay each. An
-//! update of the host's packages while a task runs is undefined for the task (overlayfs says so):
-//! restart tasks after it.
+//! The root is an overlay over the host's: a task sees the host's programs and libraries, and
+//! writes to memory. `upper` must not be inside `lower` (ELOOP), hence a separate tmpfs, whose
+//! pages count against the task's memory limit. Other host mounts are not visible through the
+//! overlay, except system directories on separate file systems, which each get their own overlay.
+//! Updating the host's packages while a task runs is undefined behavior in overlayfs, so restart
+//! tasks afterwards.
 
 use super::account::Accounts;
 use super::reaper::Reaper;
@@ -34,12 +34,12 @@ const PROC_EMPTY: [&str; 6] = ["acpi", "kcore", "keys", "latency_stats", "scsi",
 /// Divisor of the scratch space for the size of the tmpfs on `/tmp` and `/run`.
 const TMP_SHARE: u64 = 2;
 
-/// What was found and opened in a task's root.
+/// The handles opened in a task's root.
 #[derive(Debug)]
 pub(super) struct Root {
-    /// `/run` as the task's user gets it, also where something is mounted over it.
+    /// The `/run` that is given to the task's user, even if something is mounted over it.
     pub(super) run: fs::File,
-    /// `None` if the daemon's program cannot be mounted.
+    /// `None` if the daemon's binary cannot be mounted.
     pub(super) reaper: Option<Reaper>,
 }
 
@@ -59,7 +59,8 @@ pub(super) fn enter_root(dir: &TaskDir, launch: &TaskLaunch) -> Result<Root, Set
     etc_files(launch)?;
     let run = fs::File::open("/run").map_err(step("cannot open /run"))?;
     fill_run()?;
-    // The task's user may be only in a file that is mounted later. What is made here is root's then.
+    // The task's user may be defined only in a file that is mounted later. Anything created here is
+    // then owned by root.
     let account = account::find(launch.user.as_deref(), &launch.options.groups)
         .or_else(|_| account::find(None, &[]))?;
     for path in &hidden {
@@ -68,12 +69,12 @@ pub(super) fn enter_root(dir: &TaskDir, launch: &TaskLaunch) -> Result<Root, Set
     mounts.create_volumes(&account)?;
     mounts.apply()?;
     nix::mount::umount2(OLD_ROOT, MntFlags::MNT_DETACH)
-        .map_err(step("cannot let go of the host's root"))?;
+        .map_err(step("cannot unmount the host's root"))?;
     fs::remove_dir(OLD_ROOT).map_err(step("cannot remove the mount point of the host's root"))?;
     Ok(Root { run, reaper })
 }
 
-/// Makes the root read-only, but for what is mounted in it.
+/// Makes the root read-only, except for the mounts inside it.
 pub(super) fn make_read_only() -> Result<(), SetupError> {
     let failed = "cannot make the task's root read-only";
     let mounts = Process::myself()
@@ -84,7 +85,7 @@ pub(super) fn make_read_only() -> Result<(), SetupError> {
     for part in [""].iter().chain(&SYSTEM_DIRS) {
         let point = Path::new("/").join(part);
         let upmost = mounts.iter().rfind(|mount| mount.mount_point == point);
-        // Another one may be a volume, also one on an overlay of the host's.
+        // Any other mount may be a volume, even one on an overlay of the host's.
         if upmost.is_some_and(|mount| mount.fs_type == "overlay" && mount.root == "/") {
             remount(&point, flags)?;
         }
@@ -92,9 +93,9 @@ pub(super) fn make_read_only() -> Result<(), SetupError> {
     Ok(())
 }
 
-/// Creates what programs expect below `/run`.
+/// Creates the directories that programs expect under `/run`.
 fn fill_run() -> Result<(), SetupError> {
-    let failed = "cannot fill /run";
+    let failed = "cannot populate /run";
     let Ok(accounts) = Accounts::read() else {
         return Ok(()); // a node without users has no such packages
     };
@@ -102,7 +103,7 @@ fn fill_run() -> Result<(), SetupError> {
         if dir.path.exists() {
             continue;
         }
-        // A package that is only half there is none of the task's errors.
+        // A partially installed package must not fail the task.
         let owner = accounts.user(&dir.user).zip(accounts.group(&dir.group));
         if let Some((uid, gid)) = owner {
             make_dir(&dir.path, 0o755)?;
@@ -114,16 +115,16 @@ fn fill_run() -> Result<(), SetupError> {
     Ok(())
 }
 
-/// Returns the path of the running program on the host; `None` if it was removed. An upgrade puts a
-/// newer one in its place.
+/// Returns the host path of the running binary; `None` if it was removed. An upgrade replaces it
+/// with a newer one.
 fn own_program() -> Option<PathBuf> {
     let path = std::env::current_exe().ok()?;
     let replaced = path.to_str()?.strip_suffix(" (deleted)").map(PathBuf::from);
     [Some(path), replaced].into_iter().flatten().find(|path| path.is_file())
 }
 
-/// Mounts the host's `program` for [`reaper`](super::reaper). A task without it has no init process,
-/// and its health checks may leave zombies, so an error is none of the task's.
+/// Mounts the host's `program` for [`reaper`](super::reaper). Errors do not fail the task: without
+/// it, the task merely has no init process, and its health checks may leave zombies.
 fn mount_reaper(program: &Path) -> Option<Reaper> {
     let target = Path::new(reaper::PROGRAM);
     fs::File::create(target).ok()?;
@@ -134,7 +135,7 @@ fn mount_reaper(program: &Path) -> Option<Reaper> {
     match mounted {
         Ok(()) => Reaper::open(),
         Err(_) => {
-            // Writable, or no program at all.
+            // It is writable, or not executable at all.
             let _ = nix::mount::umount2(target, MntFlags::MNT_DETACH);
             let _ = fs::remove_file(target);
             None
@@ -162,7 +163,7 @@ fn overlay(scratch: &Path) -> Result<PathBuf, SetupError> {
     // Relative paths from here on: the mount options cannot contain a comma or colon.
     nix::unistd::chdir(scratch).map_err(step("cannot enter the task's scratch space"))?;
     let host = |path: &Path| fs::metadata(path).map(|meta| meta.dev());
-    let root_dev = host(Path::new("/")).map_err(step("cannot look at /"))?;
+    let root_dev = host(Path::new("/")).map_err(step("cannot stat /"))?;
     let separate = SYSTEM_DIRS
         .iter()
         .filter(|dir| host(&Path::new("/").join(dir)).is_ok_and(|dev| dev != root_dev));
@@ -288,12 +289,12 @@ pub(super) fn make_dir(path: &Path, mode: u32) -> Result<(), SetupError> {
         .create(path)
         // The umask has removed bits.
         .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(mode)))
-        .map_err(step(format!("cannot make directory {}", path.display())))
+        .map_err(step(format!("cannot create directory {}", path.display())))
 }
 
 pub(super) fn bind(source: &Path, target: &Path, more: MsFlags) -> Result<(), SetupError> {
     nix::mount::mount(Some(source), target, None::<&str>, MsFlags::MS_BIND | more, None::<&str>)
-        .map_err(step(format!("cannot show {} at {}", source.display(), target.display())))
+        .map_err(step(format!("cannot bind-mount {} at {}", source.display(), target.display())))
 }
 
 pub(super) fn remount(target: &Path, flags: MsFlags) -> Result<(), SetupError> {

@@ -1,8 +1,9 @@
-//! Lists the directories below `/run` that the node's packages expect. A task has an empty `/run`, and
-//! a program that runs as its own user could not create them: `postgres` needs `/run/postgresql`.
+//! Lists the directories under `/run` that the node's packages expect. A task has an empty `/run`,
+//! and a program that runs as its own user could not create them: `postgres` needs
+//! `/run/postgresql`.
 //!
-//! At boot systemd creates them from `tmpfiles.d` and from the units of services. What matters of
-//! both is read here: <https://www.freedesktop.org/software/systemd/man/tmpfiles.d.html>
+//! At boot, systemd creates them from `tmpfiles.d` and from service units. This module parses the
+//! relevant subset of both: <https://www.freedesktop.org/software/systemd/man/tmpfiles.d.html>
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};
@@ -24,9 +25,9 @@ pub(super) struct RunDir {
     pub(super) group: String,
 }
 
-/// Reads the configuration in the present root: parents first, and of several entries for one path
-/// the one that systemd would use first. What cannot be read is skipped: most tasks need none of
-/// these directories.
+/// Reads the configuration in the current root. Parents come first, and among entries for the same
+/// path, the one that systemd would use. Unreadable files are skipped, since most tasks need none
+/// of these directories.
 pub(super) fn read() -> Vec<RunDir> {
     let tmpfiles = texts(&TMPFILES, "conf");
     // `/lib` is usually a link to `/usr/lib`.
@@ -105,8 +106,8 @@ fn of_unit(text: &str) -> Vec<RunDir> {
         .collect()
 }
 
-/// Returns a plain path below `/run`. One with a placeholder belongs to an instance of a service, and
-/// those of systemd would tell programs that it runs here.
+/// Returns a plain path under `/run`. Skips paths with a specifier, which belong to a service
+/// instance, and systemd's own, which would make programs assume that it is running.
 fn below_run(path: &str) -> Option<PathBuf> {
     let inner = path.strip_prefix("/var/run/").or_else(|| path.strip_prefix("/run/"))?;
     let plain = Path::new(inner).components().all(|part| matches!(part, Component::Normal(_)));

@@ -1,8 +1,8 @@
-//! Provides the space for a task's writes outside its mounts: memory, or a disk of its own.
+//! Provides the space for a task's writes outside its mounts: memory, or a dedicated disk.
 //!
-//! The disk is an ext4 image in the task's directory. So its size is a limit on any file system of
-//! the host, and the upper layer of the task's root does not lie below the lower one, which overlayfs
-//! refuses (ELOOP). The image is sparse, has no journal, and is deleted with the task.
+//! The disk is an ext4 image in the task's directory. Its size limit therefore works on any host
+//! file system, and the upper layer of the task's root is not inside the lower one, which overlayfs
+//! rejects (ELOOP). The image is sparse, has no journal, and is deleted with the task.
 
 use super::rootfs::mount;
 use super::setup_error::{SetupError, step};
@@ -15,7 +15,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// `PATH` for the programs that make and mount the disk.
+/// `PATH` for the programs that create and mount the disk.
 const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Mounts the space, and returns its path.
@@ -25,7 +25,7 @@ pub(super) fn prepare(dir: &TaskDir, launch: &TaskLaunch) -> Result<PathBuf, Set
         let options = format!("size={},mode=0755", launch.limits.scratch_bytes());
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount("tmpfs", &at, Some("tmpfs"), flags, &options)
-            .map_err(step("cannot mount memory for the task's files"))?;
+            .map_err(step("cannot mount a tmpfs for the task's files"))?;
         return Ok(at);
     };
     let image = dir.disk_image();
@@ -36,13 +36,13 @@ pub(super) fn prepare(dir: &TaskDir, launch: &TaskLaunch) -> Result<PathBuf, Set
         .mode(0o600)
         .open(&image)
         .and_then(|file| file.set_len(bytes))
-        .map_err(step(format!("cannot make a disk of {bytes} bytes for the task")))?;
-    // No space is kept for root, and tables are written when they are needed.
+        .map_err(step(format!("cannot create a disk of {bytes} bytes for the task")))?;
+    // No blocks are reserved for root, and inode tables are initialized lazily.
     let mut make = Command::new("mkfs.ext4");
     make.args(["-q", "-F", "-m", "0", "-O", "^has_journal", "-E", "lazy_itable_init=1"]);
-    run(make.arg(&image), "make the task's disk")?;
+    run(make.arg(&image), "create the task's disk")?;
     let mut mount = Command::new("mount");
-    // What the task deletes is free again on the host's disk at once.
+    // `discard` immediately frees deleted data on the host's disk.
     mount.args(["-o", "loop,nosuid,nodev,noatime,discard"]);
     run(mount.arg(&image).arg(&at), "mount the task's disk")?;
     Ok(at)
@@ -59,6 +59,6 @@ fn run(command: &mut Command, what: &str) -> Result<(), SetupError> {
     }
     let said = String::from_utf8_lossy(&output.stderr);
     let said = said.lines().find(|line| !line.trim().is_empty());
-    let error = io::Error::other(said.unwrap_or("it gave no reason").to_owned());
+    let error = io::Error::other(said.unwrap_or("it printed no error message").to_owned());
     Err(step(format!("cannot {what}"))(error))
 }

@@ -1,8 +1,8 @@
-//! Implements `task-session`: runs a command in a running task for a person, or reads and writes files
-//! there.
+//! Implements `task-session`: runs a user's command in a running task, or copies files from or to
+//! it.
 //!
-//! Standard input is a socket to the daemon. The order comes by it, with the streams of the command, and
-//! then signals for the command, one byte each. When it ends, the person has left.
+//! Stdin is a socket to the daemon. It carries the request with the command's streams, and then
+//! signals for the command, one byte each. EOF means that the client has disconnected.
 
 use super::exec::{Visitor, enter, exit_code};
 use super::reaper::{Reaper, TERMINAL};
@@ -27,10 +27,10 @@ use std::path::Path;
 use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use weft_proto::access::{ExecOrder, TerminalSize};
 
-/// Time for a command to end after its terminal or connection was hung up.
+/// Grace period for a command after its terminal or connection was hung up.
 const HANG_UP: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };
 
-/// Runs one session. All results go to the daemon by the socket.
+/// Runs one session. All results are sent to the daemon over the socket.
 pub(super) fn run() -> ExitCode {
     let Ok(socket) = io::stdin().as_fd().try_clone_to_owned().map(UnixStream::from) else {
         return ExitCode::FAILURE;
@@ -40,13 +40,13 @@ pub(super) fn run() -> ExitCode {
         Ok((HelperOrder::Files { process, cgroup, order }, fds)) => {
             task_files::run(&socket, process, cgroup, &order, fds)
         }
-        Err(error) => Err(step("the order did not arrive")(error)),
+        Err(error) => Err(step("cannot receive the request")(error)),
     };
     let ending =
         ending.unwrap_or_else(|error| Ending { code: code_of(&error), message: error.message() });
     match fd_socket::send(&socket, &HelperReply::Ended(ending), &[]) {
         Ok(()) => ExitCode::SUCCESS,
-        // The person has left.
+        // The client has disconnected.
         Err(_) => ExitCode::FAILURE,
     }
 }
@@ -87,10 +87,10 @@ fn exec(
     command.args(order.command.iter().skip(1)).env_clear().envs(&env);
     let child =
         command.spawn().map_err(super::command::cannot_execute(name.as_ref(), program.as_ref()))?;
-    // The streams end when the command closes them, and not with this process.
+    // Close this process's copies, so that the streams close when the command closes them.
     drop(command);
     let fds: Vec<_> = terminal.iter().map(|open| open.outside.as_fd()).collect();
-    // If the daemon is gone, the socket has ended too.
+    // If the daemon is gone, the socket is closed too.
     let _ = fd_socket::send(socket, &HelperReply::Begun(None), &fds);
     drop(fds);
     drop(terminal);
@@ -101,10 +101,10 @@ fn exec(
 fn with_streams(program: &Path, name: &str, streams: Vec<OwnedFd>) -> Result<Command, SetupError> {
     let streams = <[OwnedFd; 3]>::try_from(streams);
     let missing = |_| io::Error::from(io::ErrorKind::InvalidInput);
-    let streams = streams.map_err(missing).map_err(step("the streams did not arrive"))?;
+    let streams = streams.map_err(missing).map_err(step("the request is missing its streams"))?;
     let [stdin, stdout, stderr] = streams.map(Stdio::from);
     let mut command = Command::new(program);
-    // Signals are for all its processes.
+    // A separate process group, so that signals reach all of its processes.
     command.arg0(name).process_group(0);
     command.stdin(stdin).stdout(stdout).stderr(stderr);
     Ok(command)
@@ -112,9 +112,9 @@ fn with_streams(program: &Path, name: &str, streams: Vec<OwnedFd>) -> Result<Com
 
 /// A new terminal in the task.
 struct Terminal {
-    /// The person's end.
+    /// The master side, for the user.
     outside: OwnedFd,
-    /// The command's end.
+    /// The slave side, for the command.
     inside: OwnedFd,
     /// Open until the command is started.
     reaper: Reaper,
@@ -134,8 +134,8 @@ impl Terminal {
         Ok(Self { outside, inside, reaper: Reaper::open().ok_or(SetupError::NoTerminal)? })
     }
 
-    /// Builds the command line up to the arguments. Only a process of the task itself can become the
-    /// leader of a session there, so the program is started by another one.
+    /// Builds the command line up to the arguments. Only a process inside the task can become a
+    /// session leader there, so the reaper starts the program.
     fn command(&self, program: &Path, name: &str) -> Result<Command, SetupError> {
         let inside = || self.inside.try_clone().map(Stdio::from);
         let streams = || Ok::<_, io::Error>((inside()?, inside()?, inside()?));
@@ -147,9 +147,9 @@ impl Terminal {
     }
 }
 
-/// Waits for the command. Passes signals on to it, and ends it when the person leaves.
+/// Waits for the command. Forwards signals to it, and stops it when the client disconnects.
 fn wait(mut child: Child, socket: &UnixStream) -> io::Result<ExitStatus> {
-    // Not reaped before this function returns, so the number is not used again.
+    // The child is not reaped before this function returns, so its PID cannot be reused.
     let pid = Pid::from_raw(i32::try_from(child.id()).map_err(io::Error::other)?);
     let Some(process) = Process::open(child.id())? else {
         return child.wait();
@@ -181,18 +181,18 @@ fn wait(mut child: Child, socket: &UnixStream) -> io::Result<ExitStatus> {
 
 fn send(pid: Pid, signal: i32) {
     if let Ok(signal) = Signal::try_from(signal) {
-        // It may be about to make its own group, or have ended just now.
+        // It may not have created its process group yet, or may have just exited.
         let _ = killpg(pid, signal).or_else(|_| kill(pid, signal));
     }
 }
 
-/// Ends a command and all processes of its group.
+/// Stops a command and all processes in its group.
 fn hang_up(pid: Pid, process: &Process) {
     for signal in [Signal::SIGHUP, Signal::SIGCONT] {
         let _ = killpg(pid, signal).or_else(|_| kill(pid, signal));
     }
     let ended = process.fd();
-    // After an error it is killed at once.
+    // On error, it is killed immediately.
     let _ = rustix::event::poll(&mut [PollFd::new(&ended, PollFlags::IN)], Some(&HANG_UP));
     let _ = killpg(pid, Signal::SIGKILL);
     let _ = kill(pid, Signal::SIGKILL);

@@ -18,11 +18,11 @@ pub(super) enum SetupError {
     NoSuchUser(String),
     #[error("group {0:?} is not in the task's /etc/group")]
     NoSuchGroup(String),
-    #[error("the program of weft was removed from this node, so the task gets no init process")]
+    #[error("the weft binary was removed from this node, so the task cannot get an init process")]
     NoReaper,
     #[error(
-        "the task was started by an older release, which gave it nothing to open a terminal with: \
-         leave out --tty, or restart the service"
+        "the task was started by an older release, which does not support terminals: omit --tty, \
+         or restart the service"
     )]
     NoTerminal,
     #[error("capability {0:?} is unknown: use a name such as NET_ADMIN, or ALL")]

@@ -22,7 +22,7 @@ use std::process::{Child, Command, ExitCode, ExitStatus};
 use std::{fs, io, thread};
 use zeroize::Zeroizing;
 
-/// Supervises a task until it has ended. Errors of the supervisor itself go to stderr, a file in
+/// Supervises a task until it exits. The supervisor's own errors go to stderr, which is a file in
 /// the task's directory.
 pub(super) fn run(dir: &TaskDir, now: Clock) -> ExitCode {
     match supervise(dir, now) {
@@ -40,7 +40,7 @@ fn supervise(dir: &TaskDir, now: Clock) -> Result<(), SetupError> {
     let lock = dir.make_lock().map_err(step("cannot open the lock"))?;
     match lock.try_lock() {
         Ok(()) => {}
-        Err(TryLockError::WouldBlock) => return Ok(()), // another supervisor is at work
+        Err(TryLockError::WouldBlock) => return Ok(()), // another supervisor is running
         Err(TryLockError::Error(error)) => return Err(step("cannot take the lock")(error)),
     }
     let done = dir.exit().map_err(step("cannot read the exit record"))?;
@@ -72,12 +72,13 @@ fn register_supervisor(dir: &TaskDir, launch_record: &LaunchRecord) -> Result<()
     // Best effort: a container may forbid it.
     let _ = fs::write("/proc/self/oom_score_adj", "-999");
     let pid = std::process::id();
-    let ticks = start_ticks(pid).map_err(step("cannot read the own start time"))?;
+    let ticks = start_ticks(pid).map_err(step("cannot read the supervisor's start time"))?;
     let own = ProcessRecord { pid, start_ticks: ticks.unwrap_or(0) };
     dir.write_shim(&own).map_err(step("cannot write the supervisor's record"))
 }
 
-/// Detaches from the daemon's session, and ignores the signals that end the daemon or its terminal.
+/// Detaches from the daemon's session, and ignores the signals sent when the daemon or its terminal
+/// exits.
 fn detach() -> Result<(), SetupError> {
     match nix::unistd::setsid() {
         // EPERM: already a session leader.
@@ -91,14 +92,14 @@ fn detach() -> Result<(), SetupError> {
     blocked.thread_block().map_err(step("cannot block signals"))
 }
 
-/// Receives the task's secrets and configs from the daemon. If the daemon ends before it has sent
-/// all of them, the task must not start without.
+/// Receives the task's secrets and configs from the daemon. If the daemon exits before sending all
+/// of them, the task must not start.
 fn receive_files(wanted: usize) -> Result<Zeroizing<Vec<u8>>, SetupError> {
     let received = match wanted {
         0 => task_file::encode(&[]),
         _ => task_file::receive(&mut io::stdin().lock()),
     };
-    received.map_err(step("the daemon sent not all of the task's secrets and configs"))
+    received.map_err(step("the daemon did not send all of the task's secrets and configs"))
 }
 
 fn run_task(
@@ -114,10 +115,10 @@ fn run_task(
         }
         Some(_) | None => None,
     };
-    let pipe = || io::pipe().map_err(step("cannot make a pipe"));
+    let pipe = || io::pipe().map_err(step("cannot create a pipe"));
     let log = LogWriter::open(dir.path()).map_err(step("cannot open the log"))?;
     // Secrets and configs go to the init process, and its error message comes back.
-    let (status, status_end) = UnixStream::pair().map_err(step("cannot make a socket pair"))?;
+    let (status, status_end) = UnixStream::pair().map_err(step("cannot create a socket pair"))?;
     let (stdout, stdout_end) = pipe()?;
     let (stderr, stderr_end) = pipe()?;
     let status_end = OwnedFd::from(status_end);
@@ -133,15 +134,15 @@ fn run_task(
     };
 
     let ran = wait_until_executed(dir, &child, status, files, now).and_then(|setup_error| {
-        priority::reset(); // a task waits for its supervisor when it prints much
+        priority::reset(); // a task with heavy output blocks on its supervisor
         let exit = Output::new(log, now)
             .copy_until_exit(&mut child, [stdout, stderr])
             .map_err(step("cannot watch the task"))?;
         Ok(setup_error.map_or_else(|| reason(exit), ExitReason::NotStarted))
     });
     if ran.is_err() {
-        // The task is going to be recorded as not started, so it must not go on. All its processes
-        // end with the init process.
+        // The task will be recorded as not started, so it must not keep running. All its processes
+        // die with the init process.
         let _ = child.kill();
         let _ = child.wait();
     }
@@ -163,7 +164,7 @@ fn wait_until_executed(
     let sent = status.write_all(&files);
     drop(files);
     match sent.and_then(|()| status.shutdown(Shutdown::Write)) {
-        // The init process has ended, and reports the reason itself.
+        // The init process has exited, and reports the reason itself.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         sent => sent.map_err(step("cannot send the task's secrets and configs"))?,
     }
@@ -174,7 +175,7 @@ fn wait_until_executed(
         return Ok(Some(setup_error));
     }
     let ticks = start_ticks(child.id()).map_err(step("cannot read the start time"))?;
-    // A command that has already ended needs no running record.
+    // A command that has already exited needs no running record.
     if let Some(start_ticks) = ticks {
         let process = ProcessRecord { pid: child.id(), start_ticks };
         let record = RunningRecord { process, started_at: now() };
@@ -198,12 +199,12 @@ fn launch(
         | CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWIPC;
-    nix::sched::unshare(namespaces).map_err(step("cannot make namespaces"))?;
+    nix::sched::unshare(namespaces).map_err(step("cannot create namespaces"))?;
     // Blocked signals are inherited; the task must get all of them.
     SigSet::empty().thread_set_mask().map_err(step("cannot unblock signals"))?;
     let (status, [stdout, stderr]) = ends;
-    // `/proc/self/exe` is this very program, even after an upgrade replaced the file. The status
-    // socket is passed as standard input, the only way without unsafe code.
+    // `/proc/self/exe` is this same binary, even after an upgrade replaced the file. The status
+    // socket is passed as stdin, the only way without unsafe code.
     Command::new("/proc/self/exe")
         .arg0("weft")
         .arg(TASK_INIT)
@@ -213,7 +214,7 @@ fn launch(
         .stdout(stdout)
         .stderr(stderr)
         .spawn()
-        .map_err(step("cannot start the task's first process"))
+        .map_err(step("cannot start the task's init process"))
 }
 
 fn reason(status: ExitStatus) -> ExitReason {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// Parameters of the IPC namespace, by the start of their names.
+/// Name prefixes of the parameters of the IPC namespace.
 const IPC: [&str; 4] = ["kernel.msg", "kernel.sem", "kernel.shm", "fs.mqueue."];
 
-/// Sets parameters. `/proc/sys` must still be writable. Those of the network need a namespace of the
-/// task's own.
+/// Sets parameters. `/proc/sys` must still be writable. Network parameters require the task to have
+/// its own network namespace.
 pub(super) fn set(wanted: &BTreeMap<String, String>, own_network: bool) -> Result<(), SetupError> {
     for (name, value) in wanted {
         let path = path(name, own_network).ok_or_else(|| SetupError::NoOwnSysctl(name.clone()))?;
@@ -21,7 +21,8 @@ pub(super) fn set(wanted: &BTreeMap<String, String>, own_network: bool) -> Resul
 
 /// Returns the path of a parameter below `/proc/sys`; `None` if it would change the whole machine.
 fn path(name: &str, own_network: bool) -> Option<String> {
-    // As `sysctl` does: with slashes, dots belong to names, such as those of VLAN links.
+    // As in `sysctl`: if the name has slashes, dots are literal, as in the names of VLAN
+    // interfaces.
     let path = match name.contains('/') {
         true => name.to_owned(),
         false => name.replace('.', "/"),

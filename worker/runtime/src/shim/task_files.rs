@@ -1,5 +1,5 @@
-//! Reads and writes files in a running task for a person, by tar archives. Needs nothing in the task: this
-//! program goes on to run in its mount namespace.
+//! Copies files from and to a running task as tar archives. Needs nothing inside the task: this
+//! process enters its mount namespace.
 
 use super::account::Account;
 use super::setup_error::{SetupError, step};
@@ -23,8 +23,8 @@ use weft_archive::Unpack;
 use weft_proto::TaskId;
 use weft_proto::access::CHUNK;
 
-/// Does what the order says in the mount namespace of a process. `streams` are standard input, output
-/// and error.
+/// Executes the request in the mount namespace of a process. `streams` are stdin, stdout and
+/// stderr.
 pub(super) fn run(
     socket: &UnixStream,
     process: ProcessRecord,
@@ -38,7 +38,7 @@ pub(super) fn run(
     enter(process)?;
     let mut streams = streams.into_iter().map(File::from);
     let missing =
-        || step("the streams did not arrive")(io::Error::from(io::ErrorKind::InvalidInput));
+        || step("the request is missing its streams")(io::Error::from(io::ErrorKind::InvalidInput));
     let (input, output) = streams.next().zip(streams.next()).ok_or_else(missing)?;
     let begin = |source| {
         fd_socket::send(socket, &HelperReply::Begun(source), &[])
@@ -75,16 +75,16 @@ fn failed(message: String) -> Ending {
     Ending { code: 1, message }
 }
 
-/// Enters the mount namespace of a process, as root with the default rights of tasks.
+/// Enters the mount namespace of a process, as root with the default capabilities of tasks.
 fn enter(process: ProcessRecord) -> Result<(), SetupError> {
     let gone = || io::Error::from(io::ErrorKind::NotFound);
     let process = Process::reopen(process)
         .and_then(|found| found.ok_or_else(gone))
-        .map_err(step("the task does not run"))?;
+        .map_err(step("the task is not running"))?;
     nix::sched::setns(process.fd(), CloneFlags::CLONE_NEWNS)
         .map_err(step("cannot enter the task"))?;
     nix::unistd::chdir("/").map_err(step("cannot enter the task's root"))?;
-    // For directories that an archive leaves out; all others get the modes that they had.
+    // Applies to directories that the archive omits. All others keep their recorded modes.
     nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
     let root = Account { uid: 0, gid: 0, groups: vec![0], home: "/root".to_owned() };
     privileges::drop_to(&root, capabilities::of(&LaunchOptions::default())?)

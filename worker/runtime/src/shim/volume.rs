@@ -44,8 +44,8 @@ pub(super) fn create(
             }
             Ok(_) | Err(_) => chown(&fresh, Some(account.uid), Some(account.gid))?,
         }
-        // Once the volume has its name, nobody fills it again: a power failure must not leave it with
-        // empty files.
+        // Once renamed, the volume is never populated again, so a power failure must not leave it
+        // with empty files.
         nix::unistd::syncfs(File::open(&fresh)?)?;
         fs::rename(&fresh, path)?;
         File::open(home)?.sync_all()
@@ -53,7 +53,7 @@ pub(super) fn create(
     made().map_err(step(format!("cannot create the volume for {}", target.display())))
 }
 
-/// Copies all files of a directory. `cp` knows all that files have: holes, hard links, extended
+/// Copies the contents of a directory. `cp` preserves everything: holes, hard links and extended
 /// attributes.
 fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
     let mut cp = Command::new("/bin/cp");

@@ -1,4 +1,4 @@
-//! People run commands in tasks, connect to their ports, and copy their files.
+//! Exec, port forwarding and file copies.
 
 use crate::support::*;
 use std::io::Read;
@@ -21,7 +21,7 @@ fn sh(script: &str) -> ExecOrder {
     }
 }
 
-/// What a program writes until it ends.
+/// The output of a program up to its exit.
 #[derive(Debug, Default)]
 struct Told {
     output: Vec<u8>,
@@ -69,7 +69,7 @@ async fn sleeping(bench: &Bench, runtime: &ProcessRuntime) -> TaskLaunch {
 }
 
 #[tokio::test]
-async fn a_command_runs_as_the_task_does_unless_it_is_told_otherwise() {
+async fn a_command_inherits_the_tasks_settings_unless_overridden() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
@@ -90,7 +90,7 @@ async fn a_command_runs_as_the_task_does_unless_it_is_told_otherwise() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_run_has_dockers_exit_code_and_a_reason() {
+async fn a_command_that_cannot_run_has_dockers_exit_code_and_a_reason() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
@@ -108,7 +108,7 @@ async fn what_cannot_be_run_has_dockers_exit_code_and_a_reason() {
 }
 
 #[tokio::test]
-async fn input_comes_out_unchanged_and_nobody_waits_for_what_a_command_leaves_behind() {
+async fn input_passes_unchanged_and_background_processes_are_not_awaited() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
@@ -126,7 +126,7 @@ async fn input_comes_out_unchanged_and_nobody_waits_for_what_a_command_leaves_be
 }
 
 #[tokio::test]
-async fn a_command_ends_when_its_person_leaves_and_takes_its_children_along() {
+async fn a_command_and_its_children_stop_when_the_client_disconnects() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
@@ -155,7 +155,7 @@ async fn signals_reach_the_command() {
 }
 
 #[tokio::test]
-async fn a_terminal_has_a_size_that_changes_and_control_keys() {
+async fn a_terminal_supports_resizing_and_control_keys() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;

@@ -3,7 +3,7 @@ use std::fs;
 use weft_runtime::{ExitReason, Runtime, TaskObservation};
 
 #[tokio::test]
-async fn a_restarted_daemon_adopts_a_running_task_and_sees_its_end() {
+async fn a_restarted_daemon_adopts_a_running_task_and_sees_its_exit() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = bench.shell("trap 'exit 5' TERM; echo ready; while :; do sleep 0.05; done");
@@ -19,7 +19,7 @@ async fn a_restarted_daemon_adopts_a_running_task_and_sees_its_end() {
 }
 
 #[tokio::test]
-async fn a_task_that_ends_without_a_daemon_is_reported_by_the_next() {
+async fn a_task_that_exits_without_a_daemon_is_reported_by_the_next() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = bench.shell("read line < /data/go; echo $line; exit 9");
@@ -49,7 +49,7 @@ async fn a_task_that_ends_without_a_daemon_is_reported_by_the_next() {
 }
 
 #[tokio::test]
-async fn a_task_whose_supervisor_was_killed_is_lost_and_ended() {
+async fn a_task_whose_supervisor_was_killed_is_lost_and_stopped() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = bench.launch(&["sleep", "1000"]);
@@ -63,7 +63,7 @@ async fn a_task_whose_supervisor_was_killed_is_lost_and_ended() {
     killed.unwrap();
     let exit = exit(&runtime, task).await;
     assert!(matches!(&exit.reason, ExitReason::Lost(why) if why.contains("supervisor vanished")));
-    // An orphan: until the machine's own init has reaped it, it is there as a zombie.
+    // The orphan stays a zombie until the machine's own init reaps it.
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     assert!(stat.is_empty() || stat.contains(") Z "), "{stat}");
     drop(runtime);
@@ -86,7 +86,7 @@ async fn a_prepared_task_can_be_started_by_the_next_daemon() {
 }
 
 #[tokio::test]
-async fn a_directory_without_a_launch_record_is_cleared_away() {
+async fn a_directory_without_a_launch_record_is_removed() {
     let bench = Bench::new();
     let dir = bench.tasks_dir().join(task_id().as_str());
     fs::create_dir_all(&dir).unwrap();
@@ -116,7 +116,7 @@ async fn a_damaged_record_of_one_task_does_not_keep_the_others_from_being_adopte
 }
 
 #[tokio::test]
-async fn a_task_that_ran_when_the_machine_was_restarted_is_told_from_one_that_failed() {
+async fn a_task_stopped_by_a_reboot_is_distinguished_from_one_that_failed() {
     let mut bench = Bench::new();
     let records = bench.state.path().join("run");
     bench.launch_records_dir = Some(records.clone());
@@ -125,7 +125,7 @@ async fn a_task_that_ran_when_the_machine_was_restarted_is_told_from_one_that_fa
     let task = launch.id;
     start(&runtime, launch).await;
     drop(runtime);
-    // What a reboot does: no process is left, and /run is empty.
+    // Simulates a reboot: no process is left, and /run is empty.
     let dir = bench.tasks_dir().join(task.as_str());
     let shim = fs::read_to_string(dir.join("shim.json")).unwrap();
     let shim: serde_json::Value = serde_json::from_str(&shim).unwrap();

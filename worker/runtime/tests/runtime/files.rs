@@ -6,7 +6,7 @@ use std::path::Path;
 use weft_proto::object::Data;
 use weft_runtime::{ExitReason, Runtime, TaskFile, TaskLaunch, TaskObservation};
 
-/// Found nowhere but where it belongs.
+/// Must not appear anywhere except in the task.
 const CANARY: &str = "canary-7f3a9c51";
 
 fn file(target: &str, data: &str) -> TaskFile {
@@ -74,7 +74,7 @@ async fn a_task_finds_its_files_with_their_owners_and_modes_and_cannot_change_th
 }
 
 #[tokio::test]
-async fn secrets_are_on_no_disk_and_stay_with_a_task_over_daemons() {
+async fn secrets_are_never_on_disk_and_survive_daemon_restarts() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = TaskLaunch {
@@ -92,7 +92,7 @@ async fn secrets_are_on_no_disk_and_stay_with_a_task_over_daemons() {
     drop(runtime);
     let runtime = bench.open().await;
     assert_eq!(runtime.observe()[&task], running, "adopted");
-    // What brings it to its end is in its own file system.
+    // The file that makes it exit is in its own file system.
     fs::write(format!("/proc/{pid}/root/tmp/go"), "").unwrap();
     let exit = exit(&runtime, task).await;
     assert_eq!(exit.reason, ExitReason::Code(0));
@@ -100,7 +100,7 @@ async fn secrets_are_on_no_disk_and_stay_with_a_task_over_daemons() {
 }
 
 #[tokio::test]
-async fn a_prepared_task_gets_its_files_anew_from_the_next_daemon() {
+async fn a_prepared_task_gets_its_files_again_from_the_next_daemon() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = TaskLaunch {
@@ -118,7 +118,7 @@ async fn a_prepared_task_gets_its_files_anew_from_the_next_daemon() {
 }
 
 #[tokio::test]
-async fn large_files_arrive_whole_and_a_file_that_cannot_be_is_told() {
+async fn large_files_arrive_whole_and_an_impossible_file_is_reported() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let large = "x".repeat(500 << 10);
@@ -146,7 +146,7 @@ async fn a_task_is_never_started_without_its_files() {
     runtime.prepare(launch).await.unwrap();
     drop(runtime);
     let runtime = bench.open().await;
-    // Nobody brought them again.
+    // The files were not provided again.
     runtime.start(task).await.unwrap();
     let exit = exit(&runtime, task).await;
     let ExitReason::NotStarted(why) = exit.reason else {

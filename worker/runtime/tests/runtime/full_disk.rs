@@ -3,7 +3,8 @@ use std::fs;
 use weft_proto::TaskId;
 use weft_runtime::{Bind, Exit, ExitReason, ProcessRuntime, Runtime, TaskLaunch};
 
-/// Starts a task on a disk without room, lets it print much more than a pipe holds, and returns how it ended.
+/// Starts a task on a full disk, lets it print much more than a pipe holds, and returns how it
+/// exited.
 async fn talks(bench: &Bench, runtime: &ProcessRuntime, full_before_start: bool) -> (TaskId, Exit) {
     let shared = tempfile::tempdir_in("/var/tmp").unwrap();
     let said = |name: &str| shared.path().join(name);
@@ -33,7 +34,7 @@ async fn talks(bench: &Bench, runtime: &ProcessRuntime, full_before_start: bool)
 }
 
 #[tokio::test]
-async fn a_task_runs_on_a_full_disk_and_how_it_ended_is_known() {
+async fn a_task_runs_on_a_full_disk_and_its_exit_is_known() {
     let orders = tempfile::tempdir().unwrap();
     let mut bench = Bench::on_small_disk();
     bench.launch_records_dir = Some(orders.path().to_owned());
@@ -48,7 +49,7 @@ async fn a_task_runs_on_a_full_disk_and_how_it_ended_is_known() {
 }
 
 #[tokio::test]
-async fn an_end_that_can_be_recorded_nowhere_is_told_all_the_same_and_again_by_the_next_daemon() {
+async fn an_exit_that_cannot_be_recorded_is_still_reported_also_by_the_next_daemon() {
     let bench = Bench::on_small_disk();
     let runtime = bench.open().await;
     let (task, exit) = talks(&bench, &runtime, false).await;
@@ -60,13 +61,13 @@ async fn an_end_that_can_be_recorded_nowhere_is_told_all_the_same_and_again_by_t
 }
 
 #[tokio::test]
-async fn a_task_of_which_cannot_be_said_that_it_runs_does_not() {
+async fn a_task_that_cannot_be_recorded_as_running_does_not_run() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = bench.launch(&["sleep", "1000"]);
     let task = launch.id;
     runtime.prepare(launch).await.unwrap();
-    // Nothing can be written where a directory is.
+    // A directory at that path makes the write fail.
     let dir = bench.tasks_dir().join(task.as_str());
     fs::create_dir(dir.join("running.json.new")).unwrap();
     let ended = runtime.start(task).await.unwrap();

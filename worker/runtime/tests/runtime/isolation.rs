@@ -92,7 +92,7 @@ async fn writes_of_a_task_do_not_reach_the_host() {
 }
 
 #[tokio::test]
-async fn mounts_are_shown_at_their_targets_and_read_only_ones_stay_so() {
+async fn mounts_appear_at_their_targets_and_read_only_ones_stay_so() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let volume = tempfile::tempdir_in("/var/tmp").unwrap();
@@ -144,7 +144,7 @@ async fn a_link_in_a_volume_cannot_lead_a_mount_onto_the_host() {
 }
 
 #[tokio::test]
-async fn root_in_a_task_keeps_few_powers_and_gains_none() {
+async fn root_in_a_task_keeps_few_capabilities_and_gains_none() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let output = script(

@@ -32,7 +32,7 @@ async fn a_death_by_signal_is_reported_as_such() {
 }
 
 #[tokio::test]
-async fn a_misspelt_command_is_named_in_the_exit() {
+async fn a_missing_command_is_named_in_the_exit() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let (exit, _) = run(&runtime, bench.launch(&["ngnix"])).await;
@@ -67,7 +67,7 @@ async fn a_missing_network_namespace_is_named_in_the_exit() {
 }
 
 #[tokio::test]
-async fn a_task_that_handles_the_signal_ends_in_its_own_way() {
+async fn a_task_that_handles_the_signal_exits_with_its_own_code() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch =
@@ -95,7 +95,7 @@ async fn a_task_that_ignores_the_signal_is_killed_after_its_grace() {
 }
 
 #[tokio::test]
-async fn a_task_that_could_never_hear_the_signal_is_not_waited_for() {
+async fn an_idle_task_without_a_signal_handler_is_not_waited_for() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = bench.launch(&["sleep", "1000"]);
@@ -108,7 +108,7 @@ async fn a_task_that_could_never_hear_the_signal_is_not_waited_for() {
 }
 
 #[tokio::test]
-async fn a_server_behind_a_shell_that_cannot_hear_the_signal_finishes_in_its_grace() {
+async fn a_server_behind_a_shell_that_ignores_the_signal_gets_its_grace_period() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = bench.shell("(sleep 1; echo served); echo bye");
@@ -120,7 +120,7 @@ async fn a_server_behind_a_shell_that_cannot_hear_the_signal_finishes_in_its_gra
 }
 
 #[tokio::test]
-async fn a_server_without_a_handler_finishes_the_request_at_hand() {
+async fn a_server_without_a_handler_finishes_the_current_request() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let netns = NetNs::new();
@@ -143,7 +143,7 @@ async fn a_server_without_a_handler_finishes_the_request_at_hand() {
 }
 
 #[tokio::test]
-async fn a_task_is_removed_although_its_start_was_given_up_half_way() {
+async fn a_task_is_removed_even_if_its_start_was_canceled_midway() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     for _ in 0..5 {
@@ -159,10 +159,10 @@ async fn a_task_is_removed_although_its_start_was_given_up_half_way() {
 }
 
 #[tokio::test]
-async fn an_init_process_passes_signals_on_and_reaps_what_others_leave() {
+async fn an_init_process_forwards_signals_and_reaps_orphans() {
     let bench = Bench::new();
     let runtime = bench.open().await;
-    // Its child is a program that does not know the processes that it gets as the first one.
+    // Its child is a program that would not reap the orphans that it inherited as PID 1.
     let orphans = "$| = 1; $SIG{TERM} = sub { exit 3 }; system('sleep 0.01 & sleep 0.01 &'); \
                    print qq(ready\\n); sleep 1 while 1";
     let with_init = |command: &[&str]| TaskLaunch {
@@ -215,7 +215,7 @@ async fn stopping_before_the_start_keeps_the_task_from_starting() {
 }
 
 #[tokio::test]
-async fn preparing_twice_is_fine_and_preparing_something_else_is_refused() {
+async fn preparing_is_idempotent_and_a_different_configuration_is_rejected() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = bench.launch(&["true"]);
@@ -227,7 +227,7 @@ async fn preparing_twice_is_fine_and_preparing_something_else_is_refused() {
 }
 
 #[tokio::test]
-async fn a_task_that_is_not_here_is_named_unless_it_is_to_be_removed() {
+async fn an_unknown_task_is_an_error_except_for_removal() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let refused = runtime.start(task_id()).await;
@@ -261,7 +261,7 @@ async fn nothing_is_left_of_a_running_task_that_is_removed() {
 }
 
 #[tokio::test]
-async fn a_task_that_runs_takes_none_of_the_few_watches_that_a_user_has() {
+async fn a_running_task_holds_no_inotify_watch() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     start(&runtime, bench.launch(&["sleep", "1000"])).await;

@@ -34,7 +34,7 @@ async fn limits_are_those_of_the_control_group() {
 }
 
 #[tokio::test]
-async fn a_task_that_takes_too_much_memory_is_killed_and_that_is_said() {
+async fn a_task_that_exceeds_its_memory_limit_is_reported_as_oom_killed() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = TaskLaunch {
@@ -67,7 +67,7 @@ async fn files_a_task_writes_count_as_its_memory() {
 }
 
 #[tokio::test]
-async fn a_task_that_forks_too_much_is_held_back() {
+async fn a_task_that_forks_too_much_is_limited() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let launch = TaskLaunch {

@@ -39,7 +39,7 @@ async fn followed_lines_come_as_they_are_written_and_end_with_the_task() {
 }
 
 #[tokio::test]
-async fn a_flood_of_output_is_kept_to_its_last_part() {
+async fn only_the_end_of_a_flood_of_output_is_kept() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     // 45 MB with time stamps, of which 30 MB may stay.

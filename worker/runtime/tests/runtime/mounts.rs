@@ -79,7 +79,7 @@ async fn a_read_only_directory_stays_so_in_the_mounts_below_it() {
 }
 
 #[tokio::test]
-async fn a_volume_begins_with_what_is_there_and_outlives_its_tasks() {
+async fn a_volume_is_populated_from_its_target_and_outlives_its_tasks() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let volume = |name: &str, target: &str, copy| Bind {
@@ -93,7 +93,7 @@ async fn a_volume_begins_with_what_is_there_and_outlives_its_tasks() {
         mounts,
         ..bench.shell(script)
     };
-    // Nothing is there, so the volume is the user's.
+    // The target does not exist, so the task's user owns the volume.
     let mounts = || vec![volume("own", "/data", true)];
     let (exit, output) = run(&runtime, as_user("echo kept > /data/file", mounts())).await;
     assert!(exit.is_success(), "{output}");
@@ -102,7 +102,7 @@ async fn a_volume_begins_with_what_is_there_and_outlives_its_tasks() {
     let data = bench.state.path().join("volumes/own/data");
     assert_eq!(data.metadata().unwrap().uid(), 33);
 
-    // Something is there: the volume has it once, with its owners.
+    // The target exists, so the volume is populated from it once, preserving owners.
     let script = "ls /etc/passwd /etc/ssl && rm /etc/passwd";
     let mounts = vec![volume("etc", "/etc", true)];
     let (exit, output) = run(&runtime, with_mounts(bench.shell(script), mounts.clone())).await;
@@ -117,7 +117,7 @@ async fn a_volume_begins_with_what_is_there_and_outlives_its_tasks() {
 }
 
 #[tokio::test]
-async fn a_user_that_only_the_tasks_own_list_has_runs_it() {
+async fn a_task_can_run_as_a_user_from_its_own_passwd_file() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let home = tempfile::tempdir_in("/var/tmp").unwrap();
@@ -203,7 +203,7 @@ async fn a_disk_of_its_own_has_its_size_and_is_not_memory() {
 }
 
 #[tokio::test]
-async fn groups_capabilities_limits_and_kernel_parameters_are_as_asked() {
+async fn groups_capabilities_limits_and_sysctls_are_applied() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let netns = NetNs::new();

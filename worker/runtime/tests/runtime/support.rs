@@ -1,4 +1,4 @@
-//! A runtime of its own for each test, and nothing left of it afterwards.
+//! Gives each test its own runtime, and cleans up afterwards.
 
 use futures::StreamExt;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
@@ -35,7 +35,7 @@ pub(crate) fn now() -> SystemTime {
 /// Directory and control group of one test.
 #[derive(Debug)]
 pub(crate) struct Bench {
-    /// Goes before the directory that it is mounted in.
+    /// Dropped before the directory that it is mounted in.
     disk: Option<SmallDisk>,
     pub(crate) launch_records_dir: Option<PathBuf>,
     pub(crate) state: tempfile::TempDir,
@@ -53,7 +53,7 @@ impl Bench {
         }
     }
 
-    /// The directories of tasks are on a disk of their own with little room.
+    /// Puts the task directories on a small separate disk.
     pub(crate) fn on_small_disk() -> Self {
         let mut bench = Self::new();
         fs::create_dir(bench.tasks_dir()).unwrap();
@@ -61,7 +61,7 @@ impl Bench {
         bench
     }
 
-    /// Takes what room is left there.
+    /// Fills that disk.
     pub(crate) fn fill(&self) {
         let path = self.tasks_dir().join("filled");
         let mut file = fs::OpenOptions::new().create(true).append(true).open(path);
@@ -107,12 +107,13 @@ impl Drop for Bench {
                 let _ = cgroups.remove(Group::Task(task));
             }
         }
-        // Supervisors write down how their tasks ended and go.
+        // Wait for the supervisors to record their tasks' exits and exit themselves.
         let _ = wait_sync(|| cgroups.remove_base().is_ok().then_some(()));
     }
 }
 
-/// A file system of a mebibyte that only the test's thread sees, and what it starts from then on.
+/// A 1 MiB file system that is visible only to the test's thread and the processes it starts
+/// afterwards.
 #[derive(Debug)]
 struct SmallDisk(PathBuf);
 
@@ -145,7 +146,7 @@ pub(crate) async fn start(runtime: &ProcessRuntime, launch: TaskLaunch) -> TaskO
     runtime.start(task).await.unwrap()
 }
 
-/// Runs to the end and returns it with everything the task wrote.
+/// Runs a task to completion, and returns its exit and output.
 pub(crate) async fn run(runtime: &ProcessRuntime, launch: TaskLaunch) -> (Exit, String) {
     let task = launch.id;
     start(runtime, launch).await;
@@ -153,7 +154,7 @@ pub(crate) async fn run(runtime: &ProcessRuntime, launch: TaskLaunch) -> (Exit, 
     (exit, output(runtime, task).await)
 }
 
-/// What a script that succeeds writes.
+/// Runs a script that must succeed, and returns its output.
 pub(crate) async fn script(bench: &Bench, runtime: &ProcessRuntime, script: &str) -> String {
     let (exit, output) = run(runtime, bench.shell(script)).await;
     assert_eq!(exit.reason, ExitReason::Code(0), "{script}: {output}");
@@ -185,7 +186,7 @@ pub(crate) async fn output(runtime: &ProcessRuntime, task: TaskId) -> String {
     lines.iter().map(|line| format!("{}\n", String::from_utf8_lossy(line))).collect()
 }
 
-/// Polls a condition, without luck: it either comes or the test fails.
+/// Polls until a condition holds, and fails the test on timeout.
 pub(crate) async fn wait<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
@@ -255,7 +256,7 @@ impl NetNs {
         Path::new("/run/netns").join(&self.name)
     }
 
-    /// What an HTTP server in there answers.
+    /// Fetches a URL from inside the namespace.
     pub(crate) fn curl(&self, url: &str) -> Option<String> {
         let out = Command::new("ip")
             .args(["netns", "exec", &self.name, "curl", "-sf", "-m", "2", url])

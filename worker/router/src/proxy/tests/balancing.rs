@@ -1,4 +1,4 @@
-//! Which task gets a request, and how many it has open.
+//! Load balancing, session affinity and the count of active requests.
 
 use super::rig::*;
 use http::{Request, StatusCode};
@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use tokio::sync::Semaphore;
 use weft_routes::{Balance, Forward, StickyCookie};
 
-/// Starts tasks on the same port that answer with their number.
+/// Starts tasks on the same port that respond with their number.
 async fn numbered(count: u8) -> u16 {
     let mut port = 0;
     for number in 1..=count {
@@ -18,7 +18,7 @@ async fn numbered(count: u8) -> u16 {
     port
 }
 
-/// Sends requests, and counts who answers.
+/// Sends requests and counts the responses per task.
 async fn counted(rig: &Rig, host: &str, requests: usize) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
     for _ in 0..requests {
@@ -29,7 +29,7 @@ async fn counted(rig: &Rig, host: &str, requests: usize) -> BTreeMap<String, usi
 }
 
 #[test]
-fn tasks_take_turns() {
+fn round_robin_spreads_requests_evenly() {
     run(async {
         let mut forward = Forward::to(numbered(3).await);
         forward.balance = Balance::RoundRobin;
@@ -41,7 +41,7 @@ fn tasks_take_turns() {
 }
 
 #[test]
-fn a_canary_gets_its_weight_and_else_as_much_as_its_tasks() {
+fn a_canary_gets_its_weight_or_a_share_by_task_count() {
     run(async {
         let port = numbered(3).await;
         let weighted = |weight| Forward { weight, ..Forward::to(port) };
@@ -62,7 +62,7 @@ fn a_canary_gets_its_weight_and_else_as_much_as_its_tasks() {
 }
 
 #[test]
-fn a_client_stays_with_its_task_by_the_routers_cookie() {
+fn the_routers_cookie_pins_a_client_to_its_task() {
     run(async {
         let mut forward = Forward::to(numbered(3).await);
         forward.balance = Balance::RouterCookie(StickyCookie {
@@ -87,7 +87,7 @@ fn a_client_stays_with_its_task_by_the_routers_cookie() {
 }
 
 #[test]
-fn a_session_of_the_application_stays_where_it_began() {
+fn an_application_session_stays_on_the_task_that_started_it() {
     run(async {
         let mut port = 0;
         for number in 1..=3 {
@@ -119,7 +119,7 @@ fn a_session_of_the_application_stays_where_it_began() {
             let response = rig.send(request.body(empty()).unwrap()).await;
             assert_eq!(body(response).await, number);
         }
-        // A client that keeps only the application's cookie has one task as well.
+        // A client that keeps only the application's cookie also sticks to one task.
         let mut numbers = Vec::new();
         for _ in 0..10 {
             let request = get("a.io", "/").header("cookie", "session=42");
@@ -131,7 +131,7 @@ fn a_session_of_the_application_stays_where_it_began() {
 }
 
 #[test]
-fn a_task_that_refuses_is_passed_over_and_no_request_is_lost() {
+fn a_task_that_refuses_connections_is_skipped_without_losing_requests() {
     run(async {
         let port = numbered(2).await;
         let tasks = [task(1), task(2), task(3)];
@@ -143,7 +143,7 @@ fn a_task_that_refuses_is_passed_over_and_no_request_is_lost() {
 }
 
 #[test]
-fn open_requests_are_counted_to_their_last_byte() {
+fn requests_count_as_active_until_their_last_byte() {
     run(async {
         let gate = Arc::new(Semaphore::new(0));
         let waiting = gate.clone();
@@ -171,7 +171,7 @@ fn open_requests_are_counted_to_their_last_byte() {
         assert_eq!(body(answer).await, "done");
         assert_eq!(rig.records(1).await, ["200 web web.1 4 GET a.io/"]);
         assert_eq!(open(), 0);
-        // The client does not wait.
+        // The client disconnects early.
         let mut client = rig.http1().await;
         let request = get("a.io", "/").body(empty()).unwrap();
         let answer = tokio::task::spawn_local(client.send_request(request));
@@ -187,7 +187,7 @@ fn open_requests_are_counted_to_their_last_byte() {
 }
 
 #[test]
-fn a_change_of_the_routes_counts_from_the_next_request() {
+fn a_route_change_applies_to_the_next_request() {
     run(async {
         let port = numbered(2).await;
         let with = |tasks: &[_]| {

@@ -1,4 +1,4 @@
-//! Requests and answers in all protocols.
+//! Requests and responses in all protocols.
 
 use super::rig::*;
 use bytes::Bytes;
@@ -18,7 +18,7 @@ async fn echoing() -> Rig {
 }
 
 #[test]
-fn a_task_gets_the_request_and_knows_the_client() {
+fn a_task_receives_the_request_and_the_clients_address() {
     run(async {
         let rig = echoing().await;
         let request = get("a.io", "/x/../y%41?b=1")
@@ -57,7 +57,7 @@ fn a_trusted_proxy_is_added_to_the_chain() {
             .header("x-forwarded-for", "1.2.3.4")
             .header("x-forwarded-proto", "https")
             .header("x-forwarded-host", "b.io");
-        // The route has no HTTPS: what the proxy says counts.
+        // The route has no HTTPS, and the scheme reported by the proxy applies.
         let refused = rig.send(request.body(empty()).unwrap()).await;
         assert_eq!(refused.status(), StatusCode::NOT_FOUND);
         let request = get("a.io", "/")
@@ -78,9 +78,9 @@ fn a_trusted_proxy_is_added_to_the_chain() {
 }
 
 #[test]
-fn bodies_pass_in_both_directions_without_waiting_for_their_end() {
+fn bodies_are_streamed_in_both_directions() {
     run(async {
-        // The task answers each part before the next one is sent.
+        // The task echoes each chunk before the next one is sent.
         let port = start(1, 0, false, |request: Request<_>| async {
             let body: hyper::body::Incoming = request.into_body();
             Response::new(BodyExt::boxed(body.map_err(|_| unreachable!())))
@@ -113,7 +113,7 @@ fn bodies_pass_in_both_directions_without_waiting_for_their_end() {
 }
 
 #[test]
-fn a_body_without_a_length_is_not_lost_whatever_the_method() {
+fn a_body_without_a_length_is_forwarded_for_every_method() {
     run(async {
         let rig = echoing().await;
         for method in ["GET", "POST", "DELETE"] {
@@ -128,7 +128,7 @@ fn a_body_without_a_length_is_not_lost_whatever_the_method() {
 }
 
 #[test]
-fn connections_to_tasks_are_used_again() {
+fn upstream_connections_are_reused() {
     run(async {
         let connections = Rc::new(Cell::new(0));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -157,7 +157,7 @@ fn connections_to_tasks_are_used_again() {
 }
 
 #[test]
-fn answers_without_a_body_stay_without() {
+fn responses_without_a_body_stay_empty() {
     run(async {
         let port = start(1, 0, false, |request: Request<_>| async move {
             let mut reply = text("hello");
@@ -195,7 +195,7 @@ fn answers_without_a_body_stay_without() {
 }
 
 #[test]
-fn grpc_passes_with_its_trailers() {
+fn grpc_is_forwarded_with_its_trailers() {
     run(async {
         let port = start(1, 0, true, |request: Request<_>| async move {
             assert_eq!(request.version(), Version::HTTP_2);
@@ -224,7 +224,7 @@ fn grpc_passes_with_its_trailers() {
 }
 
 #[test]
-fn a_client_is_asked_for_its_body_only_when_a_task_reads_it() {
+fn continue_is_sent_only_when_a_task_reads_the_body() {
     run(async {
         let rig = echoing().await;
         let mut io = TcpStream::connect(rig.addr).await.unwrap();

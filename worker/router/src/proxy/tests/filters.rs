@@ -1,4 +1,4 @@
-//! What routes ask for on the way.
+//! Route filters.
 
 use super::rig::*;
 use base64::Engine;
@@ -24,7 +24,7 @@ async fn ask(rig: &Rig, path: &str) -> Response<Incoming> {
 }
 
 #[test]
-fn path_host_and_headers_change_on_the_way() {
+fn path_host_and_headers_are_rewritten() {
     run(async {
         let rig = rig(|forward| {
             forward.rewrites = vec![Rewrite::StripPrefix(vec!["/app".into()])];
@@ -46,7 +46,7 @@ fn path_host_and_headers_change_on_the_way() {
 }
 
 #[test]
-fn redirects_and_refusals_need_no_task() {
+fn redirects_and_denials_need_no_task() {
     run(async {
         let with = |host: &str, action| Route { action, ..route(host, Forward::to(1)) };
         let redirect = Action::Redirect(Redirect {
@@ -77,7 +77,7 @@ fn redirects_and_refusals_need_no_task() {
 }
 
 #[test]
-fn only_users_get_in() {
+fn basic_auth_admits_only_known_users() {
     run(async {
         let mut forward = Forward::to(start(1, 0, false, echo).await);
         forward.users = Some(Users {
@@ -106,7 +106,7 @@ fn only_users_get_in() {
 }
 
 #[test]
-fn a_client_that_asks_too_often_waits() {
+fn a_client_over_the_rate_limit_must_wait() {
     run(async {
         let rig = rig(|forward| {
             forward.rate_limit =
@@ -123,7 +123,7 @@ fn a_client_that_asks_too_often_waits() {
 }
 
 #[test]
-fn a_body_that_is_too_large_is_refused_and_the_client_can_read_why() {
+fn an_oversized_body_is_rejected_and_the_client_can_read_the_error() {
     run(async {
         let rig = rig(|forward| forward.max_body = Some(1_000)).await;
         let post = |size: usize| {
@@ -131,7 +131,7 @@ fn a_body_that_is_too_large_is_refused_and_the_client_can_read_why() {
             Request::post("/").header("host", "a.io").body(body).unwrap()
         };
         assert_eq!(rig.send(post(1_000)).await.status(), StatusCode::OK);
-        // More than fits into the buffers of the connection: the client is still sending.
+        // More than fits into the socket buffers, so the client is still sending.
         let mut io = TcpStream::connect(rig.addr).await.unwrap();
         let size = 20_000_000;
         let head = format!("POST / HTTP/1.1\r\nhost: a.io\r\ncontent-length: {size}\r\n\r\n");
@@ -140,7 +140,7 @@ fn a_body_that_is_too_large_is_refused_and_the_client_can_read_why() {
         let mut answer = [0; 12];
         io.read_exact(&mut answer).await.unwrap();
         assert_eq!(&answer, b"HTTP/1.1 413");
-        // Its size is not said.
+        // No `Content-Length`.
         let part = format!("3e8\r\n{}\r\n", "x".repeat(1_000));
         let request = format!(
             "POST / HTTP/1.1\r\nhost: a.io\r\nconnection: close\r\n\
@@ -152,7 +152,7 @@ fn a_body_that_is_too_large_is_refused_and_the_client_can_read_why() {
 }
 
 #[test]
-fn answers_are_compressed_while_they_pass() {
+fn responses_are_compressed_while_streaming() {
     run(async {
         let line = "Weft routes requests.\n";
         let answer = move |_| async move {

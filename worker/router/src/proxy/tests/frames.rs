@@ -1,4 +1,4 @@
-//! Speaks HTTP/2 in single frames, to send what no client would.
+//! Speaks raw HTTP/2 frames, to send what no client library would.
 
 use super::rig::Rig;
 use std::io;
@@ -43,7 +43,7 @@ pub(super) fn get_headers(host: &str, path: &str) -> Vec<u8> {
     .concat()
 }
 
-/// A connection.
+/// A raw HTTP/2 connection.
 pub(super) struct Frames(TcpStream);
 
 impl Frames {
@@ -54,7 +54,7 @@ impl Frames {
         Self(io)
     }
 
-    /// Sends frames; the other side may have ended before.
+    /// Sends frames. The peer may already have closed the connection.
     pub(super) async fn send(&mut self, frames: &[u8]) {
         let _sent = self.0.write_all(frames).await;
     }
@@ -70,7 +70,7 @@ impl Frames {
         Ok((kind, u32::from_be_bytes(stream), payload))
     }
 
-    /// Reads to the first frame of a kind; `None`: the connection ended without it.
+    /// Reads up to the first frame of a type; `None` if the connection closes before that.
     pub(super) async fn find(&mut self, wanted: u8) -> Option<Vec<u8>> {
         loop {
             let (kind, _, payload) = self.next().await.ok()?;

@@ -1,4 +1,4 @@
-//! What clients read when no task answers.
+//! The error pages that clients get when no task responds.
 
 use super::rig::*;
 use http::Request;
@@ -19,7 +19,7 @@ fn each_failure_has_its_status_and_names_the_service() {
             tokio::io::AsyncWriteExt::write_all(&mut io, b"SSH-2.0\r\n\r\n").await.unwrap();
         });
         let garbage = Forward::to(garbage.await);
-        // Nobody listens there: the port was free a moment ago.
+        // Nothing listens there: the port was free a moment ago.
         let free = tokio::net::TcpListener::bind("127.0.0.9:0").await.unwrap();
         let refused = Forward::to(free.local_addr().unwrap().port());
         drop(free);
@@ -31,10 +31,10 @@ fn each_failure_has_its_status_and_names_the_service() {
         ])
         .await;
         for (host, status, text) in [
-            ("slow.io", 504, "web did not answer in time"),
+            ("slow.io", 504, "web did not respond in time"),
             ("garbage.io", 502, "What web sent is not valid HTTP"),
             ("refused.io", 502, "No task of web could be reached"),
-            ("none.io", 503, "No task of web takes requests"),
+            ("none.io", 503, "No task of web is accepting requests"),
             ("other.io", 404, "No service has a route for this address at other.io"),
         ] {
             let response = rig.send(get(host, "/").body(empty()).unwrap()).await;
@@ -47,7 +47,7 @@ fn each_failure_has_its_status_and_names_the_service() {
 }
 
 #[test]
-fn browsers_programs_and_grpc_clients_get_their_own_form() {
+fn browsers_api_clients_and_grpc_clients_get_their_own_format() {
     run(async {
         let rig = Rig::new(vec![]).await;
         for (accept, kind, begin) in [

@@ -1,4 +1,4 @@
-//! What is sent again when a task breaks off, and what is not.
+//! Which requests are retried when a task closes the connection.
 
 use super::rig::*;
 use http::{Request, StatusCode};
@@ -7,7 +7,8 @@ use std::rc::Rc;
 use tokio::io::AsyncWriteExt;
 use weft_routes::Forward;
 
-/// A task whose first connection answers once and breaks off at the second request. Returns all requests.
+/// Starts a task whose first connection responds once and closes on the second request. Returns all
+/// requests that it receives.
 async fn forgetful() -> (Rig, Rc<RefCell<Vec<String>>>) {
     let seen = Rc::new(RefCell::new(Vec::new()));
     let requests = seen.clone();
@@ -32,7 +33,7 @@ async fn forgetful() -> (Rig, Rc<RefCell<Vec<String>>>) {
 }
 
 #[test]
-fn a_request_that_changes_nothing_is_sent_again() {
+fn an_idempotent_request_is_retried() {
     run(async {
         let (rig, seen) = forgetful().await;
         for _ in 0..2 {
@@ -45,7 +46,7 @@ fn a_request_that_changes_nothing_is_sent_again() {
 }
 
 #[test]
-fn an_order_is_never_sent_twice() {
+fn a_non_idempotent_request_is_never_sent_twice() {
     run(async {
         let (rig, seen) = forgetful().await;
         let post = || Request::post("/").header("host", "a.io").body(empty()).unwrap();
@@ -59,7 +60,7 @@ fn an_order_is_never_sent_twice() {
 }
 
 #[test]
-fn a_request_that_ends_its_task_does_not_end_them_all() {
+fn a_request_that_crashes_its_task_does_not_crash_them_all() {
     run(async {
         let asked = Rc::new(RefCell::new(Vec::new()));
         let mut port = 0;
@@ -84,7 +85,7 @@ fn a_request_that_ends_its_task_does_not_end_them_all() {
 }
 
 #[test]
-fn an_answer_that_began_is_not_begun_again() {
+fn a_request_is_not_retried_once_its_response_has_started() {
     run(async {
         for half in [
             "content-length: 10\r\n\r\nhalf",

@@ -1,4 +1,4 @@
-//! Makes a router with tasks, and clients for it.
+//! Test harness: a proxy with tasks and clients.
 
 use crate::exchange::{Exchange, Recorder};
 use crate::filter::Clients;
@@ -33,7 +33,7 @@ use weft_routes::*;
 
 pub(super) type Reply = Response<BoxBody<Bytes, Infallible>>;
 
-/// Runs a test as the router's threads run.
+/// Runs a test in the same kind of runtime as the router's threads.
 pub(super) fn run<F: Future>(test: F) -> F::Output {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -45,7 +45,7 @@ pub(super) fn run<F: Future>(test: F) -> F::Output {
     runtime.unwrap().block_on(within)
 }
 
-/// What the recorder was told: status, service, task, error and request line.
+/// The recorded requests: status, service, task, error and request line.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Records(pub(super) Rc<RefCell<Vec<String>>>);
 
@@ -77,7 +77,7 @@ pub(super) fn task(number: u8) -> Arc<Backend> {
     })
 }
 
-/// Forwards a host's requests.
+/// A route that forwards the requests for a host.
 pub(super) fn route(host: &str, forward: Forward) -> Route {
     Route {
         name: String::new(),
@@ -129,7 +129,7 @@ impl Rig {
         Self::with(state(services, &[]), Limits::default(), None).await
     }
 
-    /// `server_name`: connections come as if by TLS for this name.
+    /// With a `server_name`, connections are treated as TLS connections with that SNI.
     pub(super) async fn with(
         state: State,
         limits: Limits,
@@ -167,7 +167,7 @@ impl Rig {
         Self { addr, state, records }
     }
 
-    /// Sends a request by a connection of its own.
+    /// Sends a request over a new connection.
     pub(super) async fn send<B>(&self, request: Request<B>) -> Response<Incoming>
     where
         B: hyper::body::Body + 'static,
@@ -202,17 +202,17 @@ impl Rig {
         sender
     }
 
-    /// Sends bytes, and returns all that comes back until the connection ends.
+    /// Sends raw bytes, and returns everything received until the connection closes.
     pub(super) async fn raw(&self, bytes: &[u8]) -> String {
         let mut io = TcpStream::connect(self.addr).await.unwrap();
         io.write_all(bytes).await.unwrap();
         let mut answer = Vec::new();
-        // A reset is an end, too.
+        // A reset also counts as a close.
         let _end = io.read_to_end(&mut answer).await;
         String::from_utf8_lossy(&answer).into_owned()
     }
 
-    /// What the recorder was told, once it was told that many times.
+    /// Waits for `count` recorded requests and returns them.
     pub(super) async fn records(&self, count: usize) -> Vec<String> {
         while self.records.0.borrow().len() < count {
             tokio::time::sleep(std::time::Duration::from_millis(1)).await;
@@ -221,7 +221,7 @@ impl Rig {
     }
 }
 
-/// Starts a task that answers by a function. Returns its port; 0 takes any.
+/// Starts a task with a request handler, and returns its port. Port 0 picks a free one.
 pub(super) async fn start<F, R>(number: u8, port: u16, http2: bool, answer: F) -> u16
 where
     F: Fn(Request<Incoming>) -> R + Clone + 'static,
@@ -256,7 +256,7 @@ pub(super) fn text(text: impl Into<Bytes>) -> Reply {
     Response::new(Full::new(text.into()).boxed())
 }
 
-/// Answers with the request as it came: its line, its headers in order, and its body.
+/// Echoes the request as received: request line, headers in order, and body.
 pub(super) async fn echo(request: Request<Incoming>) -> Reply {
     let (head, body) = request.into_parts();
     let mut lines: Vec<String> = head
@@ -285,7 +285,7 @@ pub(super) fn empty() -> Full<Bytes> {
     Full::default()
 }
 
-/// Starts a task that speaks bytes: `serve` gets each connection with its number, from 0.
+/// Starts a raw TCP task. `serve` gets each connection with its index.
 pub(super) async fn start_raw<F, R>(number: u8, port: u16, serve: F) -> u16
 where
     F: Fn(TcpStream, usize) -> R + 'static,
@@ -302,7 +302,7 @@ where
     port
 }
 
-/// Reads the head of a request.
+/// Reads the request line and headers.
 pub(super) async fn read_head(io: &mut TcpStream) -> String {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
@@ -314,7 +314,7 @@ pub(super) async fn read_head(io: &mut TcpStream) -> String {
     String::from_utf8(head).unwrap()
 }
 
-/// Answers with a short text, and keeps the connection.
+/// Responds with a short text, and keeps the connection open.
 pub(super) async fn say(io: &mut TcpStream, text: &str) {
     let length = text.len();
     let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n{text}");

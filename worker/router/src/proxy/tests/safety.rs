@@ -1,4 +1,4 @@
-//! Requests that no honest client sends.
+//! Malformed and abusive requests.
 
 use super::frames::*;
 use super::rig::*;
@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use weft_routes::Forward;
 
-/// Reason of a GOAWAY: the peer does too much (RFC 9113, 7).
+/// GOAWAY error code for a peer that generates excessive load (RFC 9113, 7).
 const ENHANCE_YOUR_CALM: u8 = 11;
 
 async fn echoing() -> Rig {
@@ -18,7 +18,7 @@ async fn echoing() -> Rig {
 }
 
 #[test]
-fn requests_that_can_be_read_in_two_ways_are_refused() {
+fn ambiguous_requests_are_rejected() {
     run(async {
         let rig = echoing().await;
         for (request, status) in [
@@ -55,7 +55,7 @@ fn requests_that_can_be_read_in_two_ways_are_refused() {
 }
 
 #[test]
-fn no_second_request_hides_in_a_body() {
+fn a_second_request_cannot_be_smuggled_in_a_body() {
     run(async {
         let rig = echoing().await;
         let hidden = "GET /hidden HTTP/1.1\r\nhost: a.io\r\n\r\n";
@@ -65,7 +65,8 @@ fn no_second_request_hides_in_a_body() {
         ] {
             let request =
                 format!("POST / HTTP/1.1\r\nhost: a.io\r\n{lengths}\r\n\r\n0\r\n\r\n{hidden}");
-            // Ends, although nobody has asked for that: what follows cannot be trusted.
+            // The connection closes without `Connection: close`, because the remaining bytes cannot
+            // be trusted.
             let answer = rig.raw(request.as_bytes()).await;
             assert!(answer.contains("POST / HTTP/1.1") && !answer.contains("hidden"), "{answer}");
             assert!(!answer.contains("content-length: 4"), "{answer}");
@@ -75,7 +76,7 @@ fn no_second_request_hides_in_a_body() {
 }
 
 #[test]
-fn heads_have_limits_far_above_what_people_bring() {
+fn header_limits_are_far_above_normal_use() {
     run(async {
         let rig = echoing().await;
         let with = |count: usize, size: usize| {
@@ -92,7 +93,7 @@ fn heads_have_limits_far_above_what_people_bring() {
 }
 
 #[test]
-fn slow_clients_are_cut_off() {
+fn slow_clients_time_out() {
     run(async {
         let port = start(1, 0, false, echo).await;
         let services = vec![service(route("a.io", Forward::to(port)), &[task(1)])];
@@ -132,7 +133,7 @@ fn a_connection_for_one_name_does_not_serve_another() {
 }
 
 #[test]
-fn http2_cannot_carry_a_line_into_http1() {
+fn http2_cannot_inject_a_line_into_http1() {
     run(async {
         let rig = echoing().await;
         let with = |bad| [get_headers("a.io", "/"), bad].concat();
@@ -160,7 +161,7 @@ fn http2_cannot_carry_a_line_into_http1() {
 }
 
 #[test]
-fn an_http2_client_that_takes_nothing_is_cut_off() {
+fn an_http2_client_that_stops_reading_times_out() {
     run(async {
         let answer = |_| async { text(vec![b'x'; 10_000_000]) };
         let port = start(1, 0, false, answer).await;
@@ -170,7 +171,7 @@ fn an_http2_client_that_takes_nothing_is_cut_off() {
         let mut frames = Frames::connect(&rig).await;
         let headers = get_headers("a.io", "/");
         frames.send(&frame(HEADERS, END_STREAM | END_HEADERS, 1, &headers)).await;
-        // Takes what its first window allows, and never opens it again.
+        // Reads what the initial window allows, and never sends a window update.
         while frames.next().await.is_ok() {}
         let records = rig.records(1).await;
         assert!(records[0].ends_with("client-gone"), "{records:?}");
@@ -178,7 +179,7 @@ fn an_http2_client_that_takes_nothing_is_cut_off() {
 }
 
 #[test]
-fn two_names_for_one_http2_request_are_refused() {
+fn an_http2_request_with_two_hosts_is_rejected() {
     run(async {
         let rig = echoing().await;
         let mut client = rig.http2().await;
@@ -189,7 +190,7 @@ fn two_names_for_one_http2_request_are_refused() {
 }
 
 #[test]
-fn floods_of_resets_and_continuations_end_the_connection() {
+fn reset_and_continuation_floods_close_the_connection() {
     run(async {
         let rig = echoing().await;
         let mut frames = Frames::connect(&rig).await;
@@ -212,7 +213,7 @@ fn floods_of_resets_and_continuations_end_the_connection() {
         frames.send(&flood).await;
         let reason = frames.find(GOAWAY).await;
         assert!(reason.is_none_or(|reason| reason[7] == ENHANCE_YOUR_CALM));
-        // Others are served.
+        // Other clients are still served.
         let response = rig.send(get("a.io", "/").body(empty()).unwrap()).await;
         assert_eq!(response.status(), 200);
     });

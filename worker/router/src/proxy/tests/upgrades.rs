@@ -1,4 +1,4 @@
-//! Websockets, and other ways to reach a task.
+//! WebSockets, upstream TLS and the PROXY protocol.
 
 use super::rig::*;
 use http::{Method, Request, Response, StatusCode};
@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use weft_routes::{Forward, PathPattern, Protocol, ProxyVersion};
 
-/// A task that upgrades connections, and then says everything twice.
+/// A task that upgrades connections and then echoes everything twice.
 async fn twice(mut request: Request<Incoming>) -> Reply {
     if request.headers().get("upgrade").is_none() {
         return text("no upgrade");
@@ -55,7 +55,7 @@ async fn says_twice(response: Response<Incoming>) {
 }
 
 #[test]
-fn a_websocket_passes_by_both_protocols_and_is_no_open_request() {
+fn a_websocket_works_over_both_protocols_and_is_not_an_active_request() {
     run(async {
         let port = start(1, 0, false, twice).await;
         let task = task(1);
@@ -79,7 +79,7 @@ fn a_websocket_passes_by_both_protocols_and_is_no_open_request() {
 }
 
 #[test]
-fn a_websocket_in_a_stream_ends_after_the_last_words_of_its_task() {
+fn an_http2_websocket_closes_after_the_tasks_last_bytes() {
     // More than the client's window.
     const WORDS: usize = 3_000_000;
     run(async {
@@ -97,7 +97,7 @@ fn a_websocket_in_a_stream_ends_after_the_last_words_of_its_task() {
         let response = client.send_request(request.body(empty()).unwrap()).await;
         let mut io = TokioIo::new(hyper::upgrade::on(response.unwrap()).await.unwrap());
         assert_eq!(io.read_to_end(&mut Vec::new()).await.unwrap(), WORDS);
-        // The client's half is still open.
+        // The client has not closed its side.
         let ended = format!("200 web web.1 {WORDS} CONNECT a.io/");
         assert_eq!(rig.records(1).await, [ended]);
     });
@@ -115,7 +115,7 @@ fn a_route_can_allow_websockets_for_some_paths() {
 }
 
 #[test]
-fn a_silent_websocket_ends() {
+fn an_idle_websocket_is_closed() {
     run(async {
         let mut forward = Forward::to(start(1, 0, false, twice).await);
         forward.timeouts.idle = Duration::from_millis(50);
@@ -127,7 +127,7 @@ fn a_silent_websocket_ends() {
 }
 
 #[test]
-fn tasks_may_speak_https_with_any_certificate_or_only_a_known_one() {
+fn upstream_tls_works_with_and_without_certificate_verification() {
     run(async {
         let key = rcgen::generate_simple_self_signed(["a.io".into()]).unwrap();
         let chain = vec![key.cert.der().clone()];
@@ -185,7 +185,7 @@ fn tasks_may_speak_https_with_any_certificate_or_only_a_known_one() {
 }
 
 #[test]
-fn a_connection_can_begin_with_the_clients_address() {
+fn an_upstream_connection_can_start_with_a_proxy_header() {
     run(async {
         let port = start_raw(1, 0, |mut io, _| async move {
             loop {
@@ -208,7 +208,7 @@ fn a_connection_can_begin_with_the_clients_address() {
         };
         let first = ask(&mut one).await;
         assert!(first.starts_with("PROXY TCP4 127.0.0.1 127.0.0.1 "), "{first}");
-        // The connection is used again, but for this client only.
+        // The connection is reused, but only for this client.
         assert_eq!(ask(&mut one).await, "GET / HTTP/1.1");
         let second = ask(&mut other).await;
         assert!(second.starts_with("PROXY TCP4 ") && second != first, "{second}");
