@@ -8,8 +8,8 @@ use libfuzzer_sys::fuzz_target;
 #[expect(dead_code, reason = "only what reads is tried")]
 #[path = "../../../worker/router/src/balance/cookie.rs"]
 mod cookie;
-#[path = "../../../worker/router/src/filter/hop.rs"]
-mod hop;
+#[path = "../../../worker/router/src/filter/hop_by_hop.rs"]
+mod hop_by_hop;
 
 fn parse(bytes: &[u8]) -> Option<HeaderMap> {
     let mut lines = [httparse::EMPTY_HEADER; 100];
@@ -30,14 +30,14 @@ fuzz_target!(|bytes: &[u8]| {
     };
     let (mut head, ()) = http::Request::new(()).into_parts();
     head.headers = response.clone();
-    assert!(hop::upgrade(&head).is_none_or(|to| to != "h2c"));
+    assert!(hop_by_hop::upgrade(&head).is_none_or(|to| to != "h2c"));
     cookie::pin(&head.headers, "a");
     cookie::sets_cookie(&response, "a");
     let mut request = HeaderMap::new();
-    hop::for_task(&head.headers, |name, value| {
+    hop_by_hop::for_task(&head.headers, |name, value| {
         request.append(name, value.clone());
     });
-    hop::strip_response(&mut response);
+    hop_by_hop::strip_response(&mut response);
     for name in ["connection", "transfer-encoding", "upgrade", "keep-alive"] {
         assert!(!request.contains_key(name) && !response.contains_key(name));
     }

@@ -2,13 +2,13 @@
 #![no_main]
 
 use bytes::Bytes;
-use chunks::Part;
+use chunked::Part;
 use libfuzzer_sys::fuzz_target;
 use response::Head;
 
 // By their files: the router around them needs minutes to build.
-#[path = "../../../worker/router/src/upstream/chunks.rs"]
-mod chunks;
+#[path = "../../../worker/router/src/upstream/chunked.rs"]
+mod chunked;
 #[path = "../../../worker/router/src/upstream/response.rs"]
 mod response;
 

@@ -2,13 +2,13 @@
 
 use crate::filter::Clients;
 use crate::metrics::ConnectionCounts;
-use crate::notes::Notes;
-use crate::opening::Opening;
-use crate::outbox::Outbox;
+use crate::passthrough::Tunnels;
+use crate::preread::Opening;
 use crate::proxy::{Connection, Worker, serve};
+use crate::recorder::Notes;
 use crate::state::State;
 use crate::tls::{ACME_TLS, Certificates, Hello, UNRECOGNIZED_NAME, alert, server_config};
-use crate::tunnel::Tunnels;
+use crate::write_batcher::Outbox;
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;
 use std::io;

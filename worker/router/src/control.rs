@@ -116,10 +116,7 @@ pub(crate) async fn read_frame(
             return Ok(Some(message));
         }
     }
-    Err(io::Error::new(
-        io::ErrorKind::InvalidData,
-        "the message from the daemon is too large",
-    ))
+    Err(io::Error::new(io::ErrorKind::InvalidData, "the message from the daemon is too large"))
 }
 
 #[cfg(test)]

@@ -245,12 +245,9 @@ impl Metrics {
         family("weft_http_open_connections", "gauge", "Open client connections.", |port| {
             &port.open
         });
-        family(
-            "weft_http_connections_total",
-            "counter",
-            "Accepted client connections.",
-            |port| &port.ever,
-        );
+        family("weft_http_connections_total", "counter", "Accepted client connections.", |port| {
+            &port.ever
+        });
         family(
             "weft_http_failed_connections_total",
             "counter",

@@ -1,31 +1,31 @@
 //! Serves the requests of one connection.
 
-mod address;
-mod answer;
-mod client;
-mod deliver;
-mod flow;
-mod forwarded;
+mod client_connection;
+mod error;
+mod error_page;
+mod forwarded_headers;
 mod handle;
+mod http2_streams;
 mod limits;
-mod member;
-mod outgoing;
-mod page;
-mod problem;
+mod metered_io;
+mod request_context;
+mod response_body;
 mod retry;
+mod route_backend;
 mod routes;
-mod streams;
+mod send;
 #[cfg(test)]
 mod tests;
+mod timers;
 mod tunnel;
-mod watch;
-mod wire;
+mod upstream_request;
+mod validation;
 mod worker;
 
-use crate::proxy::client::{Client, drive};
+use crate::proxy::client_connection::{Client, drive};
 use crate::proxy::handle::handle;
-use crate::proxy::streams::{Opened, WithStreams};
-use crate::proxy::wire::Wire;
+use crate::proxy::http2_streams::{Opened, WithStreams};
+use crate::proxy::metered_io::Wire;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -35,7 +35,7 @@ use std::rc::Rc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub(crate) use limits::Spawn;
-pub(crate) use watch::{Alarm, Watch};
+pub(crate) use timers::{Alarm, Watch};
 pub(crate) use worker::Worker;
 
 /// What is known about a client connection before its first request.

@@ -4,12 +4,12 @@
 use crate::accept::Shared;
 use crate::access_log::AccessLog;
 use crate::control::Daemon;
-use crate::drains::Drains;
+use crate::draining::Drains;
 use crate::handover::Predecessor;
+use crate::listeners::Ports;
 use crate::metrics::{Metrics, RequestCounts};
-use crate::notes::Notes;
-use crate::ports::Ports;
 use crate::process::Clock;
+use crate::recorder::Notes;
 use crate::services::{Changes, Services};
 use crate::state::State;
 use crate::threads::{Threads, grace};

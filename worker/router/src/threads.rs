@@ -1,8 +1,8 @@
 //! Runs the worker threads: one per core, each accepting its own connections.
 
 use crate::accept::{Edge, Shared};
-use crate::notes::Notes;
-use crate::outbox::Outbox;
+use crate::recorder::Notes;
+use crate::write_batcher::Outbox;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::TcpListener;

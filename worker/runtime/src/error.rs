@@ -70,8 +70,10 @@ pub enum RuntimeError {
         source: io::Error,
     },
     /// The task was killed but has not exited: a process is stuck in the kernel.
-    #[error("task {task} was killed but has not exited after {waited_s} s; one of its processes is \
-         stuck")]
+    #[error(
+        "task {task} was killed but has not exited after {waited_s} s; one of its processes is \
+         stuck"
+    )]
     Unkillable {
         /// The task.
         task: TaskId,

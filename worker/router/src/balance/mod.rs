@@ -1,9 +1,9 @@
 //! Balances requests across tasks. Pure: the caller supplies randomness and request counts.
 
-mod choice;
+mod algorithms;
 mod cookie;
-mod shares;
+mod weighted;
 
-pub(crate) use choice::{by_key, hash, in_turn, score, two_by_chance};
+pub(crate) use algorithms::{by_key, hash, in_turn, score, two_by_chance};
 pub(crate) use cookie::{cookie, pin, pin_value, sets_cookie};
-pub(crate) use shares::Shares;
+pub(crate) use weighted::Shares;

@@ -1,21 +1,21 @@
 //! Implements route filters: authentication, rate limits, redirects, path and header rewrites, and
 //! compression.
 
-mod clients;
+mod basic_auth;
+mod client_state;
+mod fair_semaphore;
 mod gzip;
 mod headers;
-mod hop;
-mod password;
-mod path;
-mod rate;
+mod hop_by_hop;
+mod htpasswd;
+mod path_rewrite;
+mod rate_limit;
 mod redirect;
-mod turns;
-mod users;
 
-pub(crate) use clients::Clients;
+pub(crate) use basic_auth::{Refusal, Users};
+pub(crate) use client_state::Clients;
 pub(crate) use gzip::{Gzip, compresses};
 pub(crate) use headers::Change;
-pub(crate) use hop::{for_task, one_line, strip_response, upgrade};
-pub(crate) use path::rewritten;
+pub(crate) use hop_by_hop::{for_task, one_line, strip_response, upgrade};
+pub(crate) use path_rewrite::rewritten;
 pub(crate) use redirect::{location, to_https};
-pub(crate) use users::{Refusal, Users};

@@ -1,6 +1,6 @@
 //! Decides whether a request may be retried.
 
-use crate::proxy::problem::Problem;
+use crate::proxy::error::Problem;
 use crate::upstream::Target;
 use http::Method;
 use std::cell::Cell;

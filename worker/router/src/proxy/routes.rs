@@ -2,11 +2,11 @@
 
 use crate::balance::Shares;
 use crate::proxy::Worker;
-use crate::proxy::address::{Address, is_websocket};
-use crate::proxy::flow::Flow;
-use crate::proxy::member::{Asking, Member, Usable};
-use crate::proxy::problem::Problem;
+use crate::proxy::error::Problem;
+use crate::proxy::request_context::Flow;
 use crate::proxy::retry::Tried;
+use crate::proxy::route_backend::{Asking, Member, Usable};
+use crate::proxy::validation::{Address, is_websocket};
 use crate::state::{RoutedService, State};
 use crate::upstream::Target;
 use std::borrow::Cow;

@@ -2,9 +2,9 @@
 
 mod balancing;
 mod basics;
+mod error_pages;
 mod filters;
 mod frames;
-mod pages;
 mod retries;
 mod rig;
 mod safety;

@@ -1,6 +1,6 @@
 //! Tunnels upgraded connections, such as WebSockets.
 
-use crate::proxy::flow::Flow;
+use crate::proxy::request_context::Flow;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use std::cell::Cell;

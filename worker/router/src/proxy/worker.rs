@@ -2,13 +2,13 @@
 
 use crate::exchange::Recorder;
 use crate::filter::Clients;
-use crate::outbox::Outbox;
 use crate::proxy::limits::Limits;
 use crate::proxy::retry::Budget;
 use crate::proxy::routes::Routes;
-use crate::proxy::watch::{TICK, Watch};
+use crate::proxy::timers::{TICK, Watch};
 use crate::state::State;
 use crate::upstream::{Leftovers, Pool};
+use crate::write_batcher::Outbox;
 use arc_swap::{ArcSwap, Cache};
 use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};

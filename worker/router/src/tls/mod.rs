@@ -1,21 +1,21 @@
 //! Terminates TLS with the certificates of the routes, selected by SNI.
 
+mod acme_challenge;
+mod active_certificates;
 mod certificate;
-mod certificates;
 mod client_hello;
 #[cfg(test)]
 pub(crate) mod fixture;
-mod in_force;
-mod names;
-mod proof;
+mod resolver;
 mod secrets;
+mod sni_map;
 
-pub(crate) use certificates::{ACME_TLS, Certificates, server_config};
+pub(crate) use acme_challenge::proofs;
+pub(crate) use active_certificates::InForce;
 pub(crate) use client_hello::{Hello, read_hello};
-pub(crate) use in_force::InForce;
-pub(crate) use names::{Scope, show};
-pub(crate) use proof::proofs;
+pub(crate) use resolver::{ACME_TLS, Certificates, server_config};
 pub(crate) use secrets::Secrets;
+pub(crate) use sni_map::{Scope, show};
 
 /// Alert codes for an unknown server name and for an upstream failure (RFC 8446, 6.2).
 pub(crate) const UNRECOGNIZED_NAME: u8 = 112;

@@ -1,10 +1,10 @@
 //! Opens connections to tasks.
 
-use crate::upstream::direct::Direct;
+use crate::upstream::http1_client::Direct;
 use crate::upstream::pool::{Kind, Way};
+use crate::upstream::request_body::Upload;
 use crate::upstream::target::Wants;
 use crate::upstream::tls;
-use crate::upstream::upload::Upload;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
 use proxy_protocol_rs::HeaderBuilder;

@@ -1,10 +1,10 @@
 //! Sends a request over an exclusive or multiplexed connection, and reads the response.
 
 use crate::upstream::connect::begin_http1;
-use crate::upstream::direct::Direct;
+use crate::upstream::http1_client::Direct;
+use crate::upstream::request_body::Upload;
 use crate::upstream::response::{Malformed, Rest};
 use crate::upstream::target::{Free, Target, Unreachable};
-use crate::upstream::upload::Upload;
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body::{Body, Frame, SizeHint};

@@ -1,17 +1,17 @@
 //! Connects to tasks: per-thread connection pools, the HTTP clients, and request bodies.
 
-mod chunks;
+mod chunked;
 mod connect;
-mod direct;
+mod http1_client;
 mod lease;
 mod pool;
+mod request_body;
 mod response;
 mod target;
 mod tls;
-mod upload;
 
-pub(crate) use direct::Direct;
+pub(crate) use http1_client::Direct;
 pub(crate) use lease::{Lost, Question, Reply};
 pub(crate) use pool::{Pool, Way};
+pub(crate) use request_body::{Leftovers, Party, Transfer, Upload};
 pub(crate) use target::{Open, Target, Wants};
-pub(crate) use upload::{Leftovers, Party, Transfer, Upload};

@@ -1,6 +1,6 @@
 //! Parses a task's HTTP/1 response: the headers and the framing of the body (RFC 9112, 6.3).
 
-use super::chunks::{Chunks, Damaged, Part};
+use crate::upstream::chunked::{Chunks, Damaged, Part};
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use std::mem::MaybeUninit;

@@ -1,14 +1,14 @@
 //! Pools a thread's connections to one port of a task.
 
 use crate::balance;
-use crate::outbox::Outbox;
 use crate::proxy::Watch;
 use crate::state::Backend;
 use crate::upstream::connect::{Dialed, dial};
-use crate::upstream::direct::Direct;
+use crate::upstream::http1_client::Direct;
 use crate::upstream::lease::{Lease, Sender, Stream};
 use crate::upstream::pool::Way;
-use crate::upstream::upload::Upload;
+use crate::upstream::request_body::Upload;
+use crate::write_batcher::Outbox;
 use hyper::client::conn::{http1, http2};
 use std::cell::{Cell, RefCell};
 use std::fmt;

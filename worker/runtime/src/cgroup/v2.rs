@@ -40,7 +40,11 @@ impl CgroupsV2 {
         for controller in CONTROLLERS.iter().filter(|c| available.contains(c)) {
             let path = dir.join("cgroup.subtree_control");
             if let Err(error) = write(&path, &format!("+{controller}")) {
-                debug!(controller, error = &error as &(dyn Error + 'static), "controller not available for tasks");
+                debug!(
+                    controller,
+                    error = &error as &(dyn Error + 'static),
+                    "controller not available for tasks"
+                );
             }
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! Connects to the container engine of this machine: Docker, or Podman with its Docker API.
 
 use crate::engine::disk_space;
-use crate::engine::setup::Setup;
+use crate::engine::docker_setup::Setup;
 use bollard::errors::Error;
 use bollard::{API_DEFAULT_VERSION, Docker};
 use http::HeaderValue;

@@ -4,7 +4,7 @@ use crate::engine::client::{Engine, EngineError, EngineState};
 use crate::engine::container::{is_conflict, remove_container};
 use crate::engine::image::ImageFacts;
 use crate::engine::task_entry::Entry;
-use crate::engine::{ImageLaunch, Preparation, Shared, body, client, image};
+use crate::engine::{ImageLaunch, Preparation, Shared, client, container_config, image};
 use crate::{RuntimeError, TaskLaunch, TaskObservation};
 use bollard::models::ContainerCreateBody;
 use bollard::query_parameters::CreateContainerOptionsBuilder;
@@ -66,8 +66,9 @@ impl Shared {
             source,
         })?;
         let node = &self.config.node;
-        let mut body = body::create_body(launch, container, engine.kind, node, facts, &files);
-        body::add_ulimits(&mut body, &engine.limits);
+        let mut body =
+            container_config::create_body(launch, container, engine.kind, node, facts, &files);
+        container_config::add_ulimits(&mut body, &engine.limits);
         if let Some(drivers) = volume_drivers(container) {
             self.tell(task, cancel, format!("waits for volume driver {drivers}"));
         }

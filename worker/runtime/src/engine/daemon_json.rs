@@ -32,7 +32,8 @@ pub(super) fn merge(
         _ => text.to_owned(),
     };
     let known: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
-    let top = object_at(&text, None).filter(|_| known.is_object()).ok_or("it is not a JSON object")?;
+    let top =
+        object_at(&text, None).filter(|_| known.is_object()).ok_or("it is not a JSON object")?;
     let added = Missing {
         runtime: missing.runtime && known[RUNTIMES].get(RUNTIME).is_none(),
         // An administrator who disabled it explicitly has a reason.

@@ -106,8 +106,10 @@ impl Shared {
             return 0;
         }
         let Some(needed) = self.images.needed(unused.keys().cloned().collect()).await else {
-            debug!("skipping image garbage collection: no manager reported which images services \
-                 still need");
+            debug!(
+                "skipping image garbage collection: no manager reported which images services \
+                 still need"
+            );
             return 0;
         };
         unused.retain(|name, _| !needed.contains(name));

@@ -9,19 +9,20 @@
 //!        <--list, events--
 //! ```
 
+mod access;
 mod attach;
-mod body;
 mod client;
 mod container;
+mod container_config;
+mod container_files;
 mod create;
 mod daemon_json;
 mod disk_space;
-mod exec;
-mod exec_session;
+mod docker_setup;
 #[cfg(test)]
 mod fake_engine;
-mod files;
 mod firewall;
+mod health_check;
 mod image;
 mod image_gc;
 mod image_link;
@@ -29,7 +30,6 @@ mod launch;
 mod logs;
 pub mod oci;
 mod pulled_images;
-mod setup;
 mod state;
 mod support;
 mod task_entry;
@@ -47,10 +47,10 @@ pub use support::ImageSupport;
 use crate::cgroup::{ContainerGroups, Usage};
 use crate::engine::client::EngineState;
 use crate::engine::container::{kill, remove_container, start_container, stop_signal};
-use crate::engine::exec::CheckError;
-use crate::engine::files::TaskFiles;
+use crate::engine::container_files::TaskFiles;
+use crate::engine::docker_setup::SetupRecord;
+use crate::engine::health_check::CheckError;
 use crate::engine::pulled_images::PulledImages;
-use crate::engine::setup::SetupRecord;
 use crate::engine::task_entry::Entry;
 use crate::process::open_ports;
 use crate::shim::Clock;
@@ -206,7 +206,7 @@ impl EngineRuntime {
     /// The configuration cannot be changed.
     pub async fn undo_setup(&self) -> Result<(), EngineError> {
         firewall::forget_mesh(self.shared.config.iptables).await;
-        setup::undo(&self.shared.record).await
+        docker_setup::undo(&self.shared.record).await
     }
 
     async fn engine(&self, task: TaskId) -> Result<Engine, RuntimeError> {
@@ -387,7 +387,7 @@ impl Runtime for EngineRuntime {
         let container = self.shared.tasks.get(task).map_err(|error| error.to_string())?.container;
         loop {
             let engine = client::answering(&self.shared.state).await;
-            match exec::check(&engine, &container, command, timeout).await {
+            match health_check::check(&engine, &container, command, timeout).await {
                 Ok(()) => return Ok(()),
                 Err(CheckError::Failed(why)) => return Err(why),
                 // This implies nothing about the task's health.

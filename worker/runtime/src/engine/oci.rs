@@ -4,7 +4,7 @@
 //! Docker does not accept the path of a namespace, but it passes the container's full OCI spec to
 //! the runtime before anything in the container runs.
 
-use crate::engine::files::NETNS;
+use crate::engine::container_files::NETNS;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;

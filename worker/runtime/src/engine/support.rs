@@ -1,7 +1,7 @@
 //! Describes whether a node can run container images, for the scheduler and for users. Pure.
 
 use crate::engine::client::EngineState;
-use crate::engine::setup::Setup;
+use crate::engine::docker_setup::Setup;
 use weft_proto::finding::Finding;
 
 /// Name of the check in `weft doctor`.

@@ -4,13 +4,13 @@
 //! unresponsive, all tasks keep their last known state. After two minutes the node no longer counts
 //! as having an engine: tasks that are waiting for it fail, and running tasks keep running.
 
-use crate::engine::body::{NODE_LABEL, TASK_LABEL};
 use crate::engine::client::{Engine, EngineError, EngineKind, EngineState, connect, status};
-use crate::engine::files::RunningRecord;
-use crate::engine::setup::Setup;
+use crate::engine::container_config::{NODE_LABEL, TASK_LABEL};
+use crate::engine::container_files::RunningRecord;
+use crate::engine::docker_setup::Setup;
 use crate::engine::state::{health_check, observation};
 use crate::engine::task_entry::Entry;
-use crate::engine::{Shared, firewall, setup};
+use crate::engine::{Shared, docker_setup, firewall};
 use crate::{Exit, ExitReason, TaskObservation};
 use bollard::errors::Error;
 use bollard::models::ContainerInspectResponse;
@@ -89,7 +89,7 @@ async fn find(shared: &Shared, heard: Instant) -> Result<(Engine, Setup), Engine
     let tasks_at = shared.record.socket().filter(|_| waits);
     let socket = shared.config.choice.socket(tasks_at);
     let engine = connect(&socket.ok_or(EngineError::Missing)?).await?;
-    let setup = setup::ensure(&engine, &shared.config.program, &shared.record).await?;
+    let setup = docker_setup::ensure(&engine, &shared.config.program, &shared.record).await?;
     if engine.kind == EngineKind::Docker {
         firewall::accept_mesh(shared.config.iptables).await;
     }

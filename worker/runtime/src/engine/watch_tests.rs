@@ -1,7 +1,7 @@
 use super::*;
 use crate::engine::client;
+use crate::engine::container_files::TaskFiles;
 use crate::engine::fake_engine::{FakeEngine, launch};
-use crate::engine::files::TaskFiles;
 use crate::fixture::task_id;
 use crate::{Runtime, RuntimeError};
 use serde_json::json;

@@ -1,10 +1,10 @@
 //! Implements task access for process tasks, through helper processes.
 
 use super::ProcessRuntime;
-use crate::session_process::HelperOrder;
+use crate::session_helper::HelperOrder;
 use crate::shim::proxy_protocol_header;
 use crate::task_dir::TaskDir;
-use crate::{AccessError, FilesOrder, OpenProgram, TaskAccess, session_process};
+use crate::{AccessError, FilesOrder, OpenProgram, TaskAccess, session_helper};
 use async_trait::async_trait;
 use std::io;
 use weft_proto::TaskId;
@@ -15,13 +15,13 @@ impl TaskAccess for ProcessRuntime {
     async fn exec(&self, task: TaskId, order: &ExecOrder) -> Result<OpenProgram, AccessError> {
         let dir = self.shared.tasks.dir(task).map_err(AccessError::new)?;
         let order = HelperOrder::Exec { dir: dir.path().to_owned(), order: order.clone() };
-        session_process::start(&self.shared.config.shim_program, order).await
+        session_helper::start(&self.shared.config.shim_program, order).await
     }
 
     async fn files(&self, task: TaskId, order: &FilesOrder) -> Result<OpenProgram, AccessError> {
         let dir = self.shared.tasks.dir(task).map_err(AccessError::new)?;
         let order = files(&dir, task, order.clone()).map_err(AccessError::new)?;
-        session_process::start(&self.shared.config.shim_program, order).await
+        session_helper::start(&self.shared.config.shim_program, order).await
     }
 
     fn greeting(&self, task: TaskId, port: u16) -> Vec<u8> {

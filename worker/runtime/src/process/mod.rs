@@ -2,14 +2,14 @@
 
 mod access;
 mod adopt;
-mod end_turns;
-mod health_command;
+mod health_check;
 mod idle;
 mod ports;
-mod start_turns;
+mod start_limiter;
 mod stop;
 mod supervise;
 mod task_entry;
+mod teardown_limiter;
 
 use crate::cgroup::{Cgroups, Group, Usage};
 use crate::shim::Clock;
@@ -21,9 +21,8 @@ use crate::{
 };
 use async_recursion::async_recursion as boxed;
 use async_trait::async_trait;
-use end_turns::EndTurns;
 use parking_lot::Mutex;
-use start_turns::StartTurns;
+use start_limiter::StartTurns;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -31,6 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 use task_entry::Entry;
+use teardown_limiter::EndTurns;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

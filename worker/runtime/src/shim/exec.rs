@@ -5,9 +5,10 @@ use super::init::environment;
 use super::reaper::Reaper;
 use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
-use super::{account, capabilities, command, limits, priority, privileges};
+use super::{account, capabilities, command, priority, privileges};
 use crate::cgroup::Group;
 use crate::pidfd::Process;
+use crate::shim::rlimits;
 use crate::task_dir::TaskDir;
 use nix::sched::CloneFlags;
 use nix::sys::signal::Signal;
@@ -99,13 +100,14 @@ pub(super) fn enter(
         | CloneFlags::CLONE_NEWIPC
         | CloneFlags::CLONE_NEWCGROUP;
     nix::sched::setns(process.fd(), all).map_err(step("cannot enter the task"))?;
-    limits::set(&launch.options)?;
+    rlimits::set(&launch.options)?;
     let user = visitor.user.or(launch.user.as_deref());
     let account = account::find(user, &launch.options.groups)?;
     for pipe in visitor.streams {
         // Lets a user other than root open /dev/stdout.
         let (uid, gid) = (Uid::from_raw(account.uid), Gid::from_raw(account.gid));
-        nix::unistd::fchown(pipe, Some(uid), Some(gid)).map_err(step("cannot change the owner of the output pipes"))?;
+        nix::unistd::fchown(pipe, Some(uid), Some(gid))
+            .map_err(step("cannot change the owner of the output pipes"))?;
     }
     privileges::drop_to(&account, capabilities::of(&launch.options)?)?;
     let cwd = visitor.working_dir.unwrap_or(&launch.working_dir);

@@ -5,8 +5,9 @@ use super::reaper::Reaper;
 use super::rootfs::Root;
 use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
-use super::{account, capabilities, command, files, limits, priority, privileges, reaper, rootfs};
+use super::{account, capabilities, command, priority, privileges, reaper, rootfs};
 use crate::cgroup::Group;
+use crate::shim::{rlimits, secret_mounts};
 use crate::task_dir::TaskDir;
 use crate::{TaskFile, TaskLaunch, task_file};
 use nix::sched::CloneFlags;
@@ -58,23 +59,25 @@ fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError
         .map_err(step("cannot create a cgroup namespace"))?;
     nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
     let Root { run, reaper } = rootfs::enter_root(dir, &launch)?;
-    files::mount_files(&files)?;
+    secret_mounts::mount_files(&files)?;
     drop(files);
     // Only possible now, because `/etc/passwd` may be a mount or a config.
     let account = account::find(launch.user.as_deref(), &launch.options.groups)?;
     let (uid, gid) = (Uid::from_raw(account.uid), Gid::from_raw(account.gid));
     // Lets the task's user create files there.
-    nix::unistd::fchown(&run, Some(uid), Some(gid)).map_err(step("cannot change the owner of /run"))?;
+    nix::unistd::fchown(&run, Some(uid), Some(gid))
+        .map_err(step("cannot change the owner of /run"))?;
     drop(run);
     if launch.options.read_only {
         rootfs::make_read_only()?;
     }
     nix::unistd::sethostname(&launch.hostname).map_err(step("cannot set the host name"))?;
-    limits::set(&launch.options)?;
+    rlimits::set(&launch.options)?;
     let capabilities = capabilities::of(&launch.options)?;
     for pipe in [io::stdout().as_fd(), io::stderr().as_fd()] {
         // Lets a task that is not root open /dev/stdout.
-        nix::unistd::fchown(pipe, Some(uid), Some(gid)).map_err(step("cannot change the owner of the output pipes"))?;
+        nix::unistd::fchown(pipe, Some(uid), Some(gid))
+            .map_err(step("cannot change the owner of the output pipes"))?;
     }
     priority::reset();
     privileges::drop_to(&account, capabilities)?;

@@ -3,31 +3,34 @@
 //!
 //! They are hidden subcommands of the daemon's own binary, so that there is only one file to
 //! install. They read everything they need from the task's directory.
-#![deny(clippy::print_stderr, reason = "it panics if stderr cannot be written: use `log_error` instead")]
+#![deny(
+    clippy::print_stderr,
+    reason = "it panics if stderr cannot be written: use `log_error` instead"
+)]
 
 mod account;
 mod capabilities;
 mod command;
+mod copy_files;
 mod devices;
 mod exec;
-mod files;
 mod init;
-mod limits;
 mod mounts;
 mod output;
 mod priority;
 mod privileges;
 mod proxy_protocol;
 mod reaper;
+mod rlimits;
 mod rootfs;
 mod run_dirs;
 mod scratch;
+mod secret_mounts;
 mod session;
 mod setup_error;
 mod stderr;
 mod supervisor;
 mod sysctls;
-mod task_files;
 mod volume;
 
 pub(crate) use proxy_protocol::local_header as proxy_protocol_header;

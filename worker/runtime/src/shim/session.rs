@@ -7,11 +7,11 @@
 use super::exec::{Visitor, enter, exit_code};
 use super::reaper::{Reaper, TERMINAL};
 use super::setup_error::{SetupError, step};
-use super::task_files;
 use crate::access::{Ending, NOT_EXECUTABLE, NOT_FOUND};
 use crate::fd_socket;
 use crate::pidfd::Process;
-use crate::session_process::{HelperOrder, HelperReply, window};
+use crate::session_helper::{HelperOrder, HelperReply, window};
+use crate::shim::copy_files;
 use crate::task_dir::TaskDir;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
@@ -38,7 +38,7 @@ pub(super) fn run() -> ExitCode {
     let ending = match fd_socket::receive(&socket) {
         Ok((HelperOrder::Exec { dir, order }, fds)) => exec(&socket, dir.as_path(), &order, fds),
         Ok((HelperOrder::Files { process, cgroup, order }, fds)) => {
-            task_files::run(&socket, process, cgroup, &order, fds)
+            copy_files::run(&socket, process, cgroup, &order, fds)
         }
         Err(error) => Err(step("cannot receive the request")(error)),
     };

@@ -2,10 +2,10 @@
 
 use crate::exchange::{Exchange, Recorder};
 use crate::filter::Clients;
-use crate::outbox::Outbox;
 use crate::proxy::limits::Limits;
 use crate::proxy::{Connection, Spawn, Worker, serve};
 use crate::state::{Backend, RoutedService, State};
+use crate::write_batcher::Outbox;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use http::{Request, Response};

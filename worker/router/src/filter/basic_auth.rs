@@ -1,7 +1,7 @@
 //! Implements HTTP basic authentication.
 
-use crate::filter::password;
-use crate::filter::turns::Turns;
+use crate::filter::fair_semaphore::Turns;
+use crate::filter::htpasswd;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
 use base64::Engine;
@@ -73,7 +73,7 @@ impl Checked {
             return Err(Refusal::Busy);
         };
         let (stored, password) = (String::from(stored), String::from(password));
-        let right = tokio::task::spawn_blocking(move || password::is_right(&stored, &password))
+        let right = tokio::task::spawn_blocking(move || htpasswd::is_right(&stored, &password))
             .await
             .unwrap_or(false);
         if right {

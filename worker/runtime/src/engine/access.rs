@@ -8,11 +8,11 @@ use crate::engine::client::EngineError;
 use crate::engine::watch::runs_in;
 use crate::engine::{EngineRuntime, client};
 use crate::pidfd::start_ticks;
-use crate::session_process::HelperOrder;
+use crate::session_helper::HelperOrder;
 use crate::task_dir::ProcessRecord;
 use crate::{
     AccessError, FilesOrder, OpenProgram, Program, ProgramEvent, TaskAccess, TaskObservation,
-    session_process,
+    session_helper,
 };
 use async_trait::async_trait;
 use bollard::Docker;
@@ -80,7 +80,7 @@ impl TaskAccess for EngineRuntime {
             cgroup: None,
             order: order.clone(),
         };
-        session_process::start(&self.shared.config.program, order).await
+        session_helper::start(&self.shared.config.program, order).await
     }
 
     fn is_of_task(&self, task: TaskId, pid: u32) -> bool {

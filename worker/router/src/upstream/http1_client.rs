@@ -3,10 +3,10 @@
 //! Most requests have no body, so they need neither a background task for the connection nor
 //! channels to it. Requests where both sides may send concurrently go through hyper.
 
-use crate::outbox::Batched;
-use crate::upstream::chunks::Part;
+use crate::upstream::chunked::Part;
 use crate::upstream::lease::Lost;
 use crate::upstream::response::{Head, Rest};
+use crate::write_batcher::Batched;
 use bytes::{Bytes, BytesMut};
 use http::header::CONTENT_LENGTH;
 use http::uri::PathAndQuery;
@@ -238,5 +238,5 @@ impl Lines<'_> {
 }
 
 #[cfg(test)]
-#[path = "direct_tests.rs"]
+#[path = "http1_client_tests.rs"]
 mod tests;

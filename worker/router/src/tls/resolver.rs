@@ -1,8 +1,8 @@
 //! Selects the certificate for a TLS connection.
 
 use super::certificate::Certificate;
-use super::in_force::InForce;
-use super::names::{Names, Scope, show};
+use crate::tls::active_certificates::InForce;
+use crate::tls::sni_map::{Names, Scope, show};
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;

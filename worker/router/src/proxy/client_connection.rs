@@ -1,8 +1,8 @@
 //! Drives a client connection and enforces its timeouts.
 
 use crate::proxy::limits::Limits;
-use crate::proxy::watch::millis;
-use crate::proxy::wire::Traffic;
+use crate::proxy::metered_io::Traffic;
+use crate::proxy::timers::millis;
 use crate::proxy::{Connection, Worker};
 use http::HeaderValue;
 use std::cell::{Cell, RefCell};

@@ -1,10 +1,10 @@
 //! Reads what precedes the first request on a connection: the PROXY protocol header and the TLS
 //! ClientHello.
 
-use crate::outbox::{Batched, Outbox};
 use crate::proxy_protocol;
 use crate::proxy_protocol::Received;
 use crate::tls::{Hello, read_hello};
+use crate::write_batcher::{Batched, Outbox};
 use bytes::{Buf, Bytes, BytesMut};
 use std::io;
 use std::io::IoSlice;

@@ -1,8 +1,8 @@
 //! Renders the router's own error responses in a format that the client understands.
 
-use crate::proxy::answer::Payload;
-use crate::proxy::flow::Flow;
-use crate::proxy::problem::Problem;
+use crate::proxy::error::Problem;
+use crate::proxy::request_context::Flow;
+use crate::proxy::response_body::Payload;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode, header};

@@ -233,5 +233,5 @@ impl Drop for Batched {
 }
 
 #[cfg(test)]
-#[path = "outbox_tests.rs"]
+#[path = "write_batcher_tests.rs"]
 mod tests;

@@ -2,10 +2,10 @@
 
 use crate::filter;
 use crate::filter::Change;
-use crate::proxy::address::is_websocket;
-use crate::proxy::flow::{Flow, REQUEST_ID};
-use crate::proxy::member::Delivery;
-use crate::proxy::problem::Problem;
+use crate::proxy::error::Problem;
+use crate::proxy::request_context::{Flow, REQUEST_ID};
+use crate::proxy::route_backend::Delivery;
+use crate::proxy::validation::is_websocket;
 use crate::upstream::{Direct, Question, Transfer, Upload};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -45,7 +45,9 @@ impl Upgrade {
         let allowed = paths.is_none_or(|paths| paths.iter().any(|pattern| pattern.takes(path)));
         match wanted {
             wanted if allowed && delivery.forward.protocol != Protocol::Http2 => Ok(wanted),
-            Self::Stream => Err(Problem::Malformed("WebSockets are not available at this address.")),
+            Self::Stream => {
+                Err(Problem::Malformed("WebSockets are not available at this address."))
+            }
             Self::Header(_) | Self::None => Ok(Self::None),
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::TaskLaunch;
 use crate::engine::client::EngineKind;
-use crate::engine::files::FileMount;
+use crate::engine::container_files::FileMount;
 use crate::engine::image::ImageFacts;
 use crate::engine::{ImageLaunch, RUNTIME};
 use bollard::models::{
@@ -282,5 +282,5 @@ fn some_map(labels: &BTreeMap<String, String>) -> Option<HashMap<String, String>
 }
 
 #[cfg(test)]
-#[path = "body_tests.rs"]
+#[path = "container_config_tests.rs"]
 mod tests;

@@ -1,6 +1,6 @@
 //! Implements TLS passthrough: forwards connections to tasks without terminating TLS.
 
-use crate::opening::Opening;
+use crate::preread::Opening;
 use crate::proxy_protocol;
 use crate::state::{Backend, RoutedService};
 use crate::tls::{INTERNAL_ERROR, alert};
@@ -187,5 +187,5 @@ async fn copy(
 }
 
 #[cfg(test)]
-#[path = "tunnel_tests.rs"]
+#[path = "passthrough_tests.rs"]
 mod tests;

@@ -2,7 +2,7 @@
 
 use crate::filter::Gzip;
 use crate::proxy::Alarm;
-use crate::proxy::flow::Flow;
+use crate::proxy::request_context::Flow;
 use crate::upstream::{Reply, Transfer};
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
@@ -126,7 +126,10 @@ impl Body for Answer {
                 if let Some(flow) = &mut this.flow {
                     flow.error = "timeout";
                 }
-                let error = io::Error::new(io::ErrorKind::TimedOut, "idle timeout while reading the task's response");
+                let error = io::Error::new(
+                    io::ErrorKind::TimedOut,
+                    "idle timeout while reading the task's response",
+                );
                 Some(Err(error.into()))
             }),
         }

@@ -94,9 +94,10 @@ impl Problem {
             Problem::Denied(_) => {
                 ("Request denied", format!("The service {service} does not allow this request."))
             }
-            Problem::Unauthorized(_) => {
-                ("Please sign in", format!("The service {service} requires a user name and password."))
-            }
+            Problem::Unauthorized(_) => (
+                "Please sign in",
+                format!("The service {service} requires a user name and password."),
+            ),
             Problem::TooMany(seconds) => (
                 "Too many requests",
                 format!("The service {service} will accept your next request in {seconds} s."),
@@ -114,7 +115,9 @@ impl Problem {
             }
             Problem::NoTask => (
                 "The service is not ready",
-                format!("No task of {service} is accepting requests right now. Try again in a moment."),
+                format!(
+                    "No task of {service} is accepting requests right now. Try again in a moment."
+                ),
             ),
             Problem::Unreachable => (
                 "The service is not responding",

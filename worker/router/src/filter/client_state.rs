@@ -1,7 +1,7 @@
 //! Holds the per-client state that all threads share.
 
-use crate::filter::rate::Rates;
-use crate::filter::users::Checked;
+use crate::filter::basic_auth::Checked;
+use crate::filter::rate_limit::Rates;
 
 /// Process-wide client state: rate limits and verified passwords.
 #[derive(Debug, Default)]

@@ -1,9 +1,9 @@
 //! Tracks a request up to the last byte of its response, and then reports it to the recorder.
 
 use crate::exchange::Exchange;
-use crate::proxy::client::Client;
-use crate::proxy::forwarded::Origin;
-use crate::proxy::member::Member;
+use crate::proxy::client_connection::Client;
+use crate::proxy::forwarded_headers::Origin;
+use crate::proxy::route_backend::Member;
 use crate::upstream::Open;
 use http::header::HOST;
 use http::request::Parts;

@@ -1,7 +1,7 @@
 //! Sets the `X-Forwarded-*` headers that identify the client, taking trusted proxies into account.
 
 use crate::filter::one_line;
-use crate::proxy::client::Client;
+use crate::proxy::client_connection::Client;
 use http::header::FORWARDED;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use ipnet::IpNet;

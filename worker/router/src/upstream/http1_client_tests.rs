@@ -1,5 +1,5 @@
 use super::*;
-use crate::outbox::Outbox;
+use crate::write_batcher::Outbox;
 use std::future::poll_fn;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

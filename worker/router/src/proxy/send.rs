@@ -1,10 +1,10 @@
 //! Sends a request to a task, and enforces the route's response timeout.
 
 use crate::proxy::Alarm;
-use crate::proxy::flow::Flow;
-use crate::proxy::outgoing::{Parcel, Upgrade};
-use crate::proxy::problem::Problem;
+use crate::proxy::error::Problem;
+use crate::proxy::request_context::Flow;
 use crate::proxy::retry::{Failure, Known};
+use crate::proxy::upstream_request::{Parcel, Upgrade};
 use crate::upstream::{Lost, Party, Reply, Target, Transfer, Wants};
 use http::Response;
 use std::future::poll_fn;

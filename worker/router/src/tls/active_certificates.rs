@@ -1,8 +1,8 @@
 //! Decides which certificates are active for the routes of a service.
 
 use super::certificate::{Certificate, CertificateError};
-use super::names::{Scope, show};
 use super::secrets::{SecretVersion, Secrets};
+use crate::tls::sni_map::{Scope, show};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -134,5 +134,5 @@ fn choose(
 }
 
 #[cfg(test)]
-#[path = "in_force_tests.rs"]
+#[path = "active_certificates_tests.rs"]
 mod tests;

@@ -1,7 +1,7 @@
 //! Extracts the host and path of a request, and rejects requests that two servers could interpret
 //! differently.
 
-use crate::proxy::problem::Problem;
+use crate::proxy::error::Problem;
 use http::header::{HOST, TRANSFER_ENCODING};
 use http::request::Parts;
 use http::{Method, Version};
@@ -23,16 +23,14 @@ impl<'a> Address<'a> {
             return Err(Problem::Method);
         }
         check_encoding(head)?;
-        let host = normalize::host(host(head)?).map_err(|_| {
-            Problem::Malformed("The Host header has an invalid host name or port.")
-        })?;
+        let host = normalize::host(host(head)?)
+            .map_err(|_| Problem::Malformed("The Host header has an invalid host name or port."))?;
         let misdirected = |name: &&str| !name.is_empty() && !name.eq_ignore_ascii_case(&host);
         if server_name.filter(misdirected).is_some() {
             return Err(Problem::Misdirected);
         }
-        let path = normalize::path(head.uri.path()).map_err(|_| {
-            Problem::Malformed("The path is ambiguous or points outside the root.")
-        })?;
+        let path = normalize::path(head.uri.path())
+            .map_err(|_| Problem::Malformed("The path is ambiguous or points outside the root."))?;
         Ok(Self { host, path })
     }
 }
@@ -69,9 +67,9 @@ fn host(head: &Parts) -> Result<&str, Problem> {
         .transpose()
         .map_err(|_| Problem::Malformed("The Host header is not a valid host name."))?;
     match (head.uri.authority(), header) {
-        (Some(target), Some(header)) if !target.as_str().eq_ignore_ascii_case(header) => {
-            Err(Problem::Malformed("The request target and the Host header specify different hosts."))
-        }
+        (Some(target), Some(header)) if !target.as_str().eq_ignore_ascii_case(header) => Err(
+            Problem::Malformed("The request target and the Host header specify different hosts."),
+        ),
         (Some(target), _) => Ok(target.as_str()),
         (None, Some(header)) => Ok(header),
         // Sent by old clients and by load balancer health checks.

@@ -8,7 +8,7 @@ use super::{capabilities, privileges};
 use crate::access::Ending;
 use crate::cgroup::{Cgroups, Group};
 use crate::pidfd::Process;
-use crate::session_process::HelperReply;
+use crate::session_helper::HelperReply;
 use crate::task_dir::ProcessRecord;
 use crate::{FilesOrder, LaunchOptions, fd_socket};
 use nix::sched::CloneFlags;

@@ -58,8 +58,7 @@ pub(crate) enum HelperReply {
 
 /// Starts a helper process for a request. Must be called in a tokio runtime.
 pub(crate) async fn start(program: &Path, order: HelperOrder) -> Result<OpenProgram, AccessError> {
-    let failed =
-        |error: io::Error| AccessError::new(format!("cannot access the task: {error}"));
+    let failed = |error: io::Error| AccessError::new(format!("cannot access the task: {error}"));
     let (socket, theirs) = StdUnixStream::pair().map_err(failed)?;
     let child = Command::new(program)
         .arg0("weft")
