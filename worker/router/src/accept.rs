@@ -2,13 +2,13 @@
 
 use crate::filter::Clients;
 use crate::metrics::ConnectionCounts;
-use crate::passthrough::Tunnels;
-use crate::preread::Opening;
+use crate::passthrough::Passthroughs;
+use crate::preread::Preread;
 use crate::proxy::{Connection, Worker, serve};
-use crate::recorder::Notes;
+use crate::recorder::ThreadRecorder;
 use crate::state::State;
 use crate::tls::{ACME_TLS, Certificates, Hello, UNRECOGNIZED_NAME, alert, server_config};
-use crate::write_batcher::Outbox;
+use crate::write_batcher::WriteBatcher;
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;
 use std::io;
@@ -28,16 +28,16 @@ use weft_proto::assignment::HttpRouterRecord;
 use weft_routes::{Scheme, Table};
 
 /// Timeout for the TLS handshake, including the wait for the ClientHello.
-const HANDSHAKE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for the first byte from a trusted proxy. Some proxies open connections ahead of time.
-const FIRST_BYTE: Duration = Duration::from_secs(60);
+const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(60);
 /// At shutdown, how long newly connected clients get to send their first request before idle
 /// connections are closed.
-const FIRST_REQUEST: Duration = Duration::from_secs(1);
+const FIRST_REQUEST_GRACE: Duration = Duration::from_secs(1);
 /// Backoff after `accept` fails for lack of file descriptors or memory.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// Response to clients that send plain HTTP to the HTTPS port.
-const PLAIN_HTTP: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
+const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
     content-type: text/plain\r\ncontent-length: 36\r\n\r\nThis port expects HTTPS, not HTTP.\r\n";
 
 /// State shared by all threads.
@@ -50,13 +50,13 @@ pub(crate) struct Shared {
     pub(crate) tls: Arc<ServerConfig>,
     clients: Arc<Clients>,
     /// Connection permits. When none are left, clients wait in the kernel's listen backlog.
-    pub(crate) room: Arc<Semaphore>,
+    pub(crate) permits: Arc<Semaphore>,
     pub(crate) connections: ConnectionCounts,
 }
 
 impl Shared {
     /// Creates the shared state with an empty routing table.
-    pub(crate) fn new(room: usize) -> Result<Self, rustls::Error> {
+    pub(crate) fn new(max_connections: usize) -> Result<Self, rustls::Error> {
         let state = State {
             revision: 0,
             settings: HttpRouterRecord {
@@ -75,47 +75,51 @@ impl Shared {
             tls: server_config(&certificates)?,
             certificates,
             clients: Arc::default(),
-            room: Arc::new(Semaphore::new(room.min(Semaphore::MAX_PERMITS))),
+            permits: Arc::new(Semaphore::new(max_connections.min(Semaphore::MAX_PERMITS))),
             connections: ConnectionCounts::default(),
         })
     }
 }
 
 /// Accepts and serves the connections of one thread.
-pub(crate) struct Edge {
+pub(crate) struct Acceptor {
     shared: Arc<Shared>,
     worker: Rc<Worker>,
-    tunnels: Tunnels,
+    passthroughs: Passthroughs,
     open: TaskTracker,
 }
 
-impl Edge {
-    pub(crate) fn new(shared: Arc<Shared>, notes: Rc<Notes>, outbox: Outbox) -> Self {
+impl Acceptor {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        recorder: Rc<ThreadRecorder>,
+        batcher: WriteBatcher,
+    ) -> Self {
         let worker = Worker::new(
             Arc::clone(&shared.state),
             Arc::clone(&shared.clients),
-            notes,
-            outbox,
+            recorder,
+            batcher,
             CancellationToken::new(),
         );
         Self {
             shared,
             worker: Rc::new(worker),
-            tunnels: Tunnels::default(),
+            passthroughs: Passthroughs::default(),
             open: TaskTracker::new(),
         }
     }
 
     /// Accepts connections until the future is dropped.
     pub(crate) async fn accept(self: Rc<Self>, scheme: Scheme, socket: TcpListener) {
-        while let Ok(room) = Arc::clone(&self.shared.room).acquire_owned().await {
+        while let Ok(permit) = Arc::clone(&self.shared.permits).acquire_owned().await {
             match socket.accept().await {
                 Ok((stream, client)) => {
-                    let edge = Rc::clone(&self);
+                    let this = Rc::clone(&self);
                     self.open.spawn_local(async move {
-                        let _open = (room, edge.shared.connections.open(scheme));
-                        if let Err(error) = edge.serve(scheme, stream, client).await {
-                            edge.shared.connections.fail(scheme);
+                        let _open = (permit, this.shared.connections.open(scheme));
+                        if let Err(error) = this.serve(scheme, stream, client).await {
+                            this.shared.connections.fail(scheme);
                             debug!(%client, %error, "a connection failed before its first request");
                         }
                     });
@@ -123,8 +127,8 @@ impl Edge {
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
                     debug!(%error, "cannot accept a connection");
-                    drop(room);
-                    sleep(PAUSE).await;
+                    drop(permit);
+                    sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
@@ -133,63 +137,63 @@ impl Edge {
     /// Closes connections after their in-flight requests, and returns once all are closed.
     pub(crate) async fn finish(&self) {
         self.open.close();
-        if timeout(FIRST_REQUEST, self.open.wait()).await.is_err() {
+        if timeout(FIRST_REQUEST_GRACE, self.open.wait()).await.is_err() {
             self.worker.shutdown.cancel();
             self.open.wait().await;
         }
     }
 
     async fn serve(&self, scheme: Scheme, stream: TcpStream, client: SocketAddr) -> io::Result<()> {
-        let mut opening = Opening::new(stream, client)?;
-        let client = opening.client.ip();
+        let mut preread = Preread::new(stream, client)?;
+        let client = preread.client.ip();
         let trusts =
             |state: &State| state.settings.trusted_proxies.iter().any(|net| net.contains(&client));
         if trusts(&self.shared.state.load()) {
-            timeout(FIRST_BYTE, opening.read_proxy_header()).await??;
+            timeout(FIRST_BYTE_TIMEOUT, preread.read_proxy_header()).await??;
         }
         match scheme {
             Scheme::Http => {
                 let connection = Connection {
-                    client: opening.client,
-                    local: opening.local,
+                    client: preread.client,
+                    local: preread.local,
                     server_name: None,
                     http2: false,
                 };
-                let io = opening.into_io(&self.worker.outbox);
+                let io = preread.into_io(&self.worker.batcher);
                 serve(io, connection, Rc::clone(&self.worker)).await;
                 Ok(())
             }
-            Scheme::Https => self.serve_tls(opening).await,
+            Scheme::Https => self.serve_tls(preread).await,
         }
     }
 
-    async fn serve_tls(&self, mut opening: Opening) -> io::Result<()> {
-        let limit = Instant::now() + HANDSHAKE;
-        let Hello::Whole(name) = timeout_at(limit, opening.read_hello()).await?? else {
-            if opening.seen.first().is_some_and(u8::is_ascii_uppercase) {
-                opening.stream.write_all(PLAIN_HTTP).await?;
+    async fn serve_tls(&self, mut preread: Preread) -> io::Result<()> {
+        let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
+        let Hello::Complete(name) = timeout_at(deadline, preread.read_hello()).await?? else {
+            if preread.buffered.first().is_some_and(u8::is_ascii_uppercase) {
+                preread.stream.write_all(PLAIN_HTTP_RESPONSE).await?;
             }
             return Err(io::ErrorKind::InvalidData.into());
         };
         let tasks = {
             let state = self.shared.state.load();
             let routes = state.table.find_passthrough(name.as_deref().unwrap_or_default());
-            let whole = !routes.is_empty();
-            whole.then(|| self.tunnels.candidates(routes, opening.client.ip()))
+            let passthrough = !routes.is_empty();
+            passthrough.then(|| self.passthroughs.candidates(routes, preread.client.ip()))
         };
         if let Some(tasks) = tasks {
-            let sent = self.tunnels.pass(opening, tasks).await?;
+            let sent = self.passthroughs.pass(preread, tasks).await?;
             self.shared.connections.sent(sent);
             return Ok(());
         }
         if !self.shared.certificates.load().has(name.as_deref()) {
-            opening.stream.write_all(&alert(UNRECOGNIZED_NAME)).await?;
+            preread.stream.write_all(&alert(UNRECOGNIZED_NAME)).await?;
             return Err(io::Error::other("there is no certificate for this host"));
         }
-        let (client, local) = (opening.client, opening.local);
+        let (client, local) = (preread.client, preread.local);
         let acceptor = TlsAcceptor::from(Arc::clone(&self.shared.tls));
-        let io = opening.into_io(&self.worker.outbox);
-        let stream = timeout_at(limit, acceptor.accept(io)).await??;
+        let io = preread.into_io(&self.worker.batcher);
+        let stream = timeout_at(deadline, acceptor.accept(io)).await??;
         let protocol = stream.get_ref().1.alpn_protocol();
         if protocol == Some(ACME_TLS) {
             // A TLS-ALPN-01 validation is complete after the handshake.

@@ -26,16 +26,16 @@ use tokio::time::sleep;
 /// Size in bytes at which the log is rotated, and the number of rotated files to keep. They take up
 /// memory, because the router's directory is under `/run`.
 const SIZE_MAX: u64 = 16 << 20;
-const OLDER: u32 = 1;
+const ROTATED_FILES: u32 = 1;
 /// How many bytes a thread buffers, and for how long, before it passes them to the writer.
-const BATCH: usize = 32 << 10;
-const DELAY: Duration = Duration::from_millis(200);
+const BATCH_BYTES: usize = 32 << 10;
+const FLUSH_DELAY: Duration = Duration::from_millis(200);
 /// Capacity reserved for a line; few are longer.
-const LINE: usize = 1 << 10;
+const LINE_CAPACITY: usize = 1 << 10;
 /// Maximum number of batches queued for the writer.
-const WAITING: usize = 256;
+const QUEUE_LENGTH: usize = 256;
 /// How long the writer sleeps to let batches accumulate. Every wakeup takes CPU time from requests.
-const GATHER: Duration = Duration::from_millis(10);
+const WRITER_DELAY: Duration = Duration::from_millis(10);
 /// Nice value of the writer thread: on busy CPUs, requests take priority over logging.
 const NICENESS: i32 = 10;
 
@@ -56,7 +56,7 @@ struct Batch {
 
 impl AccessLog {
     pub(crate) fn start(path: PathBuf, clock: Clock) -> io::Result<Self> {
-        let (batches, waiting) = mpsc::sync_channel(WAITING);
+        let (batches, waiting) = mpsc::sync_channel(QUEUE_LENGTH);
         let lost = Arc::new(AtomicU64::new(0));
         let counted = Arc::clone(&lost);
         let writer = thread::Builder::new()
@@ -66,10 +66,10 @@ impl AccessLog {
     }
 
     /// Returns a line buffer for one worker thread.
-    pub(crate) fn lines(&self) -> Lines {
-        Lines {
+    pub(crate) fn lines(&self) -> LineBuffer {
+        LineBuffer {
             batch: RefCell::default(),
-            stamp: RefCell::default(),
+            timestamp: RefCell::default(),
             due: Notify::new(),
             batches: self.batches.clone(),
             lost: Arc::clone(&self.lost),
@@ -92,28 +92,28 @@ impl AccessLog {
 
 /// Buffers the log lines of one thread.
 #[derive(Debug)]
-pub(crate) struct Lines {
+pub(crate) struct LineBuffer {
     batch: RefCell<Batch>,
-    stamp: RefCell<Stamp>,
+    timestamp: RefCell<TimestampCache>,
     due: Notify,
     batches: mpsc::SyncSender<Option<Batch>>,
     lost: Arc<AtomicU64>,
     clock: Clock,
 }
 
-impl Lines {
+impl LineBuffer {
     pub(crate) fn add(&self, exchange: &Exchange<'_>) {
-        let mut stamp = self.stamp.borrow_mut();
+        let mut timestamp = self.timestamp.borrow_mut();
         let mut batch = self.batch.borrow_mut();
         if batch.lines == 0 {
-            batch.text.reserve(BATCH + LINE);
+            batch.text.reserve(BATCH_BYTES + LINE_CAPACITY);
         }
-        line::write(exchange, stamp.at((self.clock)()), &mut batch.text);
+        line::write(exchange, timestamp.at((self.clock)()), &mut batch.text);
         batch.lines += 1;
-        let (first, full) = (batch.lines == 1, batch.text.len() >= BATCH);
+        let (first, full) = (batch.lines == 1, batch.text.len() >= BATCH_BYTES);
         drop(batch);
         if full {
-            self.hand_over();
+            self.flush();
         } else if first {
             self.due.notify_one();
         }
@@ -123,12 +123,12 @@ impl Lines {
     pub(crate) async fn write_when_due(&self) {
         loop {
             self.due.notified().await;
-            sleep(DELAY).await;
-            self.hand_over();
+            sleep(FLUSH_DELAY).await;
+            self.flush();
         }
     }
 
-    fn hand_over(&self) {
+    fn flush(&self) {
         let batch = self.batch.take();
         let lines = batch.lines;
         if lines > 0 && self.batches.try_send(Some(batch)).is_err() {
@@ -137,21 +137,21 @@ impl Lines {
     }
 }
 
-impl Drop for Lines {
+impl Drop for LineBuffer {
     fn drop(&mut self) {
-        self.hand_over();
+        self.flush();
     }
 }
 
 /// Caches the formatted time. Most lines have the same timestamp as the previous one, or differ
 /// only in the milliseconds.
 #[derive(Debug, Default)]
-struct Stamp {
+struct TimestampCache {
     millisecond: u64,
     text: String,
 }
 
-impl Stamp {
+impl TimestampCache {
     fn at(&mut self, now: SystemTime) -> &str {
         const MILLISECONDS: usize = "2026-12-22T05:30:00.".len();
         let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -176,18 +176,18 @@ fn write(path: PathBuf, batches: &mpsc::Receiver<Option<Batch>>, lost: &AtomicU6
     // Lowering the priority needs no privileges.
     let _ = setpriority_process(None, NICENESS);
     let mut log = LogFile { path, file: None };
-    let mut told = 0;
+    let mut reported = 0;
     while let Ok(Some(batch)) = next(batches) {
         if log.append(&batch.text).is_err() {
             lost.fetch_add(batch.lines, Ordering::Relaxed);
             continue;
         }
         let all = lost.load(Ordering::Relaxed);
-        if all > told {
+        if all > reported {
             let now = time(clock());
-            let line = format!("{{\"time\":\"{now}\",\"lost_lines\":{}}}\n", all - told);
+            let line = format!("{{\"time\":\"{now}\",\"lost_lines\":{}}}\n", all - reported);
             if log.append(line.as_bytes()).is_ok() {
-                told = all;
+                reported = all;
             }
         }
     }
@@ -197,7 +197,7 @@ fn write(path: PathBuf, batches: &mpsc::Receiver<Option<Batch>>, lost: &AtomicU6
 fn next(batches: &mpsc::Receiver<Option<Batch>>) -> Result<Option<Batch>, mpsc::RecvError> {
     match batches.try_recv() {
         Err(mpsc::TryRecvError::Empty) => {
-            thread::sleep(GATHER);
+            thread::sleep(WRITER_DELAY);
             batches.recv()
         }
         batch => batch.map_err(|_| mpsc::RecvError),
@@ -212,12 +212,12 @@ struct LogFile {
 
 impl LogFile {
     fn append(&mut self, text: &[u8]) -> io::Result<()> {
-        let there = fs::metadata(&self.path).ok();
+        let on_disk = fs::metadata(&self.path).ok();
         let same = |file: &File| {
-            let there = there.as_ref().map(|there| (there.dev(), there.ino()));
-            file.metadata().is_ok_and(|own| Some((own.dev(), own.ino())) == there)
+            let on_disk = on_disk.as_ref().map(|on_disk| (on_disk.dev(), on_disk.ino()));
+            file.metadata().is_ok_and(|own| Some((own.dev(), own.ino())) == on_disk)
         };
-        let full = there.as_ref().is_some_and(|there| there.len() >= SIZE_MAX);
+        let full = on_disk.as_ref().is_some_and(|on_disk| on_disk.len() >= SIZE_MAX);
         if full {
             rotate(&self.path)?;
         }
@@ -237,7 +237,7 @@ fn rotate(path: &Path) -> io::Result<()> {
         0 => path.to_owned(),
         _ => path.with_extension(format!("log.{number}")),
     };
-    for number in (0..OLDER).rev() {
+    for number in (0..ROTATED_FILES).rev() {
         match fs::rename(older(number), older(number + 1)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}

@@ -62,7 +62,7 @@ fn a_full_log_is_rotated_and_the_oldest_file_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("access.log");
     let mut log = LogFile { path: path.clone(), file: None };
-    for number in 0..OLDER + 2 {
+    for number in 0..ROTATED_FILES + 2 {
         log.append(format!("{number}\n").as_bytes()).unwrap();
         let file = OpenOptions::new().write(true).open(&path).unwrap();
         file.set_len(SIZE_MAX).unwrap();
@@ -70,7 +70,7 @@ fn a_full_log_is_rotated_and_the_oldest_file_deleted() {
     log.append(b"last\n").unwrap();
     assert_eq!(fs::read_to_string(&path).unwrap(), "last\n");
     let older = fs::read_dir(dir.path()).unwrap().count() - 1;
-    assert_eq!(older, usize::try_from(OLDER).unwrap());
+    assert_eq!(older, usize::try_from(ROTATED_FILES).unwrap());
     let newest = fs::read(dir.path().join("access.log.1")).unwrap();
     assert_eq!(newest.first(), Some(&b'2'));
 }
@@ -92,8 +92,8 @@ fn dropped_lines_are_counted_and_reported() {
     let path = dir.path().join("access.log");
     let (batches, waiting) = mpsc::sync_channel(1);
     let lost = Arc::new(AtomicU64::new(0));
-    let lines = Lines {
-        stamp: RefCell::default(),
+    let lines = LineBuffer {
+        timestamp: RefCell::default(),
         batch: RefCell::default(),
         due: Notify::new(),
         batches: batches.clone(),
@@ -103,7 +103,7 @@ fn dropped_lines_are_counted_and_reported() {
     for _ in 0..3 {
         // The queue is full for the second and third line.
         lines.add(&exchange("/"));
-        lines.hand_over();
+        lines.flush();
     }
     assert_eq!(lost.load(Ordering::Relaxed), 2);
     drop((lines, batches));
@@ -115,7 +115,7 @@ fn dropped_lines_are_counted_and_reported() {
 
 #[test]
 fn cached_timestamps_are_correct_within_and_across_seconds() {
-    let mut stamp = Stamp::default();
+    let mut timestamp = TimestampCache::default();
     for (milliseconds, text) in [
         (1_999, "1970-01-01T00:00:01.999Z"),
         (2_000, "1970-01-01T00:00:02.000Z"),
@@ -124,6 +124,6 @@ fn cached_timestamps_are_correct_within_and_across_seconds() {
         (1_500, "1970-01-01T00:00:01.500Z"),
     ] {
         let at = SystemTime::UNIX_EPOCH + Duration::from_millis(milliseconds);
-        assert_eq!(stamp.at(at), text);
+        assert_eq!(timestamp.at(at), text);
     }
 }

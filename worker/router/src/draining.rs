@@ -7,17 +7,17 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// How long to wait for requests to a removed task before reporting it as drained anyway.
-const PATIENCE: Duration = Duration::from_secs(3);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a thread may take between picking a task from the previous state and counting the
 /// request.
-const SETTLE: Duration = Duration::from_millis(20);
+const SETTLE_TIME: Duration = Duration::from_millis(20);
 
 /// Tasks that get no new requests but may still have some in flight.
 #[derive(Debug, Default)]
-pub(crate) struct Drains(Vec<Gone>);
+pub(crate) struct Drains(Vec<Draining>);
 
 #[derive(Debug)]
-struct Gone {
+struct Draining {
     task: Arc<Backend>,
     /// The first revision without the task.
     revision: u64,
@@ -27,7 +27,7 @@ struct Gone {
 impl Drains {
     /// Starts draining the tasks that were removed in `revision`.
     pub(crate) fn add(&mut self, tasks: Vec<Arc<Backend>>, revision: u64, now: Instant) {
-        let gone = |task| Gone { task, revision, since: now };
+        let gone = |task| Draining { task, revision, since: now };
         self.0.extend(tasks.into_iter().map(gone));
     }
 
@@ -37,14 +37,14 @@ impl Drains {
         self.0.retain(|gone| {
             let idle = alone && gone.task.open.load(Ordering::SeqCst) == 0;
             let waited = now.saturating_duration_since(gone.since);
-            waited < if idle { SETTLE } else { PATIENCE }
+            waited < if idle { SETTLE_TIME } else { DRAIN_TIMEOUT }
         });
         self.0.iter().map(|gone| gone.revision.saturating_sub(1)).min().unwrap_or(revision)
     }
 
     /// Returns the delay until the next check; `None` if all tasks have drained.
-    pub(crate) fn look_again(&self) -> Option<Duration> {
-        (!self.0.is_empty()).then_some(SETTLE)
+    pub(crate) fn next_check(&self) -> Option<Duration> {
+        (!self.0.is_empty()).then_some(SETTLE_TIME)
     }
 }
 
@@ -73,10 +73,10 @@ mod tests {
         drains.add(vec![Arc::clone(&busy)], 7, begin);
         // A thread may be about to send a request to the idle task.
         assert_eq!(drains.drained(8, true, begin), 4);
-        assert_eq!(drains.drained(8, true, begin + SETTLE), 6);
+        assert_eq!(drains.drained(8, true, begin + SETTLE_TIME), 6);
         busy.open.store(0, Ordering::SeqCst);
-        assert_eq!(drains.drained(8, true, begin + SETTLE), 8);
-        assert_eq!(drains.look_again(), None);
+        assert_eq!(drains.drained(8, true, begin + SETTLE_TIME), 8);
+        assert_eq!(drains.next_check(), None);
     }
 
     #[test]
@@ -84,8 +84,8 @@ mod tests {
         let begin = Instant::now();
         let mut drains = Drains::default();
         drains.add(vec![task(1)], 5, begin);
-        assert_eq!(drains.drained(5, true, begin + PATIENCE / 2), 4);
-        assert_eq!(drains.drained(5, true, begin + PATIENCE), 5);
+        assert_eq!(drains.drained(5, true, begin + DRAIN_TIMEOUT / 2), 4);
+        assert_eq!(drains.drained(5, true, begin + DRAIN_TIMEOUT), 5);
     }
 
     #[test]
@@ -93,7 +93,7 @@ mod tests {
         let begin = Instant::now();
         let mut drains = Drains::default();
         drains.add(vec![task(0)], 5, begin);
-        assert_eq!(drains.drained(5, false, begin + SETTLE), 4);
-        assert_eq!(drains.drained(5, true, begin + SETTLE), 5);
+        assert_eq!(drains.drained(5, false, begin + SETTLE_TIME), 4);
+        assert_eq!(drains.drained(5, true, begin + SETTLE_TIME), 5);
     }
 }

@@ -20,13 +20,13 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 /// Maximum number of sockets per message.
-const BATCH: usize = 32;
+const SOCKETS_PER_MESSAGE: usize = 32;
 /// Message types: a batch of sockets, the end of the sockets, and the confirmation of the takeover.
 const SOCKETS: u8 = b's';
 const LAST: u8 = b'l';
 const TAKEN: u8 = b't';
 /// Timeout for the peer process, which does nothing else during the handover.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The previous router process, which may still have open connections.
 #[derive(Debug)]
@@ -34,12 +34,12 @@ pub(crate) struct Predecessor(UnixStream);
 
 impl Predecessor {
     /// Confirms the takeover, so that the previous process stops accepting.
-    pub(crate) async fn relieve(&mut self) -> io::Result<()> {
+    pub(crate) async fn confirm_takeover(&mut self) -> io::Result<()> {
         self.0.write_all(&[TAKEN]).await
     }
 
     /// Waits for the previous process to exit.
-    pub(crate) async fn ended(&mut self) {
+    pub(crate) async fn exited(&mut self) {
         // A read error also means that it has exited.
         while self.0.read(&mut [0]).await.is_ok_and(|read| read > 0) {}
     }
@@ -57,50 +57,50 @@ pub(crate) async fn take(path: &Path) -> io::Result<Option<(Vec<TcpListener>, Pr
     let receiving = async {
         let mut sockets = Vec::new();
         loop {
-            let (said, batch) = stream.async_io(Interest::READABLE, || receive(&stream)).await?;
+            let (kind, batch) = stream.async_io(Interest::READABLE, || receive(&stream)).await?;
             sockets.extend(batch.into_iter().map(TcpListener::from));
-            match said {
+            match kind {
                 SOCKETS => {}
                 LAST => return Ok(sockets),
                 _ => return Err(io::Error::from(io::ErrorKind::InvalidData)),
             }
         }
     };
-    let sockets = timeout(PATIENCE, receiving).await??;
+    let sockets = timeout(TIMEOUT, receiving).await??;
     Ok(Some((sockets, Predecessor(stream))))
 }
 
 /// Sends the sockets to the next process, and waits until it accepts connections.
 pub(crate) async fn give(next: &mut UnixStream, sockets: &[BorrowedFd<'_>]) -> io::Result<()> {
     // These few bytes always fit into the send buffer of a new connection.
-    for batch in sockets.chunks(BATCH) {
+    for batch in sockets.chunks(SOCKETS_PER_MESSAGE) {
         send(next, SOCKETS, batch)?;
     }
     send(next, LAST, &[])?;
-    match timeout(PATIENCE, next.read_u8()).await?? {
+    match timeout(TIMEOUT, next.read_u8()).await?? {
         TAKEN => Ok(()),
         _ => Err(io::ErrorKind::InvalidData.into()),
     }
 }
 
-fn send(to: &UnixStream, said: u8, sockets: &[BorrowedFd<'_>]) -> io::Result<()> {
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];
+fn send(to: &UnixStream, kind: u8, sockets: &[BorrowedFd<'_>]) -> io::Result<()> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SOCKETS_PER_MESSAGE))];
     let mut control = SendAncillaryBuffer::new(&mut space);
     if !sockets.is_empty() && !control.push(SendAncillaryMessage::ScmRights(sockets)) {
         return Err(io::Error::other("too many sockets in a message"));
     }
-    rustix::net::sendmsg(to, &[IoSlice::new(&[said])], &mut control, SendFlags::NOSIGNAL)?;
+    rustix::net::sendmsg(to, &[IoSlice::new(&[kind])], &mut control, SendFlags::NOSIGNAL)?;
     Ok(())
 }
 
 /// Receives one byte, and the sockets that came with it.
 fn receive(from: &UnixStream) -> io::Result<(u8, Vec<OwnedFd>)> {
-    let mut said = [0];
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];
+    let mut kind = [0];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SOCKETS_PER_MESSAGE))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let received = rustix::net::recvmsg(
         from,
-        &mut [IoSliceMut::new(&mut said)],
+        &mut [IoSliceMut::new(&mut kind)],
         &mut control,
         RecvFlags::CMSG_CLOEXEC,
     )?;
@@ -110,10 +110,10 @@ fn receive(from: &UnixStream) -> io::Result<(u8, Vec<OwnedFd>)> {
             sockets.extend(some);
         }
     }
-    let [said] = said;
+    let [kind] = kind;
     match received.bytes {
         0 => Err(io::ErrorKind::UnexpectedEof.into()),
-        _ => Ok((said, sockets)),
+        _ => Ok((kind, sockets)),
     }
 }
 
@@ -130,7 +130,7 @@ mod tests {
         let path = dir.path().join("h.sock");
         let listener = UnixListener::bind(&path).unwrap();
         let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let sockets: Vec<TcpListener> = (0..BATCH + 3).map(|_| bind()).collect();
+        let sockets: Vec<TcpListener> = (0..SOCKETS_PER_MESSAGE + 3).map(|_| bind()).collect();
         let giving = async {
             let (mut next, _) = listener.accept().await.unwrap();
             let fds: Vec<BorrowedFd<'_>> = sockets.iter().map(AsFd::as_fd).collect();
@@ -138,9 +138,9 @@ mod tests {
         };
         let taking = async {
             let (taken, mut earlier) = take(&path).await.unwrap().unwrap();
-            earlier.relieve().await.unwrap();
+            earlier.confirm_takeover().await.unwrap();
             // The other end is dropped with the future above.
-            earlier.ended().await;
+            earlier.exited().await;
             taken
         };
         let ((), taken) = tokio::join!(giving, taking);

@@ -143,9 +143,10 @@ fn bind(port: u16, share: bool) -> io::Result<Socket> {
 
 /// Formats the reason why a port cannot be opened.
 fn reason(port: u16, error: &io::Error) -> String {
-    match error.kind() == io::ErrorKind::AddrInUse {
-        true => format!("port {port} is in use by another program"),
-        false => format!("cannot listen on port {port}: {error}"),
+    if error.kind() == io::ErrorKind::AddrInUse {
+        format!("port {port} is in use by another program")
+    } else {
+        format!("cannot listen on port {port}: {error}")
     }
 }
 
@@ -159,8 +160,8 @@ mod tests {
         other.listen(1).unwrap();
         let port = other.local_addr().unwrap().as_socket().unwrap().port();
         let error = complete(vec![], port, 1).unwrap_err();
-        let said = reason(port, &error);
-        assert_eq!(said, format!("port {port} is in use by another program"));
+        let message = reason(port, &error);
+        assert_eq!(message, format!("port {port} is in use by another program"));
         drop(other);
         assert_eq!(complete(vec![], port, 3).unwrap().len(), 3);
     }

@@ -1,6 +1,6 @@
 //! Implements TLS passthrough: forwards connections to tasks without terminating TLS.
 
-use crate::preread::Opening;
+use crate::preread::Preread;
 use crate::proxy_protocol;
 use crate::state::{Backend, RoutedService};
 use crate::tls::{INTERNAL_ERROR, alert};
@@ -27,10 +27,10 @@ const CHUNK: usize = 16 << 10;
 
 /// The passthrough connections of one thread.
 #[derive(Debug, Default)]
-pub(crate) struct Tunnels {
+pub(crate) struct Passthroughs {
     open: RefCell<HashMap<TaskId, usize>>,
     /// The round-robin counter.
-    turn: Cell<usize>,
+    cursor: Cell<usize>,
 }
 
 /// A task that may receive a connection.
@@ -40,12 +40,12 @@ pub(crate) struct Candidate {
     route: Passthrough,
 }
 
-impl Tunnels {
+impl Passthroughs {
     /// Forwards a connection to the first candidate that accepts it, until it closes. Returns the
     /// number of bytes sent to the client.
     pub(crate) async fn pass(
         &self,
-        mut opening: Opening,
+        mut preread: Preread,
         candidates: Vec<Candidate>,
     ) -> io::Result<u64> {
         let limits = Timeouts::default();
@@ -56,12 +56,12 @@ impl Tunnels {
             match connecting.map_err(io::Error::from).flatten() {
                 Ok(task) => {
                     let _open = self.count(candidate.task.task);
-                    return connect(opening, task, &candidate.route, limits.idle).await;
+                    return connect(preread, task, &candidate.route, limits.idle).await;
                 }
                 Err(error) => failed = error,
             }
         }
-        opening.stream.write_all(&alert(INTERNAL_ERROR)).await?;
+        preread.stream.write_all(&alert(INTERNAL_ERROR)).await?;
         Err(failed)
     }
 
@@ -80,9 +80,9 @@ impl Tunnels {
             Action::Forward(_) | Action::Redirect(_) | Action::Deny(_) => Vec::new(),
         };
         let mut all: Vec<Candidate> = routes.iter().flat_map(of_route).collect();
-        let turn = self.turn.replace(self.turn.get().wrapping_add(1));
+        let cursor = self.cursor.replace(self.cursor.get().wrapping_add(1));
         let count = all.len().max(1);
-        all.rotate_left(turn % count);
+        all.rotate_left(cursor % count);
         let open = self.open.borrow();
         all.sort_by_cached_key(|one| match &one.route.balance {
             Balance::ClientAddress => Reverse(affinity(client, one.task.task)),
@@ -99,19 +99,19 @@ impl Tunnels {
 
     fn count(&self, task: TaskId) -> impl Drop {
         *self.open.borrow_mut().entry(task).or_default() += 1;
-        Open { tunnels: self, task }
+        Open { passthroughs: self, task }
     }
 }
 
 /// Counts a connection while it is open.
 struct Open<'a> {
-    tunnels: &'a Tunnels,
+    passthroughs: &'a Passthroughs,
     task: TaskId,
 }
 
 impl Drop for Open<'_> {
     fn drop(&mut self) {
-        let mut open = self.tunnels.open.borrow_mut();
+        let mut open = self.passthroughs.open.borrow_mut();
         if let Some(count) = open.get_mut(&self.task) {
             *count -= 1;
             if *count == 0 {
@@ -131,18 +131,18 @@ fn affinity(client: IpAddr, task: TaskId) -> u64 {
 }
 
 async fn connect(
-    opening: Opening,
+    preread: Preread,
     mut task: TcpStream,
     route: &Passthrough,
     idle: Duration,
 ) -> io::Result<u64> {
     task.set_nodelay(true)?;
     if let Some(version) = route.proxy_protocol {
-        let header = proxy_protocol::header(version, opening.client, opening.local);
+        let header = proxy_protocol::header(version, preread.client, preread.local);
         task.write_all(&header).await?;
     }
-    task.write_all(&opening.seen).await?;
-    let (from_client, to_client) = opening.stream.into_split();
+    task.write_all(&preread.buffered).await?;
+    let (from_client, to_client) = preread.stream.into_split();
     let (from_task, to_task) = task.into_split();
     let last = Cell::new(Instant::now());
     let both = async {

@@ -39,19 +39,23 @@ fn route(tasks: &[Ipv4Addr], port: u16, balance: Balance) -> Entry<Arc<RoutedSer
 }
 
 /// Names of the tasks in the order in which they are tried.
-fn order(tunnels: &Tunnels, route: &Entry<Arc<RoutedService>>, client: &str) -> Vec<String> {
+fn order(
+    passthroughs: &Passthroughs,
+    route: &Entry<Arc<RoutedService>>,
+    client: &str,
+) -> Vec<String> {
     let routes = std::slice::from_ref(route);
-    let tasks = tunnels.candidates(routes, client.parse().unwrap());
+    let tasks = passthroughs.candidates(routes, client.parse().unwrap());
     tasks.into_iter().map(|one| one.task.name.clone()).collect()
 }
 
 #[test]
 fn tasks_are_chosen_by_round_robin_client_address_or_least_connections() {
     let tasks = [Ipv4Addr::LOCALHOST; 3];
-    let tunnels = Tunnels::default();
+    let passthroughs = Passthroughs::default();
     let firsts = |balance: Balance, clients: [&str; 3]| {
         let route = route(&tasks, 1, balance);
-        clients.map(|client| order(&tunnels, &route, client)[0].clone())
+        clients.map(|client| order(&passthroughs, &route, client)[0].clone())
     };
     let same = ["192.0.2.1"; 3];
     let mut turns = firsts(Balance::RoundRobin, same);
@@ -61,21 +65,21 @@ fn tasks_are_chosen_by_round_robin_client_address_or_least_connections() {
     assert!(one == two && two == three);
 
     let route = route(&tasks, 1, Balance::LeastRequests);
-    let busy = [1, 3].map(|number| tunnels.count(TaskId::from_entropy(number)));
+    let busy = [1, 3].map(|number| passthroughs.count(TaskId::from_entropy(number)));
     for _ in 0..3 {
-        assert_eq!(order(&tunnels, &route, "192.0.2.1")[0], "web.2");
+        assert_eq!(order(&passthroughs, &route, "192.0.2.1")[0], "web.2");
     }
     drop(busy);
-    assert!(tunnels.open.borrow().is_empty());
+    assert!(passthroughs.open.borrow().is_empty());
 }
 
 /// A client's connection, and the router's end of it.
-async fn client() -> (TcpStream, Opening) {
+async fn client() -> (TcpStream, Preread) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap());
     let (client, accepted) = tokio::join!(client, listener.accept());
     let (stream, addr) = accepted.unwrap();
-    (client.unwrap(), Opening::new(stream, addr).unwrap())
+    (client.unwrap(), Preread::new(stream, addr).unwrap())
 }
 
 #[tokio::test]
@@ -84,12 +88,12 @@ async fn a_connection_goes_to_a_reachable_task_and_either_side_may_close_first()
     let task = TcpListener::bind((Ipv4Addr::new(127, 0, 0, 2), 0)).await.unwrap();
     let port = task.local_addr().unwrap().port();
     let addrs = [Ipv4Addr::new(127, 0, 0, 3), Ipv4Addr::new(127, 0, 0, 2)];
-    let (mut client, mut opening) = client().await;
+    let (mut client, mut preread) = client().await;
     let addr = client.local_addr().unwrap();
-    opening.seen.extend_from_slice(b"hello ");
-    let tunnels = Tunnels::default();
+    preread.buffered.extend_from_slice(b"hello ");
+    let passthroughs = Passthroughs::default();
     let routes = [route(&addrs, port, Balance::LeastRequests)];
-    let candidates = tunnels.candidates(&routes, addr.ip());
+    let candidates = passthroughs.candidates(&routes, addr.ip());
     let serving = async {
         let (mut stream, _) = task.accept().await.unwrap();
         let mut received = String::new();
@@ -104,19 +108,19 @@ async fn a_connection_goes_to_a_reachable_task_and_either_side_may_close_first()
         client.read_to_string(&mut received).await.unwrap();
         received
     };
-    let passing = tunnels.pass(opening, candidates);
-    let (received, answer, passed) = tokio::join!(serving, calling, passing);
+    let passing = passthroughs.pass(preread, candidates);
+    let (received, response, passed) = tokio::join!(serving, calling, passing);
     let header = format!("PROXY TCP4 127.0.0.1 127.0.0.1 {} ", addr.port());
     assert!(received.starts_with(&header), "{received}");
     assert!(received.ends_with("\r\nhello there"), "{received}");
-    assert_eq!((answer.as_str(), passed.unwrap()), ("answer", 6));
+    assert_eq!((response.as_str(), passed.unwrap()), ("answer", 6));
 }
 
 #[tokio::test]
 async fn the_client_gets_an_alert_if_no_task_is_reachable() {
-    let (mut client, opening) = client().await;
-    let tunnels = Tunnels::default();
-    assert!(tunnels.pass(opening, Vec::new()).await.is_err());
+    let (mut client, preread) = client().await;
+    let passthroughs = Passthroughs::default();
+    assert!(passthroughs.pass(preread, Vec::new()).await.is_err());
     let mut received = Vec::new();
     client.read_to_end(&mut received).await.unwrap();
     assert_eq!(received, alert(INTERNAL_ERROR));

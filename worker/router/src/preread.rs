@@ -4,7 +4,7 @@
 use crate::proxy_protocol;
 use crate::proxy_protocol::Received;
 use crate::tls::{Hello, read_hello};
-use crate::write_batcher::{Batched, Outbox};
+use crate::write_batcher::{Batched, WriteBatcher};
 use bytes::{Buf, Bytes, BytesMut};
 use std::io;
 use std::io::IoSlice;
@@ -20,30 +20,30 @@ const READ: usize = 4 << 10;
 
 /// A connection in the preread phase.
 #[derive(Debug)]
-pub(crate) struct Opening {
+pub(crate) struct Preread {
     pub(crate) stream: TcpStream,
     /// Bytes that were read but belong to the next protocol layer.
-    pub(crate) seen: BytesMut,
+    pub(crate) buffered: BytesMut,
     /// The client's address, and the address it connected to.
     pub(crate) client: SocketAddr,
     pub(crate) local: SocketAddr,
 }
 
-impl Opening {
+impl Preread {
     pub(crate) fn new(stream: TcpStream, client: SocketAddr) -> io::Result<Self> {
         let local = canonical(stream.local_addr()?);
-        Ok(Self { stream, seen: BytesMut::new(), client: canonical(client), local })
+        Ok(Self { stream, buffered: BytesMut::new(), client: canonical(client), local })
     }
 
     /// Takes the addresses from the PROXY header, if the connection starts with one.
     pub(crate) async fn read_proxy_header(&mut self) -> io::Result<()> {
         loop {
-            let received = proxy_protocol::receive(&self.seen);
+            let received = proxy_protocol::receive(&self.buffered);
             match received.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))? {
-                Received::Partial => self.read().await?,
+                Received::Incomplete => self.read().await?,
                 Received::Absent => return Ok(()),
                 Received::Header { length, addresses } => {
-                    self.seen.advance(length);
+                    self.buffered.advance(length);
                     if let Some((client, local)) = addresses {
                         (self.client, self.local) = (canonical(client), canonical(local));
                     }
@@ -56,8 +56,8 @@ impl Opening {
     /// Peeks at the ClientHello. It stays buffered for the router or task that terminates TLS.
     pub(crate) async fn read_hello(&mut self) -> io::Result<Hello> {
         loop {
-            let hello = read_hello(&self.seen);
-            if hello != Hello::Partial {
+            let hello = read_hello(&self.buffered);
+            if hello != Hello::Incomplete {
                 return Ok(hello);
             }
             self.read().await?;
@@ -65,16 +65,16 @@ impl Opening {
     }
 
     /// Returns a stream that replays the buffered bytes.
-    pub(crate) fn into_io(self, outbox: &Outbox) -> Rewound {
-        Rewound { seen: self.seen.freeze(), stream: outbox.attach(self.stream) }
+    pub(crate) fn into_io(self, batcher: &WriteBatcher) -> Rewind {
+        Rewind { buffered: self.buffered.freeze(), stream: batcher.attach(self.stream) }
     }
 
     async fn read(&mut self) -> io::Result<()> {
-        if self.seen.len() >= BYTES_MAX {
+        if self.buffered.len() >= BYTES_MAX {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        self.seen.reserve(READ);
-        match self.stream.read_buf(&mut self.seen).await? {
+        self.buffered.reserve(READ);
+        match self.stream.read_buf(&mut self.buffered).await? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             _ => Ok(()),
         }
@@ -83,27 +83,27 @@ impl Opening {
 
 /// A stream that replays its preread bytes before reading from the socket.
 #[derive(Debug)]
-pub(crate) struct Rewound {
-    seen: Bytes,
+pub(crate) struct Rewind {
+    buffered: Bytes,
     stream: Batched,
 }
 
-impl AsyncRead for Rewound {
+impl AsyncRead for Rewind {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.seen.is_empty() {
+        if self.buffered.is_empty() {
             return Pin::new(&mut self.stream).poll_read(cx, buf);
         }
-        let part = self.seen.len().min(buf.remaining());
-        buf.put_slice(&self.seen.split_to(part));
+        let part = self.buffered.len().min(buf.remaining());
+        buf.put_slice(&self.buffered.split_to(part));
         Poll::Ready(Ok(()))
     }
 }
 
-impl AsyncWrite for Rewound {
+impl AsyncWrite for Rewind {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -149,9 +149,9 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, addr) = listener.accept().await.unwrap();
-        let mut opening = Opening::new(stream, addr).unwrap();
-        opening.seen.extend_from_slice(b"seen");
-        let mut io = opening.into_io(&Outbox::default());
+        let mut preread = Preread::new(stream, addr).unwrap();
+        preread.buffered.extend_from_slice(b"seen");
+        let mut io = preread.into_io(&WriteBatcher::default());
         client.write_all(b", more").await.unwrap();
         drop(client);
         let mut read = Vec::new();

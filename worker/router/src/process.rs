@@ -40,9 +40,9 @@ pub fn run(dir: &Path, clock: Clock) -> Result<(), RouterError> {
     // killer must not prefer tasks over it, as it would with the score inherited from the daemon.
     // Best effort: a container may forbid it.
     let _ = fs::write("/proc/self/oom_score_adj", "0");
-    let room = connections(raise_descriptors());
+    let max_connections = connections(raise_descriptors());
     // Best effort: otherwise the table grows on demand.
-    let _ = grow_descriptor_table(2 * room);
+    let _ = grow_descriptor_table(2 * max_connections);
     Builder::new_current_thread().enable_all().build().map_err(RouterError::Start)?.block_on(
         async {
             let stop = CancellationToken::new();
@@ -56,7 +56,7 @@ pub fn run(dir: &Path, clock: Clock) -> Result<(), RouterError> {
                 }
                 stopped.cancel();
             });
-            Router::start(dir, clock, room)?.serve(&stop).await
+            Router::start(dir, clock, max_connections)?.serve(&stop).await
         },
     )
 }
@@ -87,8 +87,8 @@ fn grow_descriptor_table(descriptors: usize) -> io::Result<()> {
 /// Returns the connection limit. Each client connection may need a second descriptor for its
 /// upstream connection.
 fn connections(descriptors: u64) -> usize {
-    let room = descriptors.saturating_sub(RESERVED).max(RESERVED) / 2;
-    usize::try_from(room.min(CONNECTIONS_MAX)).unwrap_or(usize::MAX)
+    let max_connections = descriptors.saturating_sub(RESERVED).max(RESERVED) / 2;
+    usize::try_from(max_connections.min(CONNECTIONS_MAX)).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]

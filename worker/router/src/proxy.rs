@@ -24,8 +24,8 @@ mod worker;
 
 use crate::proxy::client_connection::{Client, drive};
 use crate::proxy::handle::handle;
-use crate::proxy::http2_streams::{Opened, WithStreams};
-use crate::proxy::metered_io::Wire;
+use crate::proxy::http2_streams::{StreamExecutor, WithStreams};
+use crate::proxy::metered_io::MeteredIo;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -35,7 +35,7 @@ use std::rc::Rc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub(crate) use limits::Spawn;
-pub(crate) use timers::{Alarm, Watch};
+pub(crate) use timers::{Timer, Timers};
 pub(crate) use worker::Worker;
 
 /// What is known about a client connection before its first request.
@@ -57,26 +57,26 @@ pub(crate) async fn serve<I>(io: I, connection: Connection, worker: Rc<Worker>)
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    worker.keep_time();
-    let mut wire = Wire::new(io);
+    worker.start_ticking();
+    let mut metered = MeteredIo::new(io);
     let limit = worker.limits.head;
     let http2 = connection.http2
         || connection.server_name.is_none() && {
-            let begins = wire.begins_with_http2();
-            match worker.watch.within(limit, begins).await {
+            let detect = metered.starts_with_http2();
+            match worker.timers.timeout(limit, detect).await {
                 Some(Ok(http2)) => http2,
                 Some(Err(_)) | None => return,
             }
         };
-    let client = Rc::new(Client::new(connection, http2, worker, wire.traffic()));
+    let client = Rc::new(Client::new(connection, http2, worker, metered.traffic()));
     let served = client.clone();
-    let io = TokioIo::new(wire);
+    let io = TokioIo::new(metered);
     if http2 {
         // Boxed, since hyper moves it several times.
         let service = service_fn(move |request| Box::pin(handle(served.clone(), request)));
-        let opened = Opened::default();
-        let served = limits::http2(opened.clone()).serve_connection(io, service);
-        let served = WithStreams::new(served, opened);
+        let executor = StreamExecutor::default();
+        let served = limits::http2(executor.clone()).serve_connection(io, service);
+        let served = WithStreams::new(served, executor);
         let finish = |all: Pin<&mut WithStreams<_>>| all.tell(http2::Connection::graceful_shutdown);
         drive(served, finish, &client).await;
     } else {

@@ -8,7 +8,7 @@ use weft_routes::ProxyVersion;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Received {
     /// More bytes are needed.
-    Partial,
+    Incomplete,
     /// There is no header.
     Absent,
     /// A complete header.
@@ -27,7 +27,7 @@ pub(crate) fn receive(bytes: &[u8]) -> Result<Received, ParseError> {
             length,
             addresses: header.source_inet().zip(header.destination_inet()),
         }),
-        Err(ParseError::Incomplete) => Ok(Received::Partial),
+        Err(ParseError::Incomplete) => Ok(Received::Incomplete),
         Err(ParseError::NotProxyProtocol) => Ok(Received::Absent),
         Err(error) => Err(error),
     }
@@ -36,9 +36,10 @@ pub(crate) fn receive(bytes: &[u8]) -> Result<Received, ParseError> {
 /// Encodes the header for a connection from `client` to `local`.
 pub(crate) fn header(version: ProxyVersion, client: SocketAddr, local: SocketAddr) -> Vec<u8> {
     // Both addresses in a header must be of the same family.
-    let (client, local) = match client.is_ipv4() == local.is_ipv4() {
-        true => (client, local),
-        false => (as_ipv6(client), as_ipv6(local)),
+    let (client, local) = if client.is_ipv4() == local.is_ipv4() {
+        (client, local)
+    } else {
+        (as_ipv6(client), as_ipv6(local))
     };
     match version {
         ProxyVersion::V1 => HeaderBuilder::v1_proxy(client, local).build(),
@@ -69,7 +70,7 @@ mod tests {
             let mut bytes = header(version, client, local);
             let length = bytes.len();
             for end in 0..length {
-                assert_eq!(receive(&bytes[..end]).unwrap(), Received::Partial);
+                assert_eq!(receive(&bytes[..end]).unwrap(), Received::Incomplete);
             }
             bytes.extend_from_slice(b"GET /");
             let addresses = Some((client, local));

@@ -1,18 +1,18 @@
 //! Records completed requests in the access log and the metrics.
 
-use crate::access_log::Lines;
+use crate::access_log::LineBuffer;
 use crate::exchange::{Exchange, Recorder};
 use crate::metrics::RequestCounts;
 
 /// The recorder of one thread.
 #[derive(Debug)]
-pub(crate) struct Notes {
-    lines: Lines,
+pub(crate) struct ThreadRecorder {
+    lines: LineBuffer,
     counts: RequestCounts,
 }
 
-impl Notes {
-    pub(crate) fn new(lines: Lines, counts: RequestCounts) -> Self {
+impl ThreadRecorder {
+    pub(crate) fn new(lines: LineBuffer, counts: RequestCounts) -> Self {
         Self { lines, counts }
     }
 
@@ -22,7 +22,7 @@ impl Notes {
     }
 }
 
-impl Recorder for Notes {
+impl Recorder for ThreadRecorder {
     fn record(&self, exchange: &Exchange<'_>) {
         self.counts.add(exchange);
         if exchange.logged {

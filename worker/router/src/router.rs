@@ -9,7 +9,7 @@ use crate::handover::Predecessor;
 use crate::listeners::Ports;
 use crate::metrics::{Metrics, RequestCounts};
 use crate::process::Clock;
-use crate::recorder::Notes;
+use crate::recorder::ThreadRecorder;
 use crate::services::{Changes, Services};
 use crate::state::State;
 use crate::threads::{Threads, grace};
@@ -35,14 +35,14 @@ const METRICS: &str = "metrics.sock";
 const ACCESS_LOG: &str = "access.log";
 
 /// Interval between attempts to open a port that is in use.
-const RETRY: Duration = Duration::from_secs(1);
+const PORT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between certificate checks, since they expire or become valid over time.
-const REVIEW: Duration = Duration::from_secs(60);
+const REVIEW_INTERVAL: Duration = Duration::from_secs(60);
 /// Grace period for open connections when the node stops routing. The daemon kills the process
 /// after 3 seconds.
 const GRACE: Duration = Duration::from_millis(2500);
 /// Grace period after a handover. Nothing waits for this process to exit then.
-const GRACE_OF_PREDECESSOR: Duration = Duration::from_secs(300);
+const HANDOVER_GRACE: Duration = Duration::from_secs(300);
 
 /// Errors of the router process.
 #[derive(Debug, thiserror::Error)]
@@ -92,9 +92,9 @@ enum Event {
     Connected(UnixStream),
     Updated(Assignments),
     Disconnected,
-    Asked(UnixStream),
-    Alone,
-    Time,
+    HandoverRequested(UnixStream),
+    PredecessorExited,
+    Tick,
     Stop,
 }
 
@@ -103,21 +103,26 @@ impl Router {
     ///
     /// # Errors
     /// `dir` is unusable, or the threads cannot be started.
-    pub(crate) fn start(dir: &Path, clock: Clock, room: usize) -> Result<Self, RouterError> {
+    pub(crate) fn start(
+        dir: &Path,
+        clock: Clock,
+        max_connections: usize,
+    ) -> Result<Self, RouterError> {
         DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(dir)
             .and_then(|()| fs::set_permissions(dir, Permissions::from_mode(0o700)))
             .map_err(|source| RouterError::Directory { path: dir.to_owned(), source })?;
-        let shared = Shared::new(room).map_err(io::Error::other);
+        let shared = Shared::new(max_connections).map_err(io::Error::other);
         let shared = Arc::new(shared.map_err(RouterError::Start)?);
         let access_log =
             AccessLog::start(dir.join(ACCESS_LOG), clock).map_err(RouterError::Start)?;
         let threads = available_parallelism().map_or(1, usize::from);
         let requests = vec![(); threads];
         let requests: Vec<_> = requests.iter().map(|()| RequestCounts::default()).collect();
-        let notes = requests.iter().map(|counts| Notes::new(access_log.lines(), counts.clone()));
+        let recorders =
+            requests.iter().map(|counts| ThreadRecorder::new(access_log.lines(), counts.clone()));
         let metrics = Metrics {
             shared: Arc::clone(&shared),
             requests: requests.clone(),
@@ -128,7 +133,7 @@ impl Router {
         Ok(Self {
             dir: dir.to_owned(),
             clock,
-            threads: Threads::start(&shared, notes.collect()).map_err(RouterError::Start)?,
+            threads: Threads::start(&shared, recorders.collect()).map_err(RouterError::Start)?,
             control: listen(dir, CONTROL)?,
             daemon: None,
             reported: wire::RouterReport::default(),
@@ -143,7 +148,7 @@ impl Router {
             successors: None,
             predecessor: None,
             retry: now,
-            review: now + REVIEW,
+            review: now + REVIEW_INTERVAL,
             _metrics: AbortOnDropHandle::new(tokio::spawn(metrics)),
         })
     }
@@ -164,15 +169,15 @@ impl Router {
                         break (GRACE, None);
                     }
                 }
-                Event::Asked(mut next) => match self.hand_over(&mut next).await {
-                    Ok(()) => break (GRACE_OF_PREDECESSOR, Some(next)),
+                Event::HandoverRequested(mut next) => match self.hand_over(&mut next).await {
+                    Ok(()) => break (HANDOVER_GRACE, Some(next)),
                     Err(error) => warn!(%error, "the handover to another HTTP router failed"),
                 },
-                Event::Alone => self.predecessor = None,
-                Event::Time => self.retired = None,
+                Event::PredecessorExited => self.predecessor = None,
+                Event::Tick => self.retired = None,
                 Event::Stop => break (GRACE, None),
             }
-            self.look_around();
+            self.run_periodic();
         };
         self.end(grace(longest, stop, GRACE)).await;
         // Closing the socket signals the new process that no requests are in flight here.
@@ -189,7 +194,7 @@ impl Router {
                 None => std::future::pending().await,
             }
         };
-        let asked = async {
+        let handover_request = async {
             match successors {
                 Some(successors) => successors.accept().await,
                 None => std::future::pending().await,
@@ -197,7 +202,7 @@ impl Router {
         };
         let alone = async {
             match predecessor {
-                Some(predecessor) => predecessor.ended().await,
+                Some(predecessor) => predecessor.exited().await,
                 None => std::future::pending().await,
             }
         };
@@ -205,9 +210,9 @@ impl Router {
             () = stop.cancelled() => Event::Stop,
             Ok((daemon, _)) = control.accept() => Event::Connected(daemon),
             update = update => update.map_or(Event::Disconnected, Event::Updated),
-            Ok((next, _)) = asked => Event::Asked(next),
-            () = alone => Event::Alone,
-            () = sleep(pause) => Event::Time,
+            Ok((next, _)) = handover_request => Event::HandoverRequested(next),
+            () = alone => Event::PredecessorExited,
+            () = sleep(pause) => Event::Tick,
         }
     }
 
@@ -216,9 +221,9 @@ impl Router {
         let now = Instant::now();
         let until = |at: Instant| at.saturating_duration_since(now);
         let retry = self.ports.incomplete().then(|| until(self.retry));
-        let retired = self.retired.as_ref().map(|_| RETRY);
-        let sooner = [retry, retired, self.drains.look_again()];
-        sooner.into_iter().flatten().min().unwrap_or(REVIEW).min(until(self.review))
+        let retired = self.retired.as_ref().map(|_| PORT_RETRY_INTERVAL);
+        let sooner = [retry, retired, self.drains.next_check()];
+        sooner.into_iter().flatten().min().unwrap_or(REVIEW_INTERVAL).min(until(self.review))
     }
 
     async fn update(&mut self, update: Assignments) -> Result<(), RouterError> {
@@ -238,7 +243,7 @@ impl Router {
         self.successors = Some(listen(&self.dir, HANDOVER)?);
         if let Some(mut predecessor) = predecessor {
             // An error means that it has already exited.
-            let _ = predecessor.relieve().await;
+            let _ = predecessor.confirm_takeover().await;
             info!("took over from the previous HTTP router");
             self.predecessor = Some(predecessor);
         }
@@ -269,15 +274,15 @@ impl Router {
     }
 
     /// Runs the periodic work that is due, and reports any status change to the daemon.
-    fn look_around(&mut self) {
+    fn run_periodic(&mut self) {
         let now = Instant::now();
         if self.ports.incomplete() && now >= self.retry {
-            self.retry = now + RETRY;
+            self.retry = now + PORT_RETRY_INTERVAL;
             self.ports.adjust(&self.services.ports(), Vec::new(), &self.threads);
         }
         if now >= self.review {
-            self.review = now + REVIEW;
-            let changes = self.services.look_again((self.clock)());
+            self.review = now + REVIEW_INTERVAL;
+            let changes = self.services.retry_pending((self.clock)());
             self.apply(changes);
             // A certificate can expire without any update.
             self.find_problems();
@@ -287,7 +292,7 @@ impl Router {
         self.report(false);
     }
 
-    fn report(&mut self, answer: bool) {
+    fn report(&mut self, always: bool) {
         let revision = self.services.revision();
         let alone = self.predecessor.is_none();
         let report = wire::RouterReport {
@@ -296,7 +301,7 @@ impl Router {
             ports: self.ports.report(),
             problems: self.problems.clone(),
         };
-        if !answer && report == self.reported {
+        if !always && report == self.reported {
             return;
         }
         let sent = self.daemon.as_ref();

@@ -1,7 +1,9 @@
 //! Tracks the routed services that the managers assign, and builds the routing state from them.
 
 use crate::state::{Backend, RoutedService, State};
-use crate::tls::{Certificates, InForce, Scope, Secrets, proofs, show};
+use crate::tls::{
+    ActiveCertificates, Certificates, Scope, Secrets, challenge_certificates, format_scope,
+};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -19,22 +21,22 @@ pub(crate) struct Services {
     revision: u64,
     settings: Option<HttpRouterRecord>,
     secrets: Secrets,
-    served: BTreeMap<ServiceId, Served>,
+    served: BTreeMap<ServiceId, ParsedService>,
     /// The routes of all services.
     table: Table<Arc<RoutedService>>,
 }
 
 /// A service with its parsed labels.
 #[derive(Debug)]
-struct Served {
+struct ParsedService {
     record: HttpServiceRecord,
     service: Arc<RoutedService>,
     routes: Vec<Arc<Route>>,
-    certificates: InForce,
+    certificates: ActiveCertificates,
     problems: Vec<String>,
     /// True if it should be parsed again even if its record is unchanged, because a secret is
     /// missing or a certificate has a problem.
-    waits: bool,
+    pending: bool,
 }
 
 /// The effects of an update.
@@ -49,7 +51,7 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    fn leave(&mut self, earlier: &Served, now: Option<&Served>) {
+    fn leave(&mut self, earlier: &ParsedService, now: Option<&ParsedService>) {
         let stays = |task: &&Arc<Backend>| {
             now.into_iter()
                 .flat_map(|served| &served.service.backends)
@@ -94,7 +96,7 @@ impl Services {
         }
         let all = self.service_cluster() != cluster_before;
         for (id, served) in &self.served {
-            if all || served.waits {
+            if all || served.pending {
                 let record = || served.record.clone();
                 records.entry(*id).or_insert_with(record);
             }
@@ -109,14 +111,14 @@ impl Services {
         for (id, record) in records {
             earlier.extend(self.served.remove_entry(&id));
             let before = earlier.remove(&id);
-            let same = |before: &Served| !all && !before.waits && before.record == record;
+            let same = |before: &ParsedService| !all && !before.pending && before.record == record;
             let served = match before {
                 Some(before) if same(&before) => before,
                 before => {
                     let served = self.read(record, before.as_ref(), now);
                     new.extend(served.entries());
                     let certificates = before.as_ref().map(|before| &before.certificates);
-                    changes.certificates |= !served.certificates.are_those_of(certificates);
+                    changes.certificates |= !served.certificates.same_as(certificates);
                     if let Some(before) = before {
                         old.extend(before.entries());
                         changes.leave(&before, Some(&served));
@@ -129,7 +131,7 @@ impl Services {
         }
         for gone in earlier.into_values() {
             old.extend(gone.entries());
-            changes.certificates |= !gone.certificates.are_those_of(None);
+            changes.certificates |= !gone.certificates.same_as(None);
             changes.any = true;
             changes.leave(&gone, None);
         }
@@ -140,7 +142,7 @@ impl Services {
     }
 
     /// Parses the pending services again, since a certificate may have become valid.
-    pub(crate) fn look_again(&mut self, now: SystemTime) -> Changes {
+    pub(crate) fn retry_pending(&mut self, now: SystemTime) -> Changes {
         let nothing = Assignments {
             revision: self.revision,
             snapshot: false,
@@ -148,9 +150,10 @@ impl Services {
             removals: Vec::new(),
             managers: Vec::new(),
         };
-        match self.served.values().any(|served| served.waits) {
-            true => self.update(nothing, now),
-            false => Changes::default(),
+        if self.served.values().any(|served| served.pending) {
+            self.update(nothing, now)
+        } else {
+            Changes::default()
         }
     }
 
@@ -171,7 +174,7 @@ impl Services {
     /// Builds the set of certificates for TLS connections.
     pub(crate) fn certificates(&self, now: SystemTime) -> Certificates {
         let used = self.served.values().map(|served| &served.certificates);
-        Certificates::new(used, proofs(challenges(self.settings.as_ref())), now)
+        Certificates::new(used, challenge_certificates(challenges(self.settings.as_ref())), now)
     }
 
     /// Lists the ports that routes need.
@@ -201,13 +204,13 @@ impl Services {
         certificates: &Certificates,
         now: SystemTime,
     ) -> Vec<wire::RouteProblem> {
-        let of_service = |served: &Served| {
+        let of_service = |served: &ParsedService| {
             let missing = served
                 .routes
                 .iter()
-                .flat_map(|route| ordered(route))
+                .flat_map(|route| acme_hosts(route))
                 .filter(|scope| !certificates.covers(scope))
-                .map(|scope| format!("there is no certificate for {}", show(&scope)));
+                .map(|scope| format!("there is no certificate for {}", format_scope(&scope)));
             served
                 .problems
                 .iter()
@@ -234,9 +237,9 @@ impl Services {
     fn read(
         &mut self,
         record: HttpServiceRecord,
-        earlier: Option<&Served>,
+        earlier: Option<&ParsedService>,
         now: SystemTime,
-    ) -> Served {
+    ) -> ParsedService {
         let secrets: BTreeMap<_, _> = record
             .secrets
             .iter()
@@ -259,9 +262,10 @@ impl Services {
             .map(|secret| (secret.name.as_str(), (secret.id, secret.version)))
             .collect();
         let before = earlier.map(|earlier| &earlier.certificates);
-        let certificates = InForce::read(&routes, &versions, &mut self.secrets, before, now);
-        Served {
-            waits: secrets.len() < record.secrets.len() || certificates.may_improve(),
+        let certificates =
+            ActiveCertificates::read(&routes, &versions, &mut self.secrets, before, now);
+        ParsedService {
+            pending: secrets.len() < record.secrets.len() || certificates.may_improve(),
             service: Arc::new(RoutedService {
                 id: record.service,
                 name: record.name.to_string(),
@@ -276,7 +280,7 @@ impl Services {
     }
 }
 
-impl Served {
+impl ParsedService {
     fn entries(&self) -> impl Iterator<Item = Entry<Arc<RoutedService>>> {
         self.routes.iter().map(|route| Entry::new(Arc::clone(route), Arc::clone(&self.service)))
     }
@@ -294,10 +298,10 @@ fn has_certificate(route: &Route) -> bool {
 }
 
 /// Lists the hosts of a route whose certificates are obtained through ACME.
-fn ordered(route: &Route) -> impl Iterator<Item = Scope> {
+fn acme_hosts(route: &Route) -> impl Iterator<Item = Scope> {
     let certificate = route.tls.as_ref().map(|tls| &tls.certificate);
-    let ordered = certificate == Some(&Certificate::Automatic);
-    ordered.then_some(&route.matches.hosts).into_iter().flatten().cloned().map(Some)
+    let acme = certificate == Some(&Certificate::Automatic);
+    acme.then_some(&route.matches.hosts).into_iter().flatten().cloned().map(Some)
 }
 
 /// Returns the existing backend for a task, to preserve its request count, or creates one.

@@ -50,7 +50,7 @@ fn a_router_serves_the_routes_of_its_own_service_cluster() {
         services
             .routes()
             .flat_map(|route| &route.matches.hosts)
-            .map(|host| show(&Some(host.clone())))
+            .map(|host| format_scope(&Some(host.clone())))
             .collect()
     };
     assert_eq!(served(&services), ["a.test"]);

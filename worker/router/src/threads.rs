@@ -1,8 +1,8 @@
 //! Runs the worker threads: one per core, each accepting its own connections.
 
-use crate::accept::{Edge, Shared};
-use crate::recorder::Notes;
-use crate::write_batcher::Outbox;
+use crate::accept::{Acceptor, Shared};
+use crate::recorder::ThreadRecorder;
+use crate::write_batcher::WriteBatcher;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::TcpListener;
@@ -22,32 +22,32 @@ use weft_routes::Scheme;
 /// The threads that serve connections.
 #[derive(Debug)]
 pub(crate) struct Threads {
-    orders: Vec<mpsc::UnboundedSender<Order>>,
+    commands: Vec<mpsc::UnboundedSender<Command>>,
     /// Closes when the last thread has exited.
     running: mpsc::Receiver<Infallible>,
     /// Aborts the connections that are still open.
-    cut: CancellationToken,
+    abort: CancellationToken,
 }
 
 #[derive(Debug)]
-enum Order {
+enum Command {
     Listen(Scheme, TcpListener),
     Close(Scheme),
 }
 
 impl Threads {
     /// Starts one thread per recorder.
-    pub(crate) fn start(shared: &Arc<Shared>, notes: Vec<Notes>) -> io::Result<Self> {
+    pub(crate) fn start(shared: &Arc<Shared>, recorders: Vec<ThreadRecorder>) -> io::Result<Self> {
         let (alive, running) = mpsc::channel(1);
-        let cut = CancellationToken::new();
-        let mut orders = Vec::new();
-        for notes in notes {
+        let abort = CancellationToken::new();
+        let mut commands = Vec::new();
+        for recorder in recorders {
             let (failed, failure) = std::sync::mpsc::channel();
-            let (order, received) = mpsc::unbounded_channel();
-            let (shared, cut, alive) = (Arc::clone(shared), cut.clone(), alive.clone());
+            let (command, received) = mpsc::unbounded_channel();
+            let (shared, abort, alive) = (Arc::clone(shared), abort.clone(), alive.clone());
             let work = move || {
-                let outbox = Outbox::default();
-                let parked = outbox.clone();
+                let batcher = WriteBatcher::default();
+                let parked = batcher.clone();
                 let mut runtime = Builder::new_current_thread();
                 runtime.on_thread_park(move || parked.end_round());
                 let runtime = match runtime.enable_all().build_local(LocalOptions::default()) {
@@ -55,76 +55,80 @@ impl Threads {
                     Err(error) => return drop(failed.send(error)),
                 };
                 drop(failed);
-                let notes = Rc::new(notes);
-                let edge = Rc::new(Edge::new(shared, notes.clone(), outbox));
-                runtime.spawn_local(async move { notes.write_when_due().await });
-                runtime.block_on(serve(edge, received, cut));
+                let recorder = Rc::new(recorder);
+                let acceptor = Rc::new(Acceptor::new(shared, recorder.clone(), batcher));
+                runtime.spawn_local(async move { recorder.write_when_due().await });
+                runtime.block_on(serve(acceptor, received, abort));
                 drop((runtime, alive));
             };
-            thread::Builder::new().name(format!("http-{}", orders.len())).spawn(work)?;
+            thread::Builder::new().name(format!("http-{}", commands.len())).spawn(work)?;
             if let Ok(error) = failure.recv() {
                 return Err(error);
             }
-            orders.push(order);
+            commands.push(command);
         }
-        Ok(Self { orders, running, cut })
+        Ok(Self { commands, running, abort })
     }
 
     /// Returns the number of threads.
     pub(crate) fn count(&self) -> usize {
-        self.orders.len()
+        self.commands.len()
     }
 
     /// Distributes the sockets of a port across the threads.
     pub(crate) fn listen(&self, scheme: Scheme, sockets: &[TcpListener]) -> io::Result<()> {
         let own: io::Result<Vec<_>> = sockets.iter().map(TcpListener::try_clone).collect();
-        for (socket, order) in own?.into_iter().zip(self.orders.iter().cycle()) {
+        for (socket, command) in own?.into_iter().zip(self.commands.iter().cycle()) {
             // A thread never exits before its channel is closed.
-            let _ = order.send(Order::Listen(scheme, socket));
+            let _ = command.send(Command::Listen(scheme, socket));
         }
         Ok(())
     }
 
     /// Stops accepting on a port.
     pub(crate) fn close(&self, scheme: Scheme) {
-        for order in &self.orders {
-            let _ = order.send(Order::Close(scheme));
+        for command in &self.commands {
+            let _ = command.send(Command::Close(scheme));
         }
     }
 
     /// Stops all threads after their requests in flight, or when `grace` completes.
     pub(crate) async fn end(mut self, grace: impl Future<Output = ()>) {
-        self.orders.clear();
+        self.commands.clear();
         tokio::select! {
             _ = self.running.recv() => return,
-            () = grace => self.cut.cancel(),
+            () = grace => self.abort.cancel(),
         }
         self.running.recv().await;
     }
 }
 
 /// Accepts connections as commanded. Returns once the channel and the last connection are closed.
-async fn serve(edge: Rc<Edge>, mut orders: mpsc::UnboundedReceiver<Order>, cut: CancellationToken) {
+async fn serve(
+    acceptor: Rc<Acceptor>,
+    mut commands: mpsc::UnboundedReceiver<Command>,
+    abort: CancellationToken,
+) {
     let mut accepting: BTreeMap<Scheme, Vec<AbortOnDropHandle<()>>> = BTreeMap::new();
-    while let Some(order) = orders.recv().await {
-        match order {
-            Order::Listen(scheme, socket) => match tokio::net::TcpListener::from_std(socket) {
+    while let Some(command) = commands.recv().await {
+        match command {
+            Command::Listen(scheme, socket) => match tokio::net::TcpListener::from_std(socket) {
                 Ok(socket) => {
-                    let accept = spawn_local(Rc::clone(&edge).accept(scheme, socket));
+                    let accept = spawn_local(Rc::clone(&acceptor).accept(scheme, socket));
                     let accept = AbortOnDropHandle::new(accept);
                     accepting.entry(scheme).or_default().push(accept);
                 }
                 Err(error) => error!(%error, "a worker thread cannot listen"),
             },
-            Order::Close(scheme) => {
+            Command::Close(scheme) => {
                 accepting.remove(&scheme);
             }
         }
     }
     drop(accepting);
     tokio::select! {
-        () = edge.finish() => {}
-        () = cut.cancelled() => {}
+        () = acceptor.finish() => {}
+        () = abort.cancelled() => {}
     }
 }
 

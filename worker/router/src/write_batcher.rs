@@ -20,18 +20,18 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// Maximum number of bytes that a connection buffers: headers and a short body. Larger writes are
 /// not worth copying.
-const SMALL: usize = 4 << 10;
+const BUFFER_MAX: usize = 4 << 10;
 /// Maximum number of connections per batch. The first one waits while all the others are processed.
-const BATCH: usize = 64;
+const BATCH_MAX: usize = 64;
 /// A thread counts as busy from this many writes per event loop iteration.
-const BUSY: usize = 6;
+const BUSY_WRITES: usize = 6;
 
 /// Only one thread uses it. The lock is needed because hyper requires connections to be `Send`.
 type Shared<T> = Arc<Mutex<T>>;
 
 /// The connections of a thread that have buffered writes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Outbox(Shared<Batch>);
+pub(crate) struct WriteBatcher(Shared<Batch>);
 
 #[derive(Debug, Default)]
 struct Batch {
@@ -41,12 +41,12 @@ struct Batch {
     writes_before: usize,
 }
 
-impl Outbox {
+impl WriteBatcher {
     /// Wraps a connection so that its writes are batched.
     pub(crate) fn attach(&self, stream: TcpStream) -> Batched {
         let socket =
             Socket { stream, unsent: Vec::new(), backlog: None, writer: None, broken: None };
-        Batched { socket: Arc::new(Mutex::new(socket)), outbox: self.clone() }
+        Batched { socket: Arc::new(Mutex::new(socket)), batcher: self.clone() }
     }
 
     /// Called when the thread runs out of work and parks.
@@ -58,11 +58,11 @@ impl Outbox {
     fn add(&self, socket: &Shared<Socket>) {
         let mut batch = self.0.lock();
         batch.writes = batch.writes.saturating_add(1);
-        if batch.writes.max(batch.writes_before) < BUSY {
+        if batch.writes.max(batch.writes_before) < BUSY_WRITES {
             return send(socket);
         }
         batch.sockets.push(Arc::clone(socket));
-        if batch.sockets.len() >= BATCH {
+        if batch.sockets.len() >= BATCH_MAX {
             batch.send();
         } else if batch.sockets.len() == 1 {
             let batch = Arc::clone(&self.0);
@@ -107,7 +107,7 @@ impl Socket {
             match self.stream.try_write(&self.unsent) {
                 Ok(count) => drop(self.unsent.drain(..count)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Poll::Pending,
-                Err(error) => self.break_off(&error),
+                Err(error) => self.fail(&error),
             }
         }
         self.backlog = None;
@@ -117,7 +117,7 @@ impl Socket {
         Poll::Ready(())
     }
 
-    fn break_off(&mut self, error: &io::Error) {
+    fn fail(&mut self, error: &io::Error) {
         self.broken = Some(error.kind());
         // The writer may now be waiting only for a response, so wake it through the read side. This
         // fails if the connection is already closed.
@@ -127,7 +127,7 @@ impl Socket {
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         while self.try_send().is_pending() {
             if let Err(error) = ready!(self.stream.poll_write_ready(cx)) {
-                self.break_off(&error);
+                self.fail(&error);
             }
         }
         Poll::Ready(())
@@ -148,7 +148,7 @@ impl Socket {
 #[derive(Debug)]
 pub(crate) struct Batched {
     socket: Shared<Socket>,
-    outbox: Outbox,
+    batcher: WriteBatcher,
 }
 
 impl Batched {
@@ -160,7 +160,7 @@ impl Batched {
     }
 
     /// Discards the unsent bytes and returns their number.
-    pub(crate) fn take_back(&mut self) -> usize {
+    pub(crate) fn discard_unsent(&mut self) -> usize {
         std::mem::take(&mut self.socket.lock().unsent).len()
     }
 }
@@ -191,7 +191,7 @@ impl AsyncWrite for Batched {
     ) -> Poll<io::Result<usize>> {
         let length: usize = bufs.iter().map(|buf| buf.len()).sum();
         let mut socket = self.socket.lock();
-        if socket.unsent.len() + length > SMALL || socket.broken.is_some() {
+        if socket.unsent.len() + length > BUFFER_MAX || socket.broken.is_some() {
             ready!(socket.poll_empty(cx))?;
             return Pin::new(&mut socket.stream).poll_write_vectored(cx, bufs);
         }
@@ -201,7 +201,7 @@ impl AsyncWrite for Batched {
         }
         drop(socket);
         if first {
-            self.outbox.add(&self.socket);
+            self.batcher.add(&self.socket);
         }
         Poll::Ready(Ok(length))
     }

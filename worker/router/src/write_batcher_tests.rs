@@ -9,17 +9,17 @@ use tokio::time::timeout;
 
 const CEILING: Duration = Duration::from_secs(30);
 
-fn busy() -> Outbox {
-    let outbox = Outbox::default();
-    outbox.0.lock().writes = BUSY;
-    outbox
+fn busy() -> WriteBatcher {
+    let batcher = WriteBatcher::default();
+    batcher.0.lock().writes = BUSY_WRITES;
+    batcher
 }
 
-async fn pair(outbox: &Outbox) -> (Batched, TcpStream) {
+async fn pair(batcher: &WriteBatcher) -> (Batched, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stream = TcpStream::connect(listener.local_addr().unwrap()).await;
     let (peer, _) = listener.accept().await.unwrap();
-    (outbox.attach(stream.unwrap()), peer)
+    (batcher.attach(stream.unwrap()), peer)
 }
 
 async fn read_all(mut peer: TcpStream) -> Vec<u8> {
@@ -45,7 +45,7 @@ async fn fill(io: &mut Batched) -> Vec<u8> {
 async fn writes_of_any_size_arrive_in_order() {
     let (mut io, peer) = pair(&busy()).await;
     let mut all = Vec::new();
-    for (letter, size) in (b'a'..).zip([3, SMALL, 1, 0, 5000, SMALL - 1, 1, 1]) {
+    for (letter, size) in (b'a'..).zip([3, BUFFER_MAX, 1, 0, 5000, BUFFER_MAX - 1, 1, 1]) {
         let part = vec![letter; size];
         let (one, other) = part.split_at(size / 2);
         let halves = [one, other].map(IoSlice::new);
@@ -58,10 +58,10 @@ async fn writes_of_any_size_arrive_in_order() {
 
 #[tokio::test]
 async fn writes_are_deferred_only_while_the_thread_is_busy() {
-    let outbox = Outbox::default();
-    let (mut io, _peer) = pair(&outbox).await;
+    let batcher = WriteBatcher::default();
+    let (mut io, _peer) = pair(&batcher).await;
     let mut kept = Vec::new();
-    for writes in [1, BUSY + 1, 1, 1] {
+    for writes in [1, BUSY_WRITES + 1, 1, 1] {
         let mut count = 0;
         for _ in 0..writes {
             io.write_all(b"x").await.unwrap();
@@ -69,17 +69,17 @@ async fn writes_are_deferred_only_while_the_thread_is_busy() {
             yield_now().await;
         }
         kept.push(count);
-        outbox.end_round();
+        batcher.end_round();
     }
     assert_eq!(kept, [0, 2, 1, 0]);
 }
 
 #[tokio::test]
 async fn a_full_batch_is_sent_while_the_thread_is_still_busy() {
-    let outbox = busy();
+    let batcher = busy();
     let mut pairs = Vec::new();
-    for _ in 0..BATCH {
-        pairs.push(pair(&outbox).await);
+    for _ in 0..BATCH_MAX {
+        pairs.push(pair(&batcher).await);
     }
     for (io, _) in &mut pairs {
         io.write_all(b"x").now_or_never().unwrap().unwrap();
@@ -104,7 +104,7 @@ async fn a_slow_peer_gets_the_last_bytes_without_further_writes() {
 
 #[tokio::test]
 async fn writes_and_shutdown_wait_for_a_slow_peer() {
-    for more in [0, SMALL] {
+    for more in [0, BUFFER_MAX] {
         let (mut io, peer) = pair(&busy()).await;
         let mut all = fill(&mut io).await;
         all.extend(vec![1; more]);
@@ -137,5 +137,5 @@ async fn a_failed_write_stops_both_directions_and_is_reported_as_unsent() {
     let read = timeout(CEILING, io.read(&mut [0])).await;
     assert_eq!(read.unwrap().unwrap(), 0);
     assert!(io.write_all(b"x").await.is_err());
-    assert_eq!(io.take_back(), 4);
+    assert_eq!(io.discard_unsent(), 4);
 }

@@ -22,7 +22,7 @@ pub trait TaskAccess: Send + Sync {
     async fn exec(&self, task: TaskId, order: &ExecOrder) -> Result<OpenProgram, AccessError>;
 
     /// Reads or writes files in a task as a tar archive. Needs no binary inside the task.
-    async fn files(&self, task: TaskId, order: &FilesOrder) -> Result<OpenProgram, AccessError>;
+    async fn files(&self, task: TaskId, order: &FilesRequest) -> Result<OpenProgram, AccessError>;
 
     /// Returns the bytes that the program on a port expects at the start of a connection, such as a
     /// PROXY header. Usually empty.
@@ -39,7 +39,7 @@ pub trait TaskAccess: Send + Sync {
 
 /// A request to copy files from or to a task.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub enum FilesOrder {
+pub enum FilesRequest {
     /// Write an archive of `path` to the output.
     Read {
         /// File or directory in the task.

@@ -6,7 +6,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use weft_proto::access::CHUNK;
 
 /// Minimum spare capacity for a read. With less, a new buffer is allocated.
-const LEAST_ROOM: usize = CHUNK / 4;
+const MIN_CAPACITY: usize = CHUNK / 4;
 
 /// A stream with a buffer for its next chunk.
 #[derive(Debug)]
@@ -23,11 +23,11 @@ impl<R: AsyncRead + Unpin> ByteSource<R> {
 
     /// Reads the next chunk, of at most [`CHUNK`] bytes; `None` at the end. Cancel-safe.
     pub(crate) async fn read(&mut self) -> io::Result<Option<Bytes>> {
-        if self.buffer.capacity() < LEAST_ROOM {
+        if self.buffer.capacity() < MIN_CAPACITY {
             self.buffer.reserve(CHUNK);
         }
-        let room = self.buffer.capacity().min(CHUNK);
-        let mut limited = (&mut self.buffer).limit(room);
+        let capacity = self.buffer.capacity().min(CHUNK);
+        let mut limited = (&mut self.buffer).limit(capacity);
         let count = self.stream.read_buf(&mut limited).await?;
         Ok((count > 0).then(|| self.buffer.split().freeze()))
     }

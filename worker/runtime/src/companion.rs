@@ -16,7 +16,7 @@ use weft_kernel::netns::Netns;
 pub const NAME: &str = "weft";
 const STDERR: &str = "stderr";
 /// Number of stderr lines to quote after the process has exited.
-const LAST_WORDS: usize = 3;
+const STDERR_TAIL_LINES: usize = 3;
 
 /// The configuration of a companion process.
 #[derive(Clone, Debug)]
@@ -27,8 +27,8 @@ pub struct CompanionConfig {
     pub dir: PathBuf,
     /// The network namespace that it runs in: the node's own.
     pub host: Netns,
-    /// Base cgroup of the process, which it shares with the supervisors of tasks; `None` leaves it in
-    /// the daemon's cgroup.
+    /// Base cgroup of the process, which it shares with the supervisors of tasks; `None` leaves it
+    /// in the daemon's cgroup.
     pub cgroup_base: Option<String>,
 }
 
@@ -81,11 +81,11 @@ impl CompanionConfig {
     }
 
     /// Returns the last lines of the process's stderr.
-    pub fn last_words(&self) -> String {
-        let said = fs::read(self.dir.join(STDERR)).unwrap_or_default();
-        let said = String::from_utf8_lossy(&said);
-        let lines: Vec<_> = said.lines().map(str::trim).collect();
-        let last = lines.len().saturating_sub(LAST_WORDS);
+    pub fn stderr_tail(&self) -> String {
+        let stderr = fs::read(self.dir.join(STDERR)).unwrap_or_default();
+        let stderr = String::from_utf8_lossy(&stderr);
+        let lines: Vec<_> = stderr.lines().map(str::trim).collect();
+        let last = lines.len().saturating_sub(STDERR_TAIL_LINES);
         lines.get(last..).unwrap_or_default().join("; ")
     }
 }

@@ -43,9 +43,10 @@ impl Runtimes {
     /// Returns the runtime that has a task.
     fn of(&self, task: TaskId) -> &dyn Runtime {
         let prepares = self.containers.progress(task).is_some();
-        match prepares || self.containers.observe().contains_key(&task) {
-            true => &*self.containers,
-            false => &*self.processes,
+        if prepares || self.containers.observe().contains_key(&task) {
+            &*self.containers
+        } else {
+            &*self.processes
         }
     }
 }

@@ -84,8 +84,8 @@ pub enum Origin {
         /// (`rslave`).
         follow: bool,
     },
-    /// A volume: the source is a directory that the node keeps for tasks. A missing one is created, with
-    /// the owner that the target has in the task.
+    /// A volume: the source is a directory that the node keeps for tasks. A missing one is created,
+    /// with the owner that the target has in the task.
     Volume {
         /// Populates a new volume with the task's files at the target.
         copy: bool,

@@ -48,7 +48,7 @@ mod task_dir;
 mod task_file;
 mod task_table;
 
-pub use access::{AccessError, FilesOrder, OpenProgram, Program, ProgramEvent, TaskAccess};
+pub use access::{AccessError, FilesRequest, OpenProgram, Program, ProgramEvent, TaskAccess};
 pub use dispatch::Runtimes;
 pub use error::RuntimeError;
 pub use interface::{Port, Runtime};

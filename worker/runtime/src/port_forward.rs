@@ -71,8 +71,8 @@ async fn open(pid: u32, to: SocketAddr) -> io::Result<TcpStream> {
         .await
 }
 
-/// Returns the address where a port is reached from inside: most programs listen on all addresses, some
-/// only on one.
+/// Returns the address where a port is reached from inside: most programs listen on all addresses,
+/// some only on one.
 fn address(listeners: &[SocketAddr], port: u16) -> Option<SocketAddr> {
     let of_port = listeners.iter().filter(|addr| addr.port() == port);
     // IPv4 first, as clients of `localhost` mostly use it.
@@ -93,12 +93,10 @@ fn nothing_there(listeners: &[SocketAddr], port: u16) -> AccessError {
     others.sort_unstable();
     others.dedup();
     let others: Vec<String> = others.iter().map(ToString::to_string).collect();
-    AccessError::new(match others.is_empty() {
-        true => format!("nothing listens on port {port} in the task, nor on any other"),
-        false => format!(
-            "nothing listens on port {port} in the task; it listens on {}",
-            others.join(", ")
-        ),
+    AccessError::new(if others.is_empty() {
+        format!("nothing listens on port {port} in the task, nor on any other")
+    } else {
+        format!("nothing listens on port {port} in the task; it listens on {}", others.join(", "))
     })
 }
 

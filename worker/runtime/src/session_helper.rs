@@ -4,7 +4,7 @@
 //! or copies files itself. It is controlled through a socket, and exits when that closes, so
 //! nothing keeps running after the client disconnects or this daemon exits.
 
-use crate::access::{Ending, FilesOrder, OpenProgram};
+use crate::access::{Ending, FilesRequest, OpenProgram};
 use crate::byte_source::ByteSource;
 use crate::cgroup::Cgroups;
 use crate::shim::TASK_SESSION;
@@ -31,11 +31,11 @@ use weft_proto::access::{CopySource, ExecOrder, TerminalSize};
 const ENTER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for a session's final terminal output if its background processes keep the
 /// terminal open.
-const LAST_OUTPUT: Duration = Duration::from_millis(500);
+const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The request to a helper process.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
-pub(crate) enum HelperOrder {
+pub(crate) enum HelperRequest {
     /// A command in the task of this directory.
     Exec { dir: PathBuf, order: ExecOrder },
     /// Files in the mount namespace of this process.
@@ -43,7 +43,7 @@ pub(crate) enum HelperOrder {
         process: ProcessRecord,
         /// The task whose cgroup is charged for the writes, if any.
         cgroup: Option<(Cgroups, TaskId)>,
-        order: FilesOrder,
+        order: FilesRequest,
     },
 }
 
@@ -57,7 +57,10 @@ pub(crate) enum HelperReply {
 }
 
 /// Starts a helper process for a request. Must be called in a tokio runtime.
-pub(crate) async fn start(program: &Path, order: HelperOrder) -> Result<OpenProgram, AccessError> {
+pub(crate) async fn start(
+    program: &Path,
+    request: HelperRequest,
+) -> Result<OpenProgram, AccessError> {
     let failed = |error: io::Error| AccessError::new(format!("cannot access the task: {error}"));
     let (socket, theirs) = StdUnixStream::pair().map_err(failed)?;
     let child = Command::new(program)
@@ -70,22 +73,23 @@ pub(crate) async fn start(program: &Path, order: HelperOrder) -> Result<OpenProg
         .stderr(Stdio::null())
         .spawn()
         .map_err(failed)?;
-    let (input, terminal) = match &order {
-        HelperOrder::Exec { order, .. } => (order.input, order.terminal.is_some()),
-        HelperOrder::Files { order, .. } => (matches!(order, FilesOrder::Write { .. }), false),
+    let (input, terminal) = match &request {
+        HelperRequest::Exec { order: request, .. } => (request.input, request.terminal.is_some()),
+        HelperRequest::Files { order: request, .. } => {
+            (matches!(request, FilesRequest::Write { .. }), false)
+        }
     };
-    let begun = tokio::task::spawn_blocking(move || begin(socket, &order, terminal));
-    let begun = begun
+    let started = tokio::task::spawn_blocking(move || begin(socket, &request, terminal))
         .await
         .map_err(io::Error::other)
-        .and_then(|begun| begun)
+        .and_then(|started| started)
         .map_err(failed)?
         .map_err(AccessError)?;
-    open(child, begun, input).map_err(failed)
+    open(child, started, input).map_err(failed)
 }
 
 /// A helper that has entered its task, with the daemon's ends of its streams.
-struct Begun {
+struct StartedHelper {
     socket: StdUnixStream,
     source: Option<CopySource>,
     input: OwnedFd,
@@ -97,19 +101,19 @@ struct Begun {
 /// Sends the request, and blocks until the helper has entered the task.
 fn begin(
     socket: StdUnixStream,
-    order: &HelperOrder,
+    request: &HelperRequest,
     terminal: bool,
-) -> io::Result<Result<Begun, Ending>> {
+) -> io::Result<Result<StartedHelper, Ending>> {
     socket.set_read_timeout(Some(ENTER_TIMEOUT))?;
     socket.set_write_timeout(Some(ENTER_TIMEOUT))?;
     let streams = if terminal {
-        fd_socket::send(&socket, order, &[])?;
+        fd_socket::send(&socket, request, &[])?;
         None
     } else {
         let ((stdin, input), (output, stdout), (errors, stderr)) =
             (io::pipe()?, io::pipe()?, io::pipe()?);
         let theirs = [stdin.as_fd(), stdout.as_fd(), stderr.as_fd()];
-        fd_socket::send(&socket, order, &theirs)?;
+        fd_socket::send(&socket, request, &theirs)?;
         Some((input.into(), output.into(), Some(errors.into())))
     };
     let (reply, fds) = fd_socket::receive(&socket)?;
@@ -122,35 +126,36 @@ fn begin(
         (None, Some(terminal)) => (terminal.try_clone()?, terminal, None),
         (None, None) => return Err(io::Error::other("the helper did not send a terminal")),
     };
-    Ok(Ok(Begun { socket, source, input, output, errors }))
+    Ok(Ok(StartedHelper { socket, source, input, output, errors }))
 }
 
-fn open(child: Child, begun: Begun, input: bool) -> io::Result<OpenProgram> {
-    begun.socket.set_nonblocking(true)?;
-    let terminal = match begun.errors {
+fn open(child: Child, started: StartedHelper, input: bool) -> io::Result<OpenProgram> {
+    started.socket.set_nonblocking(true)?;
+    let terminal = match started.errors {
         Some(_) => None,
-        None => Some(begun.output.try_clone()?),
+        None => Some(started.output.try_clone()?),
     };
     // Unchecked, since a terminal is read and written like a pipe.
     let source =
         |fd| pipe::Receiver::from_owned_fd_unchecked(non_blocking(fd)?).map(ByteSource::new);
     let program = HelperProgram {
         _child: child,
-        socket: UnixStream::from_std(begun.socket)?,
+        socket: UnixStream::from_std(started.socket)?,
         reply: Vec::new(),
         ending: None,
-        output: Stream::new(source(begun.output)?),
-        errors: begun.errors.map(source).transpose()?.map(Stream::new),
+        output: Stream::new(source(started.output)?),
+        errors: started.errors.map(source).transpose()?.map(Stream::new),
         terminal,
     };
-    let input = match input {
-        true => Some(pipe::Sender::from_owned_fd_unchecked(non_blocking(begun.input)?)?),
-        false => None,
+    let input = if input {
+        Some(pipe::Sender::from_owned_fd_unchecked(non_blocking(started.input)?)?)
+    } else {
+        None
     };
     Ok(OpenProgram {
         input: input.map(|input| Box::new(input) as _),
         program: Box::new(program),
-        source: begun.source,
+        source: started.source,
     })
 }
 
@@ -198,7 +203,7 @@ impl Stream {
         let source = self.source.as_mut()?;
         let read = match terminal {
             // A terminal delivers output with a delay, and then reports EOF.
-            true => timeout(LAST_OUTPUT, source.read()).await.ok()?,
+            true => timeout(FINAL_OUTPUT_TIMEOUT, source.read()).await.ok()?,
             false if self.left == 0 => return None,
             false => source.read().await,
         };

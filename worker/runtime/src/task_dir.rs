@@ -126,13 +126,13 @@ impl TaskDir {
     pub(crate) fn write_launch(
         &self,
         record: &LaunchRecord,
-        aside: Option<&Path>,
+        volatile_dir: Option<&Path>,
     ) -> io::Result<()> {
-        let Some(aside) = aside else {
+        let Some(volatile_dir) = volatile_dir else {
             return self.write(LAUNCH, record, durable::replace);
         };
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(aside)?;
-        let path = aside.join(format!("{}.json", record.launch.id));
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(volatile_dir)?;
+        let path = volatile_dir.join(format!("{}.json", record.launch.id));
         durable::replace(&path, &serde_json::to_vec(record)?)?;
         let fresh = self.0.join(format!("{LAUNCH}.new"));
         ignore_missing(fs::remove_file(&fresh))?;
@@ -190,7 +190,7 @@ impl TaskDir {
     fn read<T: DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
         let here = read(&self.0.join(name))?;
         match self.fallback_path(name) {
-            Some(aside) if here.is_none() => read(&aside),
+            Some(volatile_dir) if here.is_none() => read(&volatile_dir),
             Some(_) | None => Ok(here),
         }
     }
@@ -204,8 +204,8 @@ impl TaskDir {
     ) -> io::Result<()> {
         let bytes = serde_json::to_vec(record)?;
         write(&self.0.join(name), &bytes).or_else(|refused| {
-            let aside = self.fallback_path(name).ok_or(refused)?;
-            write(&aside, &bytes)
+            let volatile_dir = self.fallback_path(name).ok_or(refused)?;
+            write(&volatile_dir, &bytes)
         })
     }
 }
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn a_volatile_launch_record_is_lost_with_its_directory_and_removed_with_its_link() {
         let temp = tempfile::tempdir().unwrap();
-        let (dir, aside) = (TaskDir::at(temp.path().join("t")), temp.path().join("run"));
+        let (dir, volatile_dir) = (TaskDir::at(temp.path().join("t")), temp.path().join("run"));
         dir.create().unwrap();
         let record = LaunchRecord {
             launch: TaskLaunch::new(crate::fixture::task_id(1), vec!["canary".to_owned()]),
@@ -236,8 +236,8 @@ mod tests {
             files: 0,
         };
         assert!(!dir.launch_record_is_lost());
-        dir.write_launch(&record, Some(&aside)).unwrap();
-        dir.write_launch(&record, Some(&aside)).unwrap();
+        dir.write_launch(&record, Some(&volatile_dir)).unwrap();
+        dir.write_launch(&record, Some(&volatile_dir)).unwrap();
         assert_eq!(dir.launch().unwrap(), Some(record.clone()));
         assert!(!dir.launch_record_is_lost());
         for entry in fs::read_dir(dir.path()).unwrap() {
@@ -245,21 +245,21 @@ mod tests {
             let link = fs::symlink_metadata(&path).unwrap().is_symlink();
             assert!(link || path.is_dir(), "{} lies here", path.display());
         }
-        fs::remove_dir_all(&aside).unwrap();
+        fs::remove_dir_all(&volatile_dir).unwrap();
         assert_eq!(dir.launch().unwrap(), None);
         assert!(dir.launch_record_is_lost());
 
-        dir.write_launch(&record, Some(&aside)).unwrap();
+        dir.write_launch(&record, Some(&volatile_dir)).unwrap();
         dir.remove_launch().unwrap();
         dir.remove_launch().unwrap();
         assert!(!dir.launch_record_is_lost());
-        assert_eq!(fs::read_dir(&aside).unwrap().count(), 0);
+        assert_eq!(fs::read_dir(&volatile_dir).unwrap().count(), 0);
     }
 
     #[test]
     fn an_unwritable_record_is_stored_next_to_the_launch_record_and_removed_with_it() {
         let temp = tempfile::tempdir().unwrap();
-        let (dir, aside) = (TaskDir::at(temp.path().join("t")), temp.path().join("run"));
+        let (dir, volatile_dir) = (TaskDir::at(temp.path().join("t")), temp.path().join("run"));
         dir.create().unwrap();
         let launch_record = LaunchRecord {
             launch: TaskLaunch::new(crate::fixture::task_id(1), vec!["true".to_owned()]),
@@ -271,13 +271,13 @@ mod tests {
         fs::create_dir(dir.path().join("exit.json.new")).unwrap();
         dir.write_launch(&launch_record, None).unwrap();
         dir.write_exit(&exit).unwrap_err();
-        dir.write_launch(&launch_record, Some(&aside)).unwrap();
+        dir.write_launch(&launch_record, Some(&volatile_dir)).unwrap();
         dir.write_exit(&exit).unwrap();
         assert_eq!(dir.exit().unwrap(), Some(exit));
         assert_eq!(dir.launch().unwrap(), Some(launch_record));
         dir.remove_launch().unwrap();
         assert_eq!(dir.exit().unwrap(), None);
-        assert_eq!(fs::read_dir(&aside).unwrap().count(), 0);
+        assert_eq!(fs::read_dir(&volatile_dir).unwrap().count(), 0);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use weft_proto::object::Data;
 use zeroize::Zeroizing;
 
 /// Maximum size of all files of a task in bytes: a damaged length must not exhaust the memory.
-const MOST: u64 = 256 << 20;
+const MAX_BYTES: u64 = 256 << 20;
 
 /// A secret or config as a read-only file in a task's memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,12 +41,12 @@ pub(crate) fn encode(files: &[TaskFile]) -> io::Result<Zeroizing<Vec<u8>>> {
     let length = |file: &TaskFile| 20 + file.target.as_os_str().len() + file.data.bytes().len();
     let body: usize = files.iter().map(length).sum();
     let body = u64::try_from(body).map_err(|_| too_long())?;
-    if body > MOST {
+    if body > MAX_BYTES {
         return Err(too_long());
     }
     // Allocated up front, so that growing the vector leaves no copies in memory.
-    let room = usize::try_from(body).map_err(|_| too_long())?;
-    let mut bytes = Zeroizing::new(Vec::with_capacity(8 + room));
+    let capacity = usize::try_from(body).map_err(|_| too_long())?;
+    let mut bytes = Zeroizing::new(Vec::with_capacity(8 + capacity));
     bytes.extend_from_slice(&body.to_le_bytes());
     for file in files {
         let path = file.target.as_os_str().as_bytes();
@@ -68,8 +68,8 @@ pub(crate) fn receive(pipe: &mut impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut head = [0; 8];
     pipe.read_exact(&mut head)?;
     let body = u64::from_le_bytes(head);
-    let room = usize::try_from(body).ok().filter(|_| body <= MOST).ok_or_else(damaged)?;
-    let mut bytes = Zeroizing::new(vec![0; 8 + room]);
+    let capacity = usize::try_from(body).ok().filter(|_| body <= MAX_BYTES).ok_or_else(damaged)?;
+    let mut bytes = Zeroizing::new(vec![0; 8 + capacity]);
     let (start, rest) = bytes.split_at_mut(8);
     start.copy_from_slice(&head);
     pipe.read_exact(rest)?;

@@ -40,20 +40,20 @@ pub(super) fn write(exchange: &Exchange<'_>, time: &str, to: &mut Vec<u8>) {
 
 /// Appends a string that cannot need escaping: requests with unusual methods or hosts are rejected,
 /// and unusual request IDs are replaced. `before` ends with the opening quote.
-fn plain(to: &mut Vec<u8>, before: &str, given: &str) {
-    debug_assert!(given.bytes().all(is_plain), "{given:?} needs escapes");
+fn plain(to: &mut Vec<u8>, before: &str, content: &str) {
+    debug_assert!(content.bytes().all(is_plain), "{content:?} needs escapes");
     to.extend_from_slice(before.as_bytes());
-    to.extend_from_slice(given.as_bytes());
+    to.extend_from_slice(content.as_bytes());
     to.push(b'"');
 }
 
 /// Appends an arbitrary string.
-fn text(to: &mut Vec<u8>, before: &str, given: &str) {
+fn text(to: &mut Vec<u8>, before: &str, content: &str) {
     // No short-circuiting, so that the compiler can vectorize the loop.
-    if given.bytes().fold(true, |plain, byte| plain & is_plain(byte)) {
-        plain(to, before, given);
+    if content.bytes().fold(true, |plain, byte| plain & is_plain(byte)) {
+        plain(to, before, content);
     } else {
-        value(to, before.trim_end_matches('"'), given);
+        value(to, before.trim_end_matches('"'), content);
     }
 }
 
@@ -63,10 +63,10 @@ fn is_plain(byte: u8) -> bool {
 }
 
 /// Appends any serializable value.
-fn value(to: &mut Vec<u8>, name: &str, given: impl Serialize) {
+fn value(to: &mut Vec<u8>, name: &str, content: impl Serialize) {
     to.extend_from_slice(name.as_bytes());
     // Serializing numbers and strings cannot fail.
-    let _ = serde_json::to_writer(to, &given);
+    let _ = serde_json::to_writer(to, &content);
 }
 
 /// Appends a duration in milliseconds with three decimals. Formatting a float would be several

@@ -23,24 +23,28 @@ pub(crate) fn score(key: u64, task: u64) -> u64 {
 /// Picks two tasks at random and returns the one with fewer active requests (power of two choices).
 /// This is nearly as even as a full scan, and keeps independent threads from all picking the same
 /// task.
-pub(crate) fn two_by_chance(
+pub(crate) fn power_of_two_choices(
     count: usize,
-    chance: u64,
+    random: u64,
     usable: impl Fn(usize) -> bool,
     open: impl Fn(usize) -> usize,
 ) -> Option<usize> {
-    let place = |chance: u64| usize::try_from(chance >> 33).unwrap_or(0);
-    let one = in_turn(count, place(chance), &usable)?;
+    let place = |random: u64| usize::try_from(random >> 33).unwrap_or(0);
+    let one = round_robin(count, place(random), &usable)?;
     // Skip the first pick's index, or its successor would get more than its share.
     let others = count - 1;
-    let other = place(chance << 31).checked_rem(others).unwrap_or(0);
+    let other = place(random << 31).checked_rem(others).unwrap_or(0);
     let other = other + usize::from(other >= one);
-    let other = in_turn(count, other, |at| at != one && usable(at));
+    let other = round_robin(count, other, |at| at != one && usable(at));
     Some(other.filter(|other| open(*other) < open(one)).unwrap_or(one))
 }
 
 /// Returns the first usable index at or after `from`, wrapping around. `from` may be any number.
-pub(crate) fn in_turn(count: usize, from: usize, usable: impl Fn(usize) -> bool) -> Option<usize> {
+pub(crate) fn round_robin(
+    count: usize,
+    from: usize,
+    usable: impl Fn(usize) -> bool,
+) -> Option<usize> {
     let from = from.checked_rem(count)?;
     (from..count).chain(0..from).find(|at| usable(*at))
 }
@@ -66,20 +70,20 @@ mod tests {
         let open = |at: usize| if at == 1 { 9 } else { 0 };
         let mut chosen = [0_u32; 3];
         for request in 0..9_000_u64 {
-            let chance = hash(&request.to_be_bytes());
-            chosen[two_by_chance(3, chance, ALL, open).unwrap()] += 1;
+            let random = hash(&request.to_be_bytes());
+            chosen[power_of_two_choices(3, random, ALL, open).unwrap()] += 1;
         }
         assert_eq!(chosen[1], 0);
         assert!(chosen[0].abs_diff(chosen[2]) < 600, "{chosen:?}");
-        assert_eq!(two_by_chance(3, 7, |at| at == 1, open), Some(1));
-        assert_eq!(two_by_chance(0, 7, ALL, open), None);
+        assert_eq!(power_of_two_choices(3, 7, |at| at == 1, open), Some(1));
+        assert_eq!(power_of_two_choices(0, 7, ALL, open), None);
     }
 
     #[test]
     fn round_robin_skips_unusable_tasks() {
-        let turns: Vec<_> = (0..6).filter_map(|turn| in_turn(3, turn, |at| at != 1)).collect();
+        let turns: Vec<_> = (0..6).filter_map(|turn| round_robin(3, turn, |at| at != 1)).collect();
         assert_eq!(turns, [0, 2, 2, 0, 2, 2]);
-        assert_eq!(in_turn(3, 5, |_| false), None);
+        assert_eq!(round_robin(3, 5, |_| false), None);
     }
 
     #[test]

@@ -4,6 +4,6 @@ mod algorithms;
 mod cookie;
 mod weighted;
 
-pub(crate) use algorithms::{by_key, hash, in_turn, score, two_by_chance};
+pub(crate) use algorithms::{by_key, hash, power_of_two_choices, round_robin, score};
 pub(crate) use cookie::{cookie, pin, pin_value, sets_cookie};
-pub(crate) use weighted::Shares;
+pub(crate) use weighted::WeightedRoundRobin;

@@ -4,36 +4,40 @@ use std::cell::RefCell;
 
 /// Smooth weighted round robin, as in nginx.
 #[derive(Debug)]
-pub(crate) struct Shares {
+pub(crate) struct WeightedRoundRobin {
     weights: Vec<u64>,
     /// How far each service is behind its share (nginx's `current_weight`).
-    owed: RefCell<Vec<i128>>,
+    current_weights: RefCell<Vec<i128>>,
 }
 
-impl Shares {
+impl WeightedRoundRobin {
     /// `random` varies the starting point, so that threads do not all start with the same service.
-    pub(crate) fn new(weights: Vec<u64>, chance: u64) -> Self {
+    pub(crate) fn new(weights: Vec<u64>, random: u64) -> Self {
         let total = total(&weights);
         let begin = |at: usize| {
-            let offset = super::score(chance, at as u64);
+            let offset = super::score(random, at as u64);
             i128::from(offset.checked_rem(total).unwrap_or(0))
         };
-        let owed = (0..weights.len()).map(begin).collect();
-        Self { weights, owed: RefCell::new(owed) }
+        let current_weights = (0..weights.len()).map(begin).collect();
+        Self { weights, current_weights: RefCell::new(current_weights) }
     }
 
     /// Returns the index of the next service; `None` if all weights are zero.
     pub(crate) fn next(&self) -> Option<usize> {
         let total = total(&self.weights);
-        let mut owed = self.owed.borrow_mut();
-        for (owed, weight) in owed.iter_mut().zip(&self.weights) {
-            *owed += i128::from(*weight);
+        let mut current_weights = self.current_weights.borrow_mut();
+        for (current_weights, weight) in current_weights.iter_mut().zip(&self.weights) {
+            *current_weights += i128::from(*weight);
         }
-        let with_share =
-            owed.iter_mut().zip(&self.weights).enumerate().filter(|(_, (_, weight))| **weight > 0);
+        let with_share = current_weights
+            .iter_mut()
+            .zip(&self.weights)
+            .enumerate()
+            .filter(|(_, (_, weight))| **weight > 0);
         // Reversed so that the first entry wins a tie.
-        let (at, (owed, _)) = with_share.rev().max_by_key(|(_, (owed, _))| **owed)?;
-        *owed -= i128::from(total);
+        let (at, (current_weights, _)) =
+            with_share.rev().max_by_key(|(_, (current_weights, _))| **current_weights)?;
+        *current_weights -= i128::from(total);
         Some(at)
     }
 
@@ -58,8 +62,8 @@ mod tests {
 
     #[test]
     fn shares_are_exact_from_any_starting_point() {
-        for chance in 0..20 {
-            let shares = Shares::new(vec![99, 1, 0], chance);
+        for random in 0..20 {
+            let shares = WeightedRoundRobin::new(vec![99, 1, 0], random);
             let mut got = [0_u32; 3];
             for _ in 0..10_000 {
                 got[shares.next().unwrap()] += 1;
@@ -70,17 +74,17 @@ mod tests {
 
     #[test]
     fn four_tasks_and_one_canary_are_twenty_percent_and_well_mixed() {
-        let shares = Shares::new(vec![4, 1], 3);
+        let shares = WeightedRoundRobin::new(vec![4, 1], 3);
         let turns: Vec<usize> = (0..50).filter_map(|_| shares.next()).collect();
         assert!(turns.chunks(5).all(|five| five.iter().sum::<usize>() == 1));
     }
 
     #[test]
     fn a_key_always_gets_the_same_service() {
-        let shares = Shares::new(vec![3, 1], 0);
+        let shares = WeightedRoundRobin::new(vec![3, 1], 0);
         let canaries = (0..10_000).filter(|key| shares.by_key(*key) == Some(1));
         assert!((2_300..2_700).contains(&canaries.count()));
-        assert_eq!(Shares::new(vec![0, 0], 0).by_key(1), None);
-        assert_eq!(Shares::new(vec![0, 0], 0).next(), None);
+        assert_eq!(WeightedRoundRobin::new(vec![0, 0], 0).by_key(1), None);
+        assert_eq!(WeightedRoundRobin::new(vec![0, 0], 0).next(), None);
     }
 }

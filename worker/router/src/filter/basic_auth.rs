@@ -1,6 +1,6 @@
 //! Implements HTTP basic authentication.
 
-use crate::filter::fair_semaphore::Turns;
+use crate::filter::fair_semaphore::FairSemaphore;
 use crate::filter::htpasswd;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
@@ -17,37 +17,37 @@ use std::time::Duration;
 /// cores. By design, a check occupies a core for 50 ms or more.
 const CHECKS_MIN: usize = 2;
 /// How long a password check may wait in the queue.
-const WAIT: Duration = Duration::from_secs(5);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of cached passwords.
-const KNOWN_MAX: usize = 10_000;
+const CACHE_MAX: usize = 10_000;
 
 /// Caches verified passwords, so that the expensive hash is not computed for every request.
-pub(crate) struct Checked {
+pub(crate) struct PasswordCache {
     /// Random per process, so that the cached tags reveal nothing about the passwords.
     key: hmac::Key,
     known: Mutex<HashSet<[u8; 32]>>,
-    turns: Turns,
+    semaphore: FairSemaphore,
 }
 
-impl Default for Checked {
+impl Default for PasswordCache {
     fn default() -> Self {
         let key: [u8; 32] = rand::random();
         let cores = available_parallelism().map_or(1, usize::from);
         Self {
             key: hmac::Key::new(hmac::HMAC_SHA256, &key),
             known: Mutex::default(),
-            turns: Turns::new(CHECKS_MIN.max(cores / 2)),
+            semaphore: FairSemaphore::new(CHECKS_MIN.max(cores / 2)),
         }
     }
 }
 
-impl std::fmt::Debug for Checked {
+impl std::fmt::Debug for PasswordCache {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Checked").finish_non_exhaustive()
     }
 }
 
-impl Checked {
+impl PasswordCache {
     fn tag(&self, parts: [&str; 2]) -> [u8; 32] {
         let mut context = hmac::Context::with_key(&self.key);
         for part in parts {
@@ -63,33 +63,33 @@ impl Checked {
     }
 
     /// Verifies a password against its stored hash. `route` selects the queue to wait in.
-    async fn check(&self, route: u64, stored: &str, password: &str) -> Result<bool, Refusal> {
+    async fn check(&self, route: u64, stored: &str, password: &str) -> Result<bool, AuthError> {
         let tag = self.tag([stored, password]);
         if self.known.lock().contains(&tag) {
             return Ok(true);
         }
-        let place = tokio::time::timeout(WAIT, self.turns.wait(route)).await;
-        let Ok(Some(_place)) = place else {
-            return Err(Refusal::Busy);
+        let place = tokio::time::timeout(QUEUE_TIMEOUT, self.semaphore.wait(route)).await;
+        let Ok(Some(_permit)) = place else {
+            return Err(AuthError::Busy);
         };
         let (stored, password) = (String::from(stored), String::from(password));
-        let right = tokio::task::spawn_blocking(move || htpasswd::is_right(&stored, &password))
+        let valid = tokio::task::spawn_blocking(move || htpasswd::verify(&stored, &password))
             .await
             .unwrap_or(false);
-        if right {
+        if valid {
             let mut known = self.known.lock();
-            if known.len() >= KNOWN_MAX {
+            if known.len() >= CACHE_MAX {
                 known.clear();
             }
             known.insert(tag);
         }
-        Ok(right)
+        Ok(valid)
     }
 }
 
 /// Why authentication failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum AuthError {
     /// The credentials are missing or wrong.
     Unknown,
     /// Too many password checks are in progress.
@@ -133,22 +133,19 @@ impl Users {
         &self,
         route: u64,
         headers: &HeaderMap,
-        checked: &Checked,
-    ) -> Result<(), Refusal> {
-        let (name, password) = credentials(headers).ok_or(Refusal::Unknown)?;
+        passwords: &PasswordCache,
+    ) -> Result<(), AuthError> {
+        let (name, password) = credentials(headers).ok_or(AuthError::Unknown)?;
         let known = self.entries.get(&name);
         // An unknown user takes as long as a wrong password, to prevent user enumeration.
-        let stored = known.or_else(|| self.entries.values().next()).ok_or(Refusal::Unknown)?;
-        let right = if self.plain {
-            let [stored, given] = [stored, &password].map(|text| checked.tag([text, ""]));
-            verify_slices_are_equal(&stored, &given).is_ok()
+        let stored = known.or_else(|| self.entries.values().next()).ok_or(AuthError::Unknown)?;
+        let valid = if self.plain {
+            let [stored, original] = [stored, &password].map(|text| passwords.tag([text, ""]));
+            verify_slices_are_equal(&stored, &original).is_ok()
         } else {
-            checked.check(route, stored, &password).await?
+            passwords.check(route, stored, &password).await?
         };
-        match right && known.is_some() {
-            true => Ok(()),
-            false => Err(Refusal::Unknown),
-        }
+        if valid && known.is_some() { Ok(()) } else { Err(AuthError::Unknown) }
     }
 }
 
@@ -177,21 +174,21 @@ mod tests {
         }
     }
 
-    async fn admitted(users: &Users, checked: &Checked, pair: &str) -> bool {
+    async fn admitted(users: &Users, passwords: &PasswordCache, pair: &str) -> bool {
         let mut headers = HeaderMap::new();
         let header = format!("Basic {}", STANDARD.encode(pair));
         headers.insert(AUTHORIZATION, header.parse().unwrap());
-        users.admit(1, &headers, checked).await.is_ok()
+        users.admit(1, &headers, passwords).await.is_ok()
     }
 
     #[tokio::test]
     async fn users_from_labels_and_from_the_secret_are_accepted() {
-        let checked = Checked::default();
+        let passwords = PasswordCache::default();
         let secret = b"# people\nbob:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n";
         let users = Users::new(&users(&["eve:a:b"], true), None);
-        assert!(admitted(&users, &checked, "eve:a:b").await);
-        assert!(!admitted(&users, &checked, "eve:a").await);
-        assert!(!admitted(&users, &checked, "bob:a:b").await);
+        assert!(admitted(&users, &passwords, "eve:a:b").await);
+        assert!(!admitted(&users, &passwords, "eve:a").await);
+        assert!(!admitted(&users, &passwords, "bob:a:b").await);
         let of_secret = weft_routes::Users {
             realm: "x".into(),
             entries: Vec::new(),
@@ -200,21 +197,21 @@ mod tests {
         };
         let hashed = Users::new(&of_secret, Some(secret));
         for _ in 0..2 {
-            assert!(admitted(&hashed, &checked, "bob:password").await);
-            assert!(!admitted(&hashed, &checked, "bob:Password").await);
-            assert!(!admitted(&hashed, &checked, "eve:password").await);
+            assert!(admitted(&hashed, &passwords, "bob:password").await);
+            assert!(!admitted(&hashed, &passwords, "bob:Password").await);
+            assert!(!admitted(&hashed, &passwords, "eve:password").await);
         }
-        assert_eq!(checked.known.lock().len(), 1, "only what was right");
+        assert_eq!(passwords.known.lock().len(), 1, "only what was right");
         let missing = Users::new(&of_secret, None);
-        assert!(!admitted(&missing, &checked, "bob:password").await);
+        assert!(!admitted(&missing, &passwords, "bob:password").await);
     }
 
     #[tokio::test]
     async fn a_request_without_credentials_is_challenged() {
         let users = Users::new(&users(&["eve:x"], true), None);
-        let checked = Checked::default();
-        let refused = users.admit(1, &HeaderMap::new(), &checked).await;
-        assert_eq!(refused, Err(Refusal::Unknown));
+        let passwords = PasswordCache::default();
+        let refused = users.admit(1, &HeaderMap::new(), &passwords).await;
+        assert_eq!(refused, Err(AuthError::Unknown));
         assert_eq!(users.challenge, "Basic realm=\"shop '1'\", charset=\"UTF-8\"");
     }
 }

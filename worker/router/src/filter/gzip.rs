@@ -13,7 +13,7 @@ use std::task::{Context, Poll};
 /// Minimum body size to compress, in bytes. Smaller bodies are not worth it.
 const SIZE_MIN: u64 = 1_000;
 /// Number of compressed bytes to buffer before sending a frame.
-const PART: usize = 16 * 1024;
+const FRAME_SIZE: usize = 16 * 1024;
 /// Three times as fast as flate2's default level, and only a few percent larger.
 const LEVEL: u32 = 3;
 
@@ -22,7 +22,7 @@ pub(crate) struct Gzip {
     /// `None` once the gzip stream is finished.
     encoder: Option<GzEncoder<Vec<u8>>>,
     /// True if the encoder holds data that has not been flushed to the client.
-    held: bool,
+    unflushed: bool,
     trailers: Option<HeaderMap>,
 }
 
@@ -30,7 +30,7 @@ impl Default for Gzip {
     fn default() -> Self {
         Self {
             encoder: Some(GzEncoder::new(Vec::new(), Compression::new(LEVEL))),
-            held: false,
+            unflushed: false,
             trailers: None,
         }
     }
@@ -56,17 +56,17 @@ impl Gzip {
                 return Poll::Ready(self.trailers.take().map(Frame::trailers).map(Ok));
             };
             match Pin::new(&mut *body).poll_frame(cx) {
-                Poll::Pending if !self.held => return Poll::Pending,
+                Poll::Pending if !self.unflushed => return Poll::Pending,
                 Poll::Pending => {
                     encoder.flush()?;
-                    self.held = false;
+                    self.unflushed = false;
                 }
                 Poll::Ready(Some(Err(error))) => return Poll::Ready(Some(Err(error))),
                 Poll::Ready(Some(Ok(frame))) => match frame.into_data() {
                     Ok(data) => {
                         encoder.write_all(&data)?;
-                        self.held = true;
-                        if encoder.get_ref().len() < PART {
+                        self.unflushed = true;
+                        if encoder.get_ref().len() < FRAME_SIZE {
                             continue;
                         }
                     }
@@ -95,7 +95,7 @@ impl Gzip {
 }
 
 /// Decides whether to compress a response, and updates its headers if so.
-pub(crate) fn compresses(
+pub(crate) fn negotiate_gzip(
     request: &HeaderMap,
     status: StatusCode,
     size: Option<u64>,
@@ -114,7 +114,7 @@ pub(crate) fn compresses(
     }
     // Caches must know that other clients may get a different encoding.
     headers.append(header::VARY, HeaderValue::from_static("accept-encoding"));
-    if !wants_gzip(request) {
+    if !accepts_gzip(request) {
         return false;
     }
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
@@ -152,7 +152,7 @@ fn is_text(kind: &str) -> bool {
 }
 
 /// Returns true if the client accepts gzip with a nonzero quality value.
-fn wants_gzip(request: &HeaderMap) -> bool {
+fn accepts_gzip(request: &HeaderMap) -> bool {
     request
         .get_all(header::ACCEPT_ENCODING)
         .iter()
@@ -171,34 +171,34 @@ mod tests {
 
     fn decide(
         encoding: &str,
-        answer: &[(&'static str, &str)],
+        response: &[(&'static str, &str)],
         size: Option<u64>,
     ) -> (bool, HeaderMap) {
         let mut request = HeaderMap::new();
         request.insert(header::ACCEPT_ENCODING, encoding.parse().unwrap());
         let mut headers = HeaderMap::new();
-        for (name, value) in answer {
+        for (name, value) in response {
             headers.insert(*name, value.parse().unwrap());
         }
-        let compressed = compresses(&request, StatusCode::OK, size, &mut headers);
+        let compressed = negotiate_gzip(&request, StatusCode::OK, size, &mut headers);
         (compressed, headers)
     }
 
     #[test]
     fn text_is_compressed_for_clients_that_accept_gzip() {
-        let answer = [("content-type", "text/html; charset=utf-8"), ("etag", "\"a\"")];
-        let (compressed, headers) = decide("br, gzip;q=0.8", &answer, Some(5_000));
+        let response = [("content-type", "text/html; charset=utf-8"), ("etag", "\"a\"")];
+        let (compressed, headers) = decide("br, gzip;q=0.8", &response, Some(5_000));
         assert!(compressed);
         assert_eq!(headers["content-encoding"], "gzip");
         assert_eq!(headers["etag"], "W/\"a\"");
-        let (compressed, headers) = decide("gzip;q=0", &answer, Some(5_000));
+        let (compressed, headers) = decide("gzip;q=0", &response, Some(5_000));
         assert!(!compressed && headers["vary"] == "accept-encoding");
     }
 
     #[test]
     fn responses_that_would_break_or_not_shrink_are_not_compressed() {
         let html = ("content-type", "text/html");
-        for (answer, size) in [
+        for (response, size) in [
             (vec![html], Some(10)),
             (vec![html, ("content-encoding", "br")], None),
             (vec![html, ("content-range", "bytes 0-1/2")], None),
@@ -208,7 +208,7 @@ mod tests {
             (vec![("content-type", "image/png")], None),
             (vec![], None),
         ] {
-            assert!(!decide("gzip", &answer, size).0, "{answer:?}");
+            assert!(!decide("gzip", &response, size).0, "{response:?}");
         }
     }
 }

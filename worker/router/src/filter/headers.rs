@@ -5,13 +5,13 @@ use weft_routes::HeaderChange;
 
 /// A header modification, parsed once per route instead of per request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum HeaderOp {
     Set(HeaderName, HeaderValue),
     Add(HeaderName, HeaderValue),
     Remove(HeaderName),
 }
 
-impl Change {
+impl HeaderOp {
     /// Parses a route's modifications. Invalid names and values were already rejected with the
     /// labels.
     pub(crate) fn read(changes: &[HeaderChange]) -> Vec<Self> {
@@ -29,24 +29,27 @@ impl Change {
 
     /// Returns true if a client's header could be mistaken for one that these changes set or
     /// remove. Many applications (CGI, WSGI, PHP) cannot distinguish `X_User` from `X-User`.
-    pub(crate) fn are_shadowed_by(changes: &[Self], given: &HeaderName) -> bool {
+    pub(crate) fn are_shadowed_by(changes: &[Self], original: &HeaderName) -> bool {
         changes.iter().any(|change| match change {
-            Self::Set(name, _) | Self::Remove(name) => name != given && is_alias(name, given),
+            Self::Set(name, _) | Self::Remove(name) => name != original && is_alias(name, original),
             // Clients are allowed to send this header anyway.
             Self::Add(..) => false,
         })
     }
 
     /// Returns true if these changes discard all existing values of a header.
-    pub(crate) fn replace(changes: &[Self], given: &HeaderName) -> bool {
+    pub(crate) fn replace(changes: &[Self], original: &HeaderName) -> bool {
         changes.iter().any(|change| match change {
-            Self::Set(name, _) | Self::Remove(name) => name == given,
+            Self::Set(name, _) | Self::Remove(name) => name == original,
             Self::Add(..) => false,
         })
     }
 
     /// Calls `put` for each value that these changes add, unless a later change replaces it.
-    pub(crate) fn bring(mut changes: &[Self], mut put: impl FnMut(&HeaderName, &HeaderValue)) {
+    pub(crate) fn for_each_added(
+        mut changes: &[Self],
+        mut put: impl FnMut(&HeaderName, &HeaderValue),
+    ) {
         while let [change, later @ ..] = changes {
             if let Self::Set(name, value) | Self::Add(name, value) = change
                 && !Self::replace(later, name)
@@ -64,7 +67,7 @@ impl Change {
                 headers.remove(name);
             }
         }
-        Self::bring(changes, |name, value| {
+        Self::for_each_added(changes, |name, value| {
             headers.append(name, value.clone());
         });
     }
@@ -82,13 +85,13 @@ mod tests {
 
     #[test]
     fn a_client_cannot_shadow_a_header_that_the_route_sets_or_removes() {
-        let changes = Change::read(&[
+        let changes = HeaderOp::read(&[
             HeaderChange::Set("X-User".into(), "bob".into()),
             HeaderChange::Set("x_role".into(), "guest".into()),
             HeaderChange::Remove("X-Internal-Key".into()),
             HeaderChange::Add("X-Via-Way".into(), "edge".into()),
         ]);
-        let shadows = |name| Change::are_shadowed_by(&changes, &HeaderName::from_static(name));
+        let shadows = |name| HeaderOp::are_shadowed_by(&changes, &HeaderName::from_static(name));
         for name in ["x_user", "x-role", "x_internal-key", "x_internal_key"] {
             assert!(shadows(name), "{name}");
         }
@@ -102,14 +105,14 @@ mod tests {
         let mut headers = HeaderMap::new();
         headers.insert("x-old", HeaderValue::from_static("1"));
         headers.insert("server", HeaderValue::from_static("nginx"));
-        let changes = Change::read(&[
+        let changes = HeaderOp::read(&[
             HeaderChange::Set("Server".into(), "weft".into()),
             HeaderChange::Remove("Server".into()),
             HeaderChange::Add("X-Old".into(), "0".into()),
             HeaderChange::Set("X-Old".into(), "2".into()),
             HeaderChange::Add("X-Old".into(), "3".into()),
         ]);
-        Change::apply(&changes, &mut headers);
+        HeaderOp::apply(&changes, &mut headers);
         let values: Vec<_> = headers.get_all("x-old").iter().collect();
         assert_eq!(values, ["2", "3"]);
         assert_eq!(headers.len(), 2);

@@ -31,7 +31,7 @@ fn is_option(name: &str) -> bool {
 }
 
 /// Returns true for headers that are always hop-by-hop.
-fn is_of_connection(name: &str) -> bool {
+fn is_hop_by_hop(name: &str) -> bool {
     matches!(
         name,
         "connection" | "transfer-encoding" | "upgrade" | "keep-alive" | "proxy-connection"
@@ -40,14 +40,17 @@ fn is_of_connection(name: &str) -> bool {
 
 /// Calls `put` for each end-to-end request header. Excludes `Host`, which is a pseudo-header in
 /// HTTP/2.
-pub(crate) fn for_task(given: &HeaderMap, mut put: impl FnMut(&HeaderName, &HeaderValue)) {
+pub(crate) fn end_to_end_headers(
+    original: &HeaderMap,
+    mut put: impl FnMut(&HeaderName, &HeaderValue),
+) {
     let mut listed = Vec::new();
-    if given.contains_key(CONNECTION) {
-        listed.extend(names(given).filter(|name| !is_option(name)));
+    if original.contains_key(CONNECTION) {
+        listed.extend(names(original).filter(|name| !is_option(name)));
     }
     let is_listed = |name| listed.iter().any(|one| one.eq_ignore_ascii_case(name));
     let mut cookies = false;
-    for (name, value) in given {
+    for (name, value) in original {
         match name.as_str() {
             // gRPC servers require it.
             "te" if value.as_bytes().eq_ignore_ascii_case(b"trailers") => {
@@ -56,20 +59,20 @@ pub(crate) fn for_task(given: &HeaderMap, mut put: impl FnMut(&HeaderName, &Head
             // The router sends `100 Continue` itself, as soon as a task reads the body.
             "expect" => {}
             "host" | "te" | "proxy-authorization" | "http2-settings" => {}
-            name if is_of_connection(name) || is_listed(name) => {}
+            name if is_hop_by_hop(name) || is_listed(name) => {}
             "cookie" => cookies = true,
             _ => put(name, value),
         }
     }
     // HTTP/2 clients may send each cookie as a separate field, but HTTP/1 servers expect a single
     // line (RFC 9113, 8.2.3).
-    if cookies && let Some(line) = one_line(given.get_all(COOKIE), "; ") {
+    if cookies && let Some(line) = join_values(original.get_all(COOKIE), "; ") {
         put(&COOKIE, &line);
     }
 }
 
 /// Joins the non-empty values of a header; `None` if there are none.
-pub(crate) fn one_line<'a>(
+pub(crate) fn join_values<'a>(
     lines: impl IntoIterator<Item = &'a HeaderValue>,
     between: &str,
 ) -> Option<HeaderValue> {
@@ -94,7 +97,7 @@ pub(crate) fn strip_response(headers: &mut HeaderMap) {
     for (name, value) in &*headers {
         match name.as_str() {
             "content-length" => lengths += list(value).count(),
-            text if is_of_connection(text) || text == "proxy-authenticate" => {
+            text if is_hop_by_hop(text) || text == "proxy-authenticate" => {
                 unwanted.push(name.clone());
             }
             _ => {}
@@ -147,30 +150,33 @@ mod tests {
             headers.append(HeaderName::from_static(name), value.parse().unwrap());
         }
         let mut left = Vec::new();
-        for_task(&headers, |name, value| left.push(line((name, value))));
+        end_to_end_headers(&headers, |name, value| left.push(line(name, value)));
         assert_eq!(left, ["te: trailers", "accept: */*", "cookie: a=1; b=2"]);
     }
 
-    fn line((name, value): (&HeaderName, &HeaderValue)) -> String {
+    fn line(name: &HeaderName, value: &HeaderValue) -> String {
         format!("{name}: {}", value.to_str().unwrap())
     }
 
     #[test]
     fn a_response_keeps_one_valid_length_and_no_hop_by_hop_headers() {
-        for (given, left) in [
+        for (original, left) in [
             ("content-length: 2, 2", "content-length: 2"),
             ("content-length: 2|content-length: 2", "content-length: 2"),
             ("content-length: 2|transfer-encoding: chunked", ""),
             ("connection: A|a: 1|b: 2|keep-alive: 5", "b: 2"),
             ("proxy-authenticate: Basic|upgrade: h2", ""),
         ] {
-            let mut headers: HeaderMap = given
+            let mut headers: HeaderMap = original
                 .split('|')
                 .map(|line| line.split_once(": ").unwrap())
                 .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
                 .collect();
             strip_response(&mut headers);
-            assert_eq!(headers.iter().map(line).collect::<String>(), left);
+            assert_eq!(
+                headers.iter().map(|(name, value)| line(name, value)).collect::<String>(),
+                left
+            );
         }
     }
 

@@ -13,7 +13,7 @@ const DIGITS: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmn
 /// Returns true if the password matches the hash: bcrypt (`htpasswd -B`), Apache's MD5 (its
 /// default), SHA-1 (`-s`), or the SHA-256, SHA-512 and MD5 formats of `mkpasswd`. These hashes are
 /// slow by design.
-pub(crate) fn is_right(hash: &str, password: &str) -> bool {
+pub(crate) fn verify(hash: &str, password: &str) -> bool {
     let mut parts = hash.split('$').skip(1);
     match parts.next() {
         Some("2" | "2a" | "2b" | "2x" | "2y") => bcrypt::verify(password, hash).unwrap_or(false),
@@ -84,9 +84,10 @@ fn md5_crypt(kind: &str, salt: &[u8], password: &[u8]) -> Vec<u8> {
         let odd = round & 1 == 1;
         let salt = if round % 3 == 0 { &[] } else { salt };
         let middle = if round % 7 == 0 { &[] } else { password };
-        state = match odd {
-            true => hash(&[password, salt, middle, &state]),
-            false => hash(&[&state, salt, middle, password]),
+        state = if odd {
+            hash(&[password, salt, middle, &state])
+        } else {
+            hash(&[&state, salt, middle, password])
         };
     }
     let [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p] = state;
@@ -122,10 +123,10 @@ mod tests {
             "$2b$04$abcdefghijklmnopqrstuujydOTSfIH/d5oUHpsygqV5X9xJLQc6e",
         ];
         for hash in hashes {
-            assert!(is_right(hash, "correct horse"), "{hash}");
-            assert!(!is_right(hash, "correct horsf"), "{hash}");
+            assert!(verify(hash, "correct horse"), "{hash}");
+            assert!(!verify(hash, "correct horsf"), "{hash}");
         }
-        assert!(!is_right("correct horse", "correct horse"), "no hash at all");
-        assert!(!is_right("", "") && !is_right("$9$x$y", ""));
+        assert!(!verify("correct horse", "correct horse"), "no hash at all");
+        assert!(!verify("", "") && !verify("$9$x$y", ""));
     }
 }

@@ -12,10 +12,10 @@ mod path_rewrite;
 mod rate_limit;
 mod redirect;
 
-pub(crate) use basic_auth::{Refusal, Users};
+pub(crate) use basic_auth::{AuthError, Users};
 pub(crate) use client_state::Clients;
-pub(crate) use gzip::{Gzip, compresses};
-pub(crate) use headers::Change;
-pub(crate) use hop_by_hop::{for_task, one_line, strip_response, upgrade};
+pub(crate) use gzip::{Gzip, negotiate_gzip};
+pub(crate) use headers::HeaderOp;
+pub(crate) use hop_by_hop::{end_to_end_headers, join_values, strip_response, upgrade};
 pub(crate) use path_rewrite::rewritten;
 pub(crate) use redirect::{location, to_https};

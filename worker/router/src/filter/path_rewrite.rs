@@ -19,10 +19,7 @@ pub(crate) fn rewritten<'a>(rewrites: &[Rewrite], path: &'a str) -> Cow<'a, str>
             path = Cow::Owned(changed);
         }
     }
-    match path.starts_with('/') {
-        true => path,
-        false => Cow::Owned(format!("/{path}")),
-    }
+    if path.starts_with('/') { path } else { Cow::Owned(format!("/{path}")) }
 }
 
 /// Strips a prefix that ends at a segment boundary.

@@ -11,29 +11,29 @@ use weft_routes::RateLimit;
 const SHARDS: usize = 16;
 /// Clients per generation; each shard keeps up to two generations. More than 130,000 concurrent
 /// clients is an attack that no per-client limit can stop.
-const CLIENTS: usize = 4_096;
+const GENERATION_SIZE: usize = 4_096;
 
 /// The rate limiter for all routes and clients.
 #[derive(Debug)]
-pub(crate) struct Rates {
-    began: Instant,
-    shards: [Mutex<Dues>; SHARDS],
+pub(crate) struct RateLimiter {
+    epoch: Instant,
+    shards: [Mutex<RateLimitState>; SHARDS],
 }
 
 /// The theoretical arrival time of each client's next request, in nanoseconds, by route and
 /// address. Two generations evict the least recently seen clients without a scan.
 #[derive(Debug, Default)]
-struct Dues {
+struct RateLimitState {
     recent: HashMap<(u64, IpAddr), u64>,
-    earlier: HashMap<(u64, IpAddr), u64>,
+    previous: HashMap<(u64, IpAddr), u64>,
 }
 
-impl Dues {
+impl RateLimitState {
     fn of(&mut self, client: (u64, IpAddr)) -> &mut u64 {
         if !self.recent.contains_key(&client) {
-            let due = self.earlier.get(&client).copied().unwrap_or_default();
-            if self.recent.len() >= CLIENTS {
-                self.earlier = std::mem::take(&mut self.recent);
+            let due = self.previous.get(&client).copied().unwrap_or_default();
+            if self.recent.len() >= GENERATION_SIZE {
+                self.previous = std::mem::take(&mut self.recent);
             }
             self.recent.insert(client, due);
         }
@@ -41,19 +41,19 @@ impl Dues {
     }
 }
 
-impl Default for Rates {
+impl Default for RateLimiter {
     fn default() -> Self {
-        Self { began: Instant::now(), shards: Default::default() }
+        Self { epoch: Instant::now(), shards: Default::default() }
     }
 }
 
-impl Rates {
+impl RateLimiter {
     /// Counts a request against the limit.
     ///
     /// # Errors
     /// The limit is exceeded. Returns the number of seconds until the next request is allowed.
     pub(crate) fn admit(&self, route: u64, client: IpAddr, limit: &RateLimit) -> Result<(), u64> {
-        let now = nanos(self.began.elapsed());
+        let now = nanos(self.epoch.elapsed());
         let client = network(client);
         let shard = match client {
             IpAddr::V4(addr) => crate::balance::hash(&addr.octets()),
@@ -63,8 +63,8 @@ impl Rates {
         let Some(shard) = self.shards.get(shard) else {
             return Ok(());
         };
-        let mut dues = shard.lock();
-        let due = dues.of((route, client));
+        let mut state = shard.lock();
+        let due = state.of((route, client));
         *due = next(*due, now, limit).map_err(|wait| wait.div_ceil(1_000_000_000))?;
         Ok(())
     }
@@ -118,9 +118,10 @@ mod tests {
 
     #[test]
     fn each_ipv4_address_and_ipv6_prefix_has_its_own_limit() {
-        let rates = Rates::default();
+        let rate_limiter = RateLimiter::default();
         let limit = RateLimit { average: 1, period: Duration::from_secs(3600), burst: 1 };
-        let admit = |route, client: &str| rates.admit(route, client.parse().unwrap(), &limit);
+        let admit =
+            |route, client: &str| rate_limiter.admit(route, client.parse().unwrap(), &limit);
         assert_eq!(admit(1, "192.0.2.1"), Ok(()));
         assert!(matches!(admit(1, "192.0.2.1"), Err(3500..=3600)));
         assert_eq!(admit(2, "192.0.2.1"), Ok(()));
@@ -130,18 +131,18 @@ mod tests {
 
     #[test]
     fn an_active_client_is_not_evicted_by_many_others() {
-        let mut dues = Dues::default();
+        let mut state = RateLimitState::default();
         let client = |number: usize| {
             let number = u32::try_from(number).unwrap();
             (1, IpAddr::V4(number.into()))
         };
-        *dues.of(client(0)) = 7;
-        *dues.of(client(1)) = 7;
-        for other in 2..5 * CLIENTS {
-            *dues.of(client(other)) = 1;
-            assert_eq!(*dues.of(client(0)), 7);
-            assert!(dues.recent.len() + dues.earlier.len() <= 2 * CLIENTS);
+        *state.of(client(0)) = 7;
+        *state.of(client(1)) = 7;
+        for other in 2..5 * GENERATION_SIZE {
+            *state.of(client(other)) = 1;
+            assert_eq!(*state.of(client(0)), 7);
+            assert!(state.recent.len() + state.previous.len() <= 2 * GENERATION_SIZE);
         }
-        assert_eq!(*dues.of(client(1)), 0, "it has not asked for long");
+        assert_eq!(*state.of(client(1)), 0, "it has not asked for long");
     }
 }

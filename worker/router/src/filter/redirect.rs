@@ -3,7 +3,7 @@
 use weft_routes::{Redirect, Scheme};
 
 /// Returns the default port of a scheme.
-fn usual(scheme: Scheme) -> u16 {
+fn default_port(scheme: Scheme) -> u16 {
     match scheme {
         Scheme::Http => 80,
         Scheme::Https => 443,
@@ -22,10 +22,7 @@ fn name(scheme: Scheme) -> &'static str {
 pub(crate) fn location(redirect: &Redirect, scheme: Scheme, host: &str, target: &str) -> String {
     let new = redirect.scheme.unwrap_or(scheme);
     // The port applies only to the original scheme.
-    let same = match new == scheme {
-        true => host,
-        false => without_port(host),
-    };
+    let same = if new == scheme { host } else { without_port(host) };
     let host = redirect.host.as_deref().unwrap_or(same);
     let target = redirect.path.as_deref().unwrap_or(target);
     let slash = if target.starts_with('/') { "" } else { "/" };
@@ -35,9 +32,10 @@ pub(crate) fn location(redirect: &Redirect, scheme: Scheme, host: &str, target: 
 /// Returns the same URL with the HTTPS scheme and the router's HTTPS port.
 pub(crate) fn to_https(host: &str, target: &str, port: u16) -> String {
     let host = without_port(host);
-    match port == usual(Scheme::Https) {
-        true => format!("https://{host}{target}"),
-        false => format!("https://{host}:{port}{target}"),
+    if port == default_port(Scheme::Https) {
+        format!("https://{host}{target}")
+    } else {
+        format!("https://{host}:{port}{target}")
     }
 }
 

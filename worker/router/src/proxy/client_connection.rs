@@ -25,7 +25,7 @@ pub(crate) struct Client {
     traffic: Arc<Traffic>,
     /// Number of requests in flight.
     open: Cell<usize>,
-    pulse: Cell<Pulse>,
+    activity: Cell<Activity>,
     tunnel: RefCell<Option<JoinHandle<()>>>,
     /// Set when a response has waited too long for the client to read more of it.
     pub(crate) stuck: Rc<Cell<bool>>,
@@ -44,7 +44,7 @@ impl Client {
         }
         let addr = connection.client.ip();
         let addr_header = HeaderValue::try_from(addr.to_string());
-        let pulse = Pulse::begin(worker.watch.now());
+        let activity = Activity::begin(worker.timers.now());
         Self {
             addr,
             addr_header: addr_header.unwrap_or_else(|_| HeaderValue::from_static("unknown")),
@@ -53,7 +53,7 @@ impl Client {
             http2,
             traffic,
             open: Cell::new(0),
-            pulse: Cell::new(pulse),
+            activity: Cell::new(activity),
             tunnel: RefCell::default(),
             stuck: Rc::default(),
         }
@@ -72,12 +72,12 @@ impl Client {
     /// Marks a request as complete.
     pub(crate) fn end(&self) {
         self.open.set(self.open.get().saturating_sub(1));
-        self.pulse.set(Pulse {
-            since: self.worker.watch.now(),
+        self.activity.set(Activity {
+            since: self.worker.timers.now(),
             read: self.traffic.read(),
             fresh: false,
             head_since: None,
-            ..self.pulse.get()
+            ..self.activity.get()
         });
     }
 
@@ -96,8 +96,8 @@ impl Client {
     }
 
     fn verdict(&self) -> Verdict {
-        let seen = Seen {
-            now: self.worker.watch.now(),
+        let snapshot = Snapshot {
+            now: self.worker.timers.now(),
             open: self.open.get() > 0,
             http2: self.http2,
             read: self.traffic.read(),
@@ -105,11 +105,12 @@ impl Client {
             blocked: self.traffic.blocked(),
             stuck: self.stuck.take(),
         };
-        let (pulse, verdict) = self.pulse.get().check(&seen, &self.worker.limits);
-        self.pulse.set(pulse);
-        match verdict == Verdict::Keep && self.worker.shutdown.is_cancelled() {
-            true => Verdict::Finish,
-            false => verdict,
+        let (activity, verdict) = self.activity.get().check(&snapshot, &self.worker.limits);
+        self.activity.set(activity);
+        if verdict == Verdict::Keep && self.worker.shutdown.is_cancelled() {
+            Verdict::Finish
+        } else {
+            verdict
         }
     }
 }
@@ -119,10 +120,10 @@ pub(crate) async fn drive<C: Future>(connection: C, finish: fn(Pin<&mut C>), cli
     let worker = &client.worker;
     let mut connection = pin!(connection);
     let step = worker.limits.step();
-    let alarm = worker.watch.alarm_or_shutdown(step);
+    let timer = worker.timers.timer_or_shutdown(step);
     let mut finishing = false;
     std::future::poll_fn(|cx| {
-        while alarm.poll(cx).is_ready() {
+        while timer.poll(cx).is_ready() {
             match client.verdict() {
                 Verdict::Keep => {}
                 Verdict::Finish if finishing => {}
@@ -132,7 +133,7 @@ pub(crate) async fn drive<C: Future>(connection: C, finish: fn(Pin<&mut C>), cli
                 }
                 Verdict::Close => return Poll::Ready(()),
             }
-            alarm.set(step);
+            timer.set(step);
         }
         // Errors are the client's fault: a protocol violation or a disconnect. Each affected
         // request logs that itself.
@@ -152,7 +153,7 @@ enum Verdict {
 
 /// A snapshot of a connection's activity.
 #[derive(Clone, Copy, Debug)]
-struct Seen {
+struct Snapshot {
     now: u64,
     open: bool,
     http2: bool,
@@ -165,7 +166,7 @@ struct Seen {
 
 /// The activity recorded by earlier checks. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]
-struct Pulse {
+struct Activity {
     /// When the last request completed.
     since: u64,
     /// Bytes read up to that point.
@@ -179,43 +180,44 @@ struct Pulse {
     written_since: u64,
 }
 
-impl Pulse {
+impl Activity {
     fn begin(now: u64) -> Self {
         Self { since: now, read: 0, fresh: true, head_since: None, written: 0, written_since: now }
     }
 
-    fn check(mut self, seen: &Seen, limits: &Limits) -> (Self, Verdict) {
-        let after = |since: u64| seen.now.saturating_sub(since);
+    fn check(mut self, snapshot: &Snapshot, limits: &Limits) -> (Self, Verdict) {
+        let after = |since: u64| snapshot.now.saturating_sub(since);
         // A browser that pauses a video still reads other streams on the same connection.
-        if seen.stuck && seen.written == self.written {
+        if snapshot.stuck && snapshot.written == self.written {
             return (self, Verdict::Close);
         }
-        if !seen.blocked || seen.written != self.written {
-            self.written = seen.written;
-            self.written_since = seen.now;
+        if !snapshot.blocked || snapshot.written != self.written {
+            self.written = snapshot.written;
+            self.written_since = snapshot.now;
         }
         if after(self.written_since) >= millis(limits.stall) {
             return (self, Verdict::Close);
         }
-        if seen.open {
+        if snapshot.open {
             return (self, Verdict::Keep);
         }
         // HTTP/2 clients also send pings and window updates.
-        if !seen.http2 && seen.read > self.read {
-            let head_since = *self.head_since.get_or_insert(seen.now);
-            let verdict = match after(head_since) >= millis(limits.head) {
-                true => Verdict::Close,
-                false => Verdict::Keep,
+        if !snapshot.http2 && snapshot.read > self.read {
+            let head_since = *self.head_since.get_or_insert(snapshot.now);
+            let verdict = if after(head_since) >= millis(limits.head) {
+                Verdict::Close
+            } else {
+                Verdict::Keep
             };
             return (self, verdict);
         }
         let head = millis(limits.head);
-        let silence = millis(limits.silence);
-        let silent = after(self.since);
+        let keep_alive = millis(limits.keep_alive);
+        let idle = after(self.since);
         let verdict = match self.fresh {
-            true if silent >= head => Verdict::Close,
-            false if silent >= silence + head => Verdict::Close,
-            false if silent >= silence => Verdict::Finish,
+            true if idle >= head => Verdict::Close,
+            false if idle >= keep_alive + head => Verdict::Close,
+            false if idle >= keep_alive => Verdict::Finish,
             true | false => Verdict::Keep,
         };
         (self, verdict)
@@ -226,7 +228,7 @@ impl Pulse {
 mod tests {
     use super::*;
 
-    const SEEN: Seen = Seen {
+    const SNAPSHOT: Snapshot = Snapshot {
         now: 0,
         open: false,
         http2: false,
@@ -237,40 +239,40 @@ mod tests {
     };
 
     /// Checks a connection repeatedly, and returns the second at which it was no longer kept.
-    fn ended(mut pulse: Pulse, seen: impl Fn(u64) -> Seen) -> Option<(u64, Verdict)> {
+    fn ended(mut activity: Activity, snapshot: impl Fn(u64) -> Snapshot) -> Option<(u64, Verdict)> {
         let limits = Limits::default();
         (0..1000).find_map(|second| {
             let now = second * 1000;
             let verdict;
-            (pulse, verdict) = pulse.check(&Seen { now, ..seen(now) }, &limits);
+            (activity, verdict) = activity.check(&Snapshot { now, ..snapshot(now) }, &limits);
             (verdict != Verdict::Keep).then_some((second, verdict))
         })
     }
 
     #[test]
     fn a_client_that_sends_nothing_or_partial_headers_times_out() {
-        let silent = ended(Pulse::begin(0), |_| SEEN);
-        assert_eq!(silent, Some((30, Verdict::Close)));
+        let idle = ended(Activity::begin(0), |_| SNAPSHOT);
+        assert_eq!(idle, Some((30, Verdict::Close)));
         // One byte a second.
-        let slow = |now| Seen { read: 1 + now / 1000, ..SEEN };
-        let slow = ended(Pulse::begin(0), slow);
+        let slow = |now| Snapshot { read: 1 + now / 1000, ..SNAPSHOT };
+        let slow = ended(Activity::begin(0), slow);
         assert_eq!(slow, Some((30, Verdict::Close)));
     }
 
     #[test]
     fn a_client_may_be_idle_between_and_during_requests() {
-        let used = Pulse { fresh: false, ..Pulse::begin(0) };
-        assert_eq!(ended(used, |_| SEEN), Some((75, Verdict::Finish)));
-        let open = |_| Seen { open: true, ..SEEN };
+        let used = Activity { fresh: false, ..Activity::begin(0) };
+        assert_eq!(ended(used, |_| SNAPSHOT), Some((75, Verdict::Finish)));
+        let open = |_| Snapshot { open: true, ..SNAPSHOT };
         assert_eq!(ended(used, open), None);
     }
 
     #[test]
     fn a_client_that_stops_reading_its_response_times_out() {
-        let stalled = |_| Seen { open: true, blocked: true, ..SEEN };
+        let stalled = |_| Snapshot { open: true, blocked: true, ..SNAPSHOT };
         let closed = Some((60, Verdict::Close));
-        assert_eq!(ended(Pulse::begin(0), stalled), closed);
-        let slow = |now| Seen { written: now, ..stalled(now) };
-        assert_eq!(ended(Pulse::begin(0), slow), None);
+        assert_eq!(ended(Activity::begin(0), stalled), closed);
+        let slow = |now| Snapshot { written: now, ..stalled(now) };
+        assert_eq!(ended(Activity::begin(0), slow), None);
     }
 }

@@ -1,7 +1,7 @@
 //! Renders the router's own error responses in a format that the client understands.
 
-use crate::proxy::error::Problem;
-use crate::proxy::request_context::Flow;
+use crate::proxy::error::ProxyError;
+use crate::proxy::request_context::RequestContext;
 use crate::proxy::response_body::Payload;
 use bytes::Bytes;
 use http::request::Parts;
@@ -15,7 +15,7 @@ const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
 /// The format of an error response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
+enum Format {
     Text,
     Html,
     Json,
@@ -23,51 +23,51 @@ enum Form {
 }
 
 /// Builds the error response for a request.
-pub(crate) fn page(problem: &Problem, flow: &Flow) -> Response<Payload> {
-    let status = problem.status();
-    let host = normalize::host(flow.host()).unwrap_or_default();
-    let (headline, text) = problem.say(&host, flow.service().unwrap_or("this address"));
-    let id = flow.request_id.to_str().unwrap_or_default();
-    let form = form(&flow.head);
+pub(crate) fn page(error: &ProxyError, context: &RequestContext) -> Response<Payload> {
+    let status = error.status();
+    let host = normalize::host(context.host()).unwrap_or_default();
+    let (headline, text) = error.describe(&host, context.service().unwrap_or("this address"));
+    let id = context.request_id.to_str().unwrap_or_default();
+    let form = form(&context.head);
     let (kind, body) = match form {
-        Form::Text => (
+        Format::Text => (
             "text/plain; charset=utf-8",
             format!("{}: {headline}\n{text}\nrequest {id}\n", status.as_u16()),
         ),
-        Form::Html => (
+        Format::Html => (
             "text/html; charset=utf-8",
             html(status, &escaped(&headline), &escaped(&text), &escaped(id)),
         ),
-        Form::Json => ("application/problem+json", json(status, &headline, &text, id)),
-        Form::Grpc => ("application/grpc", String::new()),
+        Format::Json => ("application/problem+json", json(status, &headline, &text, id)),
+        Format::Grpc => ("application/grpc", String::new()),
     };
-    let mut response = text_response(status, &flow.head, kind, body);
+    let mut response = text_response(status, &context.head, kind, body);
     let headers = response.headers_mut();
-    match problem {
-        Problem::Unauthorized(challenge) => {
+    match error {
+        ProxyError::Unauthorized(challenge) => {
             headers.insert(header::WWW_AUTHENTICATE, challenge.clone());
         }
-        Problem::TooMany(seconds) => {
+        ProxyError::RateLimited(seconds) => {
             headers.insert(header::RETRY_AFTER, HeaderValue::from(*seconds));
         }
-        Problem::NoTask | Problem::Busy => {
+        ProxyError::NoTask | ProxyError::Busy => {
             headers.insert(header::RETRY_AFTER, HeaderValue::from(RETRY_AFTER));
         }
-        Problem::Method => {
+        ProxyError::Method => {
             let allowed = "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS";
             headers.insert(header::ALLOW, HeaderValue::from_static(allowed));
         }
-        Problem::Malformed(_)
-        | Problem::Misdirected
-        | Problem::NoRoute
-        | Problem::Denied(_)
-        | Problem::TooLarge
-        | Problem::SlowClient
-        | Problem::Unreachable
-        | Problem::BadAnswer
-        | Problem::TimedOut => {}
+        ProxyError::Malformed(_)
+        | ProxyError::Misdirected
+        | ProxyError::NoRoute
+        | ProxyError::Denied(_)
+        | ProxyError::TooLarge
+        | ProxyError::SlowClient
+        | ProxyError::Unreachable
+        | ProxyError::BadResponse
+        | ProxyError::TimedOut => {}
     }
-    if form == Form::Grpc {
+    if form == Format::Grpc {
         headers.insert(GRPC_STATUS, HeaderValue::from(grpc_status(status)));
         let message = format!("{headline}: {text}").replace('%', "%25");
         if let Ok(message) = HeaderValue::try_from(message) {
@@ -87,10 +87,7 @@ pub(crate) fn text_response(
     body: String,
 ) -> Response<Payload> {
     let length = HeaderValue::from(body.len());
-    let body = match head.method == Method::HEAD {
-        true => Bytes::new(),
-        false => Bytes::from(body),
-    };
+    let body = if head.method == Method::HEAD { Bytes::new() } else { Bytes::from(body) };
     let mut response = Response::new(Payload::Text(body));
     *response.status_mut() = status;
     let headers = response.headers_mut();
@@ -101,18 +98,18 @@ pub(crate) fn text_response(
 }
 
 /// Negotiates the format: browsers accept HTML, API clients JSON, and curl anything.
-fn form(head: &Parts) -> Form {
+fn form(head: &Parts) -> Format {
     let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
     let kind = header(header::CONTENT_TYPE).unwrap_or_default();
     let accept = header(header::ACCEPT).unwrap_or_default();
     if kind.starts_with("application/grpc") {
-        Form::Grpc
+        Format::Grpc
     } else if accept.contains("text/html") {
-        Form::Html
+        Format::Html
     } else if accept.contains("json") {
-        Form::Json
+        Format::Json
     } else {
-        Form::Text
+        Format::Text
     }
 }
 
@@ -165,7 +162,7 @@ mod tests {
     use super::*;
     use http::Request;
 
-    fn form_of(name: HeaderName, value: &str) -> Form {
+    fn form_of(name: HeaderName, value: &str) -> Format {
         let request = Request::get("/").header(name, value);
         form(&request.body(()).unwrap().into_parts().0)
     }
@@ -173,11 +170,11 @@ mod tests {
     #[test]
     fn the_format_follows_the_request_headers() {
         let browser = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8";
-        assert_eq!(form_of(header::ACCEPT, browser), Form::Html);
-        assert_eq!(form_of(header::ACCEPT, "application/json"), Form::Json);
-        assert_eq!(form_of(header::ACCEPT, "*/*"), Form::Text);
+        assert_eq!(form_of(header::ACCEPT, browser), Format::Html);
+        assert_eq!(form_of(header::ACCEPT, "application/json"), Format::Json);
+        assert_eq!(form_of(header::ACCEPT, "*/*"), Format::Text);
         let grpc = "application/grpc+proto";
-        assert_eq!(form_of(header::CONTENT_TYPE, grpc), Form::Grpc);
+        assert_eq!(form_of(header::CONTENT_TYPE, grpc), Format::Grpc);
     }
 
     #[test]

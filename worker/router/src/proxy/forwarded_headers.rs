@@ -1,6 +1,6 @@
 //! Sets the `X-Forwarded-*` headers that identify the client, taking trusted proxies into account.
 
-use crate::filter::one_line;
+use crate::filter::join_values;
 use crate::proxy::client_connection::Client;
 use http::header::FORWARDED;
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -28,10 +28,7 @@ impl Origin {
     /// Determines the origin of a request.
     pub(crate) fn of(peer: IpAddr, tls: bool, headers: &HeaderMap, trusted: &[IpNet]) -> Self {
         let is_trusted = |addr: IpAddr| trusted.iter().any(|network| network.contains(&addr));
-        let scheme = match tls {
-            true => Scheme::Https,
-            false => Scheme::Http,
-        };
+        let scheme = if tls { Scheme::Https } else { Scheme::Http };
         if !is_trusted(peer) {
             return Self { client: peer, scheme, trusted: false };
         }
@@ -58,7 +55,7 @@ impl Origin {
 
     /// Returns true for client headers that are not forwarded unchanged: those that the router
     /// sets, and lookalikes. Only a trusted proxy may send further details about the origin.
-    pub(crate) fn refuses(&self, name: &HeaderName) -> bool {
+    pub(crate) fn strips(&self, name: &HeaderName) -> bool {
         let name = name.as_str();
         match name.strip_prefix("x-forwarded-") {
             Some("for" | "proto" | "host") => true,
@@ -69,9 +66,9 @@ impl Origin {
 
     /// Writes the forwarding headers. Values from a trusted proxy are kept and extended; all others
     /// are replaced.
-    pub(crate) fn announce(
+    pub(crate) fn write_headers(
         &self,
-        given: &HeaderMap,
+        original: &HeaderMap,
         host: Option<&HeaderValue>,
         client: &Client,
         mut put: impl FnMut(&HeaderName, &HeaderValue),
@@ -87,17 +84,17 @@ impl Origin {
                 put(name, value);
             }
         };
-        let believed = |name: &HeaderName, last: Option<&HeaderValue>| {
-            let before = given.get_all(name).iter().filter(|_| self.trusted);
-            one_line(before.chain(last), ", ")
+        let trusted_values = |name: &HeaderName, last: Option<&HeaderValue>| {
+            let before = original.get_all(name).iter().filter(|_| self.trusted);
+            join_values(before.chain(last), ", ")
         };
         let addr = Some(&client.addr_header);
         if self.trusted {
             let real = HeaderValue::try_from(self.client.to_string()).ok();
-            put(&FOR, believed(&FOR, addr).as_ref());
+            put(&FOR, trusted_values(&FOR, addr).as_ref());
             put(&REAL_IP, real.as_ref());
             for (name, own) in [(&PROTO, Some(proto)), (&FORWARDED_HOST, host)] {
-                put(name, believed(name, None).as_ref().or(own));
+                put(name, trusted_values(name, None).as_ref().or(own));
             }
         } else {
             put(&FOR, addr);
@@ -105,9 +102,9 @@ impl Origin {
             put(&PROTO, Some(proto));
             put(&FORWARDED_HOST, host);
         }
-        if given.contains_key(FORWARDED) {
+        if original.contains_key(FORWARDED) {
             let element = HeaderValue::try_from(forwarded(client.addr, proto, host)).ok();
-            put(&FORWARDED, believed(&FORWARDED, element.as_ref()).as_ref());
+            put(&FORWARDED, trusted_values(&FORWARDED, element.as_ref()).as_ref());
         }
     }
 }

@@ -2,18 +2,18 @@
 
 use crate::balance::{pin, pin_value, sets_cookie};
 use crate::filter;
-use crate::filter::{Change, Gzip, Refusal};
+use crate::filter::{AuthError, Gzip, HeaderOp};
 use crate::proxy::client_connection::Client;
-use crate::proxy::error::Problem;
+use crate::proxy::error::ProxyError;
 use crate::proxy::error_page::{page, text_response};
-use crate::proxy::request_context::{Flow, REQUEST_ID};
-use crate::proxy::response_body::{Answer, Download, Payload};
-use crate::proxy::retry::Tried;
-use crate::proxy::route_backend::{Delivery, Member, Plan};
-use crate::proxy::send::deliver;
+use crate::proxy::request_context::{REQUEST_ID, RequestContext};
+use crate::proxy::response_body::{Payload, ResponseBody, UpstreamBody};
+use crate::proxy::retry::Attempts;
+use crate::proxy::route_backend::{RouteAction, RouteBackend, Upstream};
+use crate::proxy::send::send_request;
 use crate::proxy::tunnel::tunnel;
-use crate::proxy::upstream_request::{Parcel, Upgrade};
-use crate::upstream::{Reply, Transfer};
+use crate::proxy::upstream_request::{Upgrade, UpstreamRequest};
+use crate::upstream::{Transfer, UpstreamResponse};
 use http::header::{EXPECT, LOCATION, SET_COOKIE};
 use http::{HeaderValue, Request, Response, StatusCode, Version};
 use http_body::Body;
@@ -25,45 +25,48 @@ use std::time::Duration;
 use weft_routes::{Balance, Scheme};
 
 /// Path prefix of ACME HTTP-01 challenges.
-const CHALLENGES: &str = "/.well-known/acme-challenge/";
+const ACME_CHALLENGE_PREFIX: &str = "/.well-known/acme-challenge/";
 
 /// Handles a request. Synchronous work is done up front to keep the future small, since it is moved
 /// several times.
 pub(crate) fn handle(
     client: Rc<Client>,
     request: Request<Incoming>,
-) -> impl Future<Output = Result<Response<Answer>, Infallible>> {
+) -> impl Future<Output = Result<Response<ResponseBody>, Infallible>> {
     let (head, body) = request.into_parts();
     // A client that waits for `100 Continue` sends no body after a final response.
     let sends = !body.is_end_stream() && !client.http2 && !head.headers.contains_key(EXPECT);
     let worker = &client.worker;
-    let leftovers = sends.then_some(&worker.leftovers);
-    let transfer = Transfer::new(body, &worker.watch, leftovers);
-    let mut flow = Flow::begin(client, head);
+    let lingering = sends.then_some(&worker.lingering);
+    let transfer = Transfer::new(body, &worker.timers, lingering);
+    let mut context = RequestContext::begin(client, head);
     async move {
-        let answered = answer(&mut flow, transfer.as_ref()).await;
-        Ok(finish(flow, answered))
+        let outcome = respond(&mut context, transfer.as_ref()).await;
+        Ok(finish(context, outcome))
     }
 }
 
 /// Finalizes a response, and attaches the context so that the request is tracked to completion.
-fn finish(mut flow: Box<Flow>, answered: Result<Answered, Problem>) -> Response<Answer> {
-    let (mut response, upgraded) = answered.unwrap_or_else(|problem| {
-        flow.error = problem.name();
-        (page(&problem, &flow), None)
+fn finish(
+    mut context: Box<RequestContext>,
+    outcome: Result<Outcome, ProxyError>,
+) -> Response<ResponseBody> {
+    let (mut response, upgraded) = outcome.unwrap_or_else(|error| {
+        context.error = error.name();
+        (page(&error, &context), None)
     });
     let id = response.headers_mut().entry(REQUEST_ID);
-    id.or_insert_with(|| flow.request_id.clone());
-    flow.answer(response.status());
+    id.or_insert_with(|| context.request_id.clone());
+    context.set_status(response.status());
     match upgraded {
-        None => response.map(|payload| Answer::new(payload, Some(flow))),
+        None => response.map(|payload| ResponseBody::new(payload, Some(context))),
         Some(Upgraded { client, task, idle }) => {
-            let connection = flow.client.clone();
-            let tunnel = tokio::task::spawn_local(tunnel(flow, client, task, idle));
+            let connection = context.client.clone();
+            let tunnel = tokio::task::spawn_local(tunnel(context, client, task, idle));
             if !connection.http2 {
                 connection.keep_tunnel(tunnel);
             }
-            response.map(|payload| Answer::new(payload, None))
+            response.map(|payload| ResponseBody::new(payload, None))
         }
     }
 }
@@ -75,46 +78,59 @@ struct Upgraded {
     idle: Duration,
 }
 
-type Answered = (Response<Payload>, Option<Upgraded>);
+type Outcome = (Response<Payload>, Option<Upgraded>);
 
-async fn answer(flow: &mut Flow, transfer: Option<&Rc<Transfer>>) -> Result<Answered, Problem> {
-    let worker = flow.client.worker.clone();
-    let mut tried = Tried::default();
-    let mut admitted: Option<Rc<Member>> = None;
-    if let Some(proof) = proof(flow) {
-        return Ok((proof, None));
+async fn respond(
+    context: &mut RequestContext,
+    transfer: Option<&Rc<Transfer>>,
+) -> Result<Outcome, ProxyError> {
+    let worker = context.client.worker.clone();
+    let mut attempts = Attempts::default();
+    let mut admitted: Option<Rc<RouteBackend>> = None;
+    if let Some(response) = acme_challenge(context) {
+        return Ok((response, None));
     }
     loop {
-        let found = worker.routes().find(flow, &tried)?;
-        let member = &found.member;
-        flow.member = Some(member.clone());
-        if let Some(response) = own_answer(flow, member, found.routes.settings().tls_port)? {
+        let found = worker.routes().find(context, &attempts)?;
+        let backend = &found.backend;
+        context.backend = Some(backend.clone());
+        if let Some(response) = local_response(context, backend, found.routes.settings().tls_port)?
+        {
             return Ok((response, None));
         }
-        let Some(delivery) = member.delivery() else {
-            return Err(Problem::NoRoute);
+        let Some(upstream) = backend.upstream() else {
+            return Err(ProxyError::NoRoute);
         };
-        if !admitted.is_some_and(|admitted| Rc::ptr_eq(&admitted, member)) {
-            admit(flow, delivery, transfer).await?;
+        if !admitted.is_some_and(|admitted| Rc::ptr_eq(&admitted, backend)) {
+            admit(context, upstream, transfer).await?;
         }
-        admitted = Some(member.clone());
+        admitted = Some(backend.clone());
         let Some(target) = &found.target else {
-            return Err(tried.give_up());
+            return Err(attempts.into_error());
         };
-        flow.open = Some(target.open());
+        context.open = Some(target.open());
         if !worker.is_current(&found.routes) {
             // The routes have changed, so the task may be about to stop.
             continue;
         }
         let path = found.path.as_deref();
-        let upgrade = Upgrade::of(&flow.head, delivery, path.unwrap_or(flow.head.uri.path()))?;
-        let parcel = Parcel { delivery, path, upgrade: &upgrade, transfer, again: tried.any() };
-        match deliver(flow, &parcel, target).await {
-            Ok(response) => return passed_on(flow, &parcel, response, target.token),
+        let upgrade =
+            Upgrade::of(&context.head, upstream, path.unwrap_or(context.head.uri.path()))?;
+        let upstream_request = UpstreamRequest {
+            upstream,
+            path,
+            upgrade: &upgrade,
+            transfer,
+            is_retry: attempts.any(),
+        };
+        match send_request(context, &upstream_request, target).await {
+            Ok(response) => {
+                return client_response(context, &upstream_request, response, target.token);
+            }
             Err(failure) => {
-                let now = worker.watch.now();
-                let method = &flow.head.method;
-                tried.add(target.clone(), failure, method, &worker.budget, now)?;
+                let now = worker.timers.now();
+                let method = &context.head.method;
+                attempts.add(target.clone(), failure, method, &worker.budget, now)?;
             }
         }
     }
@@ -122,91 +138,96 @@ async fn answer(flow: &mut Flow, transfer: Option<&Rc<Transfer>>) -> Result<Answ
 
 /// Responds to an ACME HTTP-01 challenge (RFC 8555, 8.3). Takes precedence over all routes, which
 /// might redirect or require authentication.
-fn proof(flow: &Flow) -> Option<Response<Payload>> {
-    let token = flow.head.uri.path().strip_prefix(CHALLENGES)?;
-    let routes = flow.client.worker.routes();
-    let answer = routes.settings().challenges.iter().find(|challenge| challenge.token == token)?;
-    let (kind, answer) = ("application/octet-stream", answer.answer.clone());
-    Some(text_response(StatusCode::OK, &flow.head, kind, answer))
+fn acme_challenge(context: &RequestContext) -> Option<Response<Payload>> {
+    let token = context.head.uri.path().strip_prefix(ACME_CHALLENGE_PREFIX)?;
+    let routes = context.client.worker.routes();
+    let challenge =
+        routes.settings().challenges.iter().find(|challenge| challenge.token == token)?;
+    let (kind, body) = ("application/octet-stream", challenge.answer.clone());
+    Some(text_response(StatusCode::OK, &context.head, kind, body))
 }
 
 /// Returns the response for routes that need no task: redirects and denials.
-fn own_answer(
-    flow: &Flow,
-    member: &Member,
+fn local_response(
+    context: &RequestContext,
+    backend: &RouteBackend,
     tls_port: u16,
-) -> Result<Option<Response<Payload>>, Problem> {
-    let uri = &flow.head.uri;
+) -> Result<Option<Response<Payload>>, ProxyError> {
+    let uri = &context.head.uri;
     let target = uri.path_and_query().map_or("/", |target| target.as_str());
-    let (status, location) = match (member.https_only, &member.plan) {
-        (Some(status), _) if flow.origin.scheme == Scheme::Http => {
-            (status, filter::to_https(flow.host(), target, tls_port))
+    let (status, location) = match (backend.https_only, &backend.action) {
+        (Some(status), _) if context.origin.scheme == Scheme::Http => {
+            (status, filter::to_https(context.host(), target, tls_port))
         }
-        (_, Plan::Forward(_)) => return Ok(None),
-        (_, Plan::Deny(status)) => return Err(Problem::Denied(*status)),
-        (_, Plan::Redirect(redirect)) => (
+        (_, RouteAction::Forward(_)) => return Ok(None),
+        (_, RouteAction::Deny(status)) => return Err(ProxyError::Denied(*status)),
+        (_, RouteAction::Redirect(redirect)) => (
             StatusCode::from_u16(redirect.status).unwrap_or(StatusCode::FOUND),
-            filter::location(redirect, flow.origin.scheme, flow.host(), target),
+            filter::location(redirect, context.origin.scheme, context.host(), target),
         ),
     };
     let kind = "text/plain; charset=utf-8";
-    let mut response = text_response(status, &flow.head, kind, format!("{location}\n"));
+    let mut response = text_response(status, &context.head, kind, format!("{location}\n"));
     let location = HeaderValue::try_from(location)
-        .map_err(|_| Problem::Malformed("The redirect location is invalid."))?;
+        .map_err(|_| ProxyError::Malformed("The redirect location is invalid."))?;
     response.headers_mut().insert(LOCATION, location);
     Ok(Some(response))
 }
 
 /// Applies the route's rate limit, authentication and body size limit.
 async fn admit(
-    flow: &Flow,
-    delivery: &Delivery,
+    context: &RequestContext,
+    upstream: &Upstream,
     transfer: Option<&Rc<Transfer>>,
-) -> Result<(), Problem> {
-    let forward = &delivery.forward;
-    let clients = &flow.client.worker.clients;
+) -> Result<(), ProxyError> {
+    let forward = &upstream.forward;
+    let clients = &context.client.worker.clients;
     if let Some(limit) = &forward.rate_limit {
-        clients.rates.admit(delivery.key, flow.origin.client, limit).map_err(Problem::TooMany)?;
+        clients
+            .rate_limiter
+            .admit(upstream.key, context.origin.client, limit)
+            .map_err(ProxyError::RateLimited)?;
     }
-    if let Some(users) = &delivery.users {
-        let checked = &clients.checked;
+    if let Some(users) = &upstream.users {
+        let passwords = &clients.passwords;
         // Boxed, so that this rare path does not enlarge the future of every request.
-        Box::pin(users.admit(delivery.key, &flow.head.headers, checked)).await.map_err(
+        Box::pin(users.admit(upstream.key, &context.head.headers, passwords)).await.map_err(
             |refusal| match refusal {
-                Refusal::Unknown => Problem::Unauthorized(users.challenge.clone()),
-                Refusal::Busy => Problem::Busy,
+                AuthError::Unknown => ProxyError::Unauthorized(users.challenge.clone()),
+                AuthError::Busy => ProxyError::Busy,
             },
         )?;
     }
     match (forward.max_body, transfer) {
-        (Some(bytes), Some(transfer)) if !transfer.limit(bytes) => Err(Problem::TooLarge),
+        (Some(bytes), Some(transfer)) if !transfer.limit(bytes) => Err(ProxyError::TooLarge),
         _ => Ok(()),
     }
 }
 
 /// Prepares a task's response for the client. `task` is the task's token.
-fn passed_on(
-    flow: &mut Flow,
-    parcel: &Parcel<'_>,
-    mut response: Response<Box<Reply>>,
+fn client_response(
+    context: &mut RequestContext,
+    upstream_request: &UpstreamRequest<'_>,
+    mut response: Response<Box<UpstreamResponse>>,
     task: u64,
-) -> Result<Answered, Problem> {
-    let delivery = parcel.delivery;
-    let idle = delivery.forward.timeouts.idle;
+) -> Result<Outcome, ProxyError> {
+    let upstream = upstream_request.upstream;
+    let idle = upstream.forward.timeouts.idle;
     let switched = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-    let upgraded = match (switched, parcel.upgrade) {
+    let upgraded = match (switched, upstream_request.upgrade) {
         // The client did not request an upgrade.
-        (true, Upgrade::None) => return Err(Problem::BadAnswer),
+        (true, Upgrade::None) => return Err(ProxyError::BadResponse),
         // Any 2xx status would turn the stream into a tunnel.
         (false, Upgrade::Stream) if response.status().is_success() => {
-            return Err(Problem::BadAnswer);
+            return Err(ProxyError::BadResponse);
         }
         (false, _) => None,
         (true, _) => {
-            let client = flow.head.extensions.remove::<OnUpgrade>().ok_or(Problem::BadAnswer)?;
+            let client =
+                context.head.extensions.remove::<OnUpgrade>().ok_or(ProxyError::BadResponse)?;
             let task = hyper::upgrade::on(&mut response);
             // Draining does not wait for upgraded connections.
-            flow.open.iter_mut().for_each(|open| open.release());
+            context.open.iter_mut().for_each(|open| open.release());
             Some(Upgraded { client, task, idle })
         }
     };
@@ -215,8 +236,8 @@ fn passed_on(
     let size = response.body().size_hint().exact();
     let headers = response.headers_mut();
     filter::strip_response(headers);
-    Change::apply(&delivery.response_headers, headers);
-    match parcel.upgrade {
+    HeaderOp::apply(&upstream.response_headers, headers);
+    match upstream_request.upgrade {
         Upgrade::Header(to) if switched => {
             headers.insert(http::header::CONNECTION, HeaderValue::from_static("upgrade"));
             headers.insert(http::header::UPGRADE, to.clone());
@@ -228,14 +249,14 @@ fn passed_on(
         Upgrade::None | Upgrade::Header(_) | Upgrade::Stream => {}
     }
     let headers = response.headers_mut();
-    keep_with_task(flow, delivery, task, headers);
-    let compress = delivery.forward.compress
+    set_sticky_cookie(context, upstream, task, headers);
+    let compress = upstream.forward.compress
         && !response.body().is_end_stream()
-        && filter::compresses(&flow.head.headers, status, size, response.headers_mut());
+        && filter::negotiate_gzip(&context.head.headers, status, size, response.headers_mut());
     let response = response.map(|body| {
-        Payload::Task(Download {
+        Payload::Task(UpstreamBody {
             body,
-            transfer: parcel.transfer.cloned(),
+            transfer: upstream_request.transfer.cloned(),
             idle,
             gzip: compress.then(|| Box::new(Gzip::default())),
         })
@@ -244,19 +265,24 @@ fn passed_on(
 }
 
 /// Sets the sticky cookie, if the route has session affinity.
-fn keep_with_task(flow: &Flow, delivery: &Delivery, task: u64, headers: &mut http::HeaderMap) {
-    let Some(cookie) = &delivery.pin else {
+fn set_sticky_cookie(
+    context: &RequestContext,
+    upstream: &Upstream,
+    task: u64,
+    headers: &mut http::HeaderMap,
+) {
+    let Some(cookie) = &upstream.pin else {
         return;
     };
-    let known = pin(&flow.head.headers, &cookie.name) == Some(task);
-    let begins = match &delivery.forward.balance {
+    let known = pin(&context.head.headers, &cookie.name) == Some(task);
+    let session_starts = match &upstream.forward.balance {
         Balance::ApplicationCookie(name) => sets_cookie(headers, name),
         Balance::LeastRequests
         | Balance::RoundRobin
         | Balance::ClientAddress
         | Balance::RouterCookie(_) => true,
     };
-    if begins && !known {
+    if session_starts && !known {
         headers.extend(pin_value(cookie, task).map(|value| (SET_COOKIE, value)));
     }
 }

@@ -13,13 +13,13 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 /// A stream, or the connection itself.
-type Part = Pin<Box<dyn Future<Output = ()>>>;
+type LocalFuture = Pin<Box<dyn Future<Output = ()>>>;
 
 /// The executor of a connection. Holds the new streams that have not been polled yet.
 #[derive(Clone, Default)]
-pub(crate) struct Opened(Rc<RefCell<Vec<Part>>>);
+pub(crate) struct StreamExecutor(Rc<RefCell<Vec<LocalFuture>>>);
 
-impl<F: Future<Output = ()> + 'static> Executor<F> for Opened {
+impl<F: Future<Output = ()> + 'static> Executor<F> for StreamExecutor {
     fn execute(&self, stream: F) {
         self.0.borrow_mut().push(Box::pin(stream));
     }
@@ -29,21 +29,21 @@ impl<F: Future<Output = ()> + 'static> Executor<F> for Opened {
 pub(crate) struct WithStreams<C> {
     connection: Rc<RefCell<Pin<Box<C>>>>,
     ended: Rc<Cell<bool>>,
-    opened: Opened,
-    parts: FuturesUnordered<Part>,
+    executor: StreamExecutor,
+    futures: FuturesUnordered<LocalFuture>,
 }
 
 impl<C: Future + 'static> WithStreams<C> {
-    /// `opened` must be the connection's executor.
-    pub(crate) fn new(connection: C, opened: Opened) -> Self {
+    /// `executor` must be the connection's executor.
+    pub(crate) fn new(connection: C, executor: StreamExecutor) -> Self {
         let connection = Rc::new(RefCell::new(Box::pin(connection)));
         let ended = Rc::new(Cell::new(false));
         let (driven, end) = (connection.clone(), ended.clone());
-        let drive: Part = Box::pin(async move {
+        let drive: LocalFuture = Box::pin(async move {
             poll_fn(|cx| driven.borrow_mut().as_mut().poll(cx).map(drop)).await;
             end.set(true);
         });
-        Self { connection, ended, opened, parts: FuturesUnordered::from_iter([drive]) }
+        Self { connection, ended, executor, futures: FuturesUnordered::from_iter([drive]) }
     }
 
     /// Calls a function on the connection.
@@ -57,13 +57,13 @@ impl<C> Future for WithStreams<C> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         loop {
-            let opened = self.opened.0.take();
-            self.parts.extend(opened);
-            let polled = self.parts.poll_next_unpin(cx);
+            let executor = self.executor.0.take();
+            self.futures.extend(executor);
+            let polled = self.futures.poll_next_unpin(cx);
             if self.ended.get() {
                 return Poll::Ready(());
             }
-            if polled.is_pending() && self.opened.0.borrow().is_empty() {
+            if polled.is_pending() && self.executor.0.borrow().is_empty() {
                 return Poll::Pending;
             }
         }
@@ -73,7 +73,7 @@ impl<C> Future for WithStreams<C> {
 impl<C> Drop for WithStreams<C> {
     fn drop(&mut self) {
         // Breaks a reference cycle: a stream holds the executor that holds the stream.
-        drop(self.opened.0.take());
+        drop(self.executor.0.take());
     }
 }
 
@@ -83,12 +83,16 @@ mod tests {
 
     /// A connection that opens a stream, which opens another one, and completes after `polls`
     /// polls.
-    fn connection(opened: &Opened, ran: &Rc<Cell<u32>>, polls: u32) -> impl Future + use<> {
-        let (opened, ran, mut left) = (opened.clone(), ran.clone(), polls);
+    fn connection(
+        executor: &StreamExecutor,
+        ran: &Rc<Cell<u32>>,
+        polls: u32,
+    ) -> impl Future + use<> {
+        let (executor, ran, mut left) = (executor.clone(), ran.clone(), polls);
         poll_fn(move |_| {
             left -= 1;
-            let (inner, ran) = (opened.clone(), ran.clone());
-            opened.execute(async move {
+            let (inner, ran) = (executor.clone(), ran.clone());
+            executor.execute(async move {
                 ran.set(ran.get() + 1);
                 inner.execute(async move { ran.set(ran.get() + 1) });
             });
@@ -98,8 +102,8 @@ mod tests {
 
     #[test]
     fn streams_run_immediately_while_the_connection_is_open() {
-        let (opened, ran) = (Opened::default(), Rc::default());
-        let mut all = WithStreams::new(connection(&opened, &ran, 2), opened);
+        let (executor, ran) = (StreamExecutor::default(), Rc::default());
+        let mut all = WithStreams::new(connection(&executor, &ran, 2), executor);
         let mut cx = Context::from_waker(std::task::Waker::noop());
         assert!(Pin::new(&mut all).poll(&mut cx).is_pending());
         assert_eq!(ran.get(), 2);
@@ -107,8 +111,8 @@ mod tests {
 
     #[test]
     fn streams_are_dropped_with_the_connection() {
-        let (opened, ran) = (Opened::default(), Rc::default());
-        let mut all = WithStreams::new(connection(&opened, &ran, 1), opened);
+        let (executor, ran) = (StreamExecutor::default(), Rc::default());
+        let mut all = WithStreams::new(connection(&executor, &ran, 1), executor);
         let mut cx = Context::from_waker(std::task::Waker::noop());
         assert!(Pin::new(&mut all).poll(&mut cx).is_ready());
         drop(all);

@@ -11,12 +11,12 @@ const BUFFER_MAX: usize = 128 * 1024;
 /// Maximum number of concurrent streams per HTTP/2 connection, as in nginx.
 const STREAMS_MAX: u32 = 128;
 /// Maximum size of the send buffer per stream, in bytes.
-const WAITING_MAX: usize = 64 * 1024;
+const SEND_BUFFER_MAX: usize = 64 * 1024;
 /// Maximum number of streams that a client may reset before they are accepted (rapid reset).
 /// Exceeding it closes the connection.
 const RESETS_MAX: usize = 20;
 /// Maximum number of streams reset for client protocol errors. Exceeding it closes the connection.
-const FAULTS_MAX: usize = 256;
+const ERROR_RESETS_MAX: usize = 256;
 
 /// Timeouts for clients.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct Limits {
     /// For the request headers, from their first byte, and for the first byte of a connection.
     pub(crate) head: Duration,
     /// Between two requests on a connection.
-    pub(crate) silence: Duration,
+    pub(crate) keep_alive: Duration,
     /// For the client to read any of the data sent to it.
     pub(crate) stall: Duration,
     /// For the next chunk of an HTTP/1 request body.
@@ -35,7 +35,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             head: Duration::from_secs(30),
-            silence: Duration::from_secs(75),
+            keep_alive: Duration::from_secs(75),
             stall: Duration::from_secs(60),
             body: Duration::from_secs(60),
         }
@@ -45,7 +45,7 @@ impl Default for Limits {
 impl Limits {
     /// Returns the interval between timeout checks.
     pub(crate) fn step(&self) -> Duration {
-        self.head.min(self.silence).min(self.stall) / 4
+        self.head.min(self.keep_alive).min(self.stall) / 4
     }
 }
 
@@ -63,9 +63,9 @@ pub(crate) fn http2<E: Clone>(streams: E) -> http2::Builder<E> {
     let mut http = http2::Builder::new(streams);
     http.max_header_list_size(u32::from(HEAD_MAX))
         .max_concurrent_streams(STREAMS_MAX)
-        .max_send_buf_size(WAITING_MAX)
+        .max_send_buf_size(SEND_BUFFER_MAX)
         .max_pending_accept_reset_streams(RESETS_MAX)
-        .max_local_error_reset_streams(FAULTS_MAX)
+        .max_local_error_reset_streams(ERROR_RESETS_MAX)
         .enable_connect_protocol();
     http
 }

@@ -56,14 +56,14 @@ impl Traffic {
 
 /// A client connection that counts its traffic.
 #[derive(Debug)]
-pub(crate) struct Wire<I> {
+pub(crate) struct MeteredIo<I> {
     io: I,
     /// Bytes that were read to detect the protocol.
     first: Bytes,
     traffic: Arc<Traffic>,
 }
 
-impl<I> Wire<I> {
+impl<I> MeteredIo<I> {
     pub(crate) fn new(io: I) -> Self {
         Self { io, first: Bytes::new(), traffic: Arc::default() }
     }
@@ -73,9 +73,9 @@ impl<I> Wire<I> {
     }
 }
 
-impl<I: AsyncRead + Unpin> Wire<I> {
+impl<I: AsyncRead + Unpin> MeteredIo<I> {
     /// Returns true if the client starts with HTTP/2 without negotiation (prior knowledge).
-    pub(crate) async fn begins_with_http2(&mut self) -> io::Result<bool> {
+    pub(crate) async fn starts_with_http2(&mut self) -> io::Result<bool> {
         let mut seen = BytesMut::with_capacity(FIRST_READ);
         while seen.len() < PREFACE.len() && PREFACE.starts_with(&seen) {
             if self.io.read_buf(&mut seen).await? == 0 {
@@ -88,7 +88,7 @@ impl<I: AsyncRead + Unpin> Wire<I> {
     }
 }
 
-impl<I: AsyncRead + Unpin> AsyncRead for Wire<I> {
+impl<I: AsyncRead + Unpin> AsyncRead for MeteredIo<I> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -107,7 +107,7 @@ impl<I: AsyncRead + Unpin> AsyncRead for Wire<I> {
     }
 }
 
-impl<I: AsyncWrite + Unpin> AsyncWrite for Wire<I> {
+impl<I: AsyncWrite + Unpin> AsyncWrite for MeteredIo<I> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -144,8 +144,8 @@ mod tests {
     use super::*;
 
     async fn recognized(sent: &'static [u8]) -> (bool, Vec<u8>) {
-        let mut wire = Wire::new(sent);
-        let http2 = wire.begins_with_http2().await.unwrap();
+        let mut wire = MeteredIo::new(sent);
+        let http2 = wire.starts_with_http2().await.unwrap();
         let mut read = Vec::new();
         wire.read_to_end(&mut read).await.unwrap();
         (http2, read)

@@ -3,8 +3,8 @@
 use crate::exchange::Exchange;
 use crate::proxy::client_connection::Client;
 use crate::proxy::forwarded_headers::Origin;
-use crate::proxy::route_backend::Member;
-use crate::upstream::Open;
+use crate::proxy::route_backend::RouteBackend;
+use crate::upstream::ActiveRequest;
 use http::header::HOST;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode, Version};
@@ -21,41 +21,41 @@ const REQUEST_ID_MAX: usize = 128;
 const CLIENT_GONE: u16 = 499;
 
 /// A request and the state of its response.
-pub(crate) struct Flow {
+pub(crate) struct RequestContext {
     pub(crate) client: Rc<Client>,
     /// The request line and headers as received. Every attempt starts from them.
     pub(crate) head: Parts,
     pub(crate) origin: Origin,
     pub(crate) request_id: HeaderValue,
     /// The route and service that matched.
-    pub(crate) member: Option<Rc<Member>>,
+    pub(crate) backend: Option<Rc<RouteBackend>>,
     /// The task that is handling the request.
-    pub(crate) open: Option<Open>,
+    pub(crate) open: Option<ActiveRequest>,
     /// Response body bytes sent so far.
     pub(crate) sent: u64,
     /// Why the router responded itself, or why the response was cut short.
     pub(crate) error: &'static str,
     logged: bool,
     status: Option<StatusCode>,
-    began: Instant,
-    asked: Option<Instant>,
+    started_at: Instant,
+    sent_at: Option<Instant>,
     task_duration: Option<Duration>,
 }
 
-impl Flow {
+impl RequestContext {
     /// Starts tracking a request for the access log and the metrics.
     pub(crate) fn begin(client: Rc<Client>, head: Parts) -> Box<Self> {
         client.begin();
-        client.worker.budget.earn();
+        client.worker.budget.deposit();
         let routes = client.worker.routes();
         let trusted = &routes.settings().trusted_proxies;
         let origin = Origin::of(client.addr, client.tls(), &head.headers, trusted);
         let mut request_id = head
             .headers
             .get(REQUEST_ID)
-            .filter(is_sane)
+            .filter(is_safe_id)
             .cloned()
-            .unwrap_or_else(|| request_id_of(&client));
+            .unwrap_or_else(|| generate_request_id(&client));
         // The value never repeats, so keep it out of the HPACK table.
         request_id.set_sensitive(true);
         Box::new(Self {
@@ -63,14 +63,14 @@ impl Flow {
             head,
             origin,
             request_id,
-            member: None,
+            backend: None,
             open: None,
             sent: 0,
             error: "",
             logged: routes.settings().access_log,
             status: None,
-            began: Instant::now(),
-            asked: None,
+            started_at: Instant::now(),
+            sent_at: None,
             task_duration: None,
         })
     }
@@ -84,28 +84,28 @@ impl Flow {
 
     /// Returns the name of the matched service.
     pub(crate) fn service(&self) -> Option<&str> {
-        let member = self.member.as_ref();
-        member.map(|member| member.service.name.as_str())
+        let backend = self.backend.as_ref();
+        backend.map(|backend| backend.service.name.as_str())
     }
 
     /// Records that the request is being sent to a task.
-    pub(crate) fn ask(&mut self) {
+    pub(crate) fn mark_sent(&mut self) {
         // Only the access log reports this duration.
-        self.asked = self.logged.then(Instant::now);
+        self.sent_at = self.logged.then(Instant::now);
     }
 
     /// Records that the task's response headers have arrived.
-    pub(crate) fn answered(&mut self) {
-        self.task_duration = self.asked.map(|asked| asked.elapsed());
+    pub(crate) fn mark_headers_received(&mut self) {
+        self.task_duration = self.sent_at.map(|sent_at| sent_at.elapsed());
     }
 
     /// Records the status that is sent to the client.
-    pub(crate) fn answer(&mut self, status: StatusCode) {
+    pub(crate) fn set_status(&mut self, status: StatusCode) {
         self.status = Some(status);
     }
 }
 
-impl Drop for Flow {
+impl Drop for RequestContext {
     fn drop(&mut self) {
         let version = match self.head.version {
             Version::HTTP_10 => "HTTP/1.0",
@@ -123,10 +123,10 @@ impl Drop for Flow {
             target: target.map_or("", |target| target.as_str()),
             status: self.status.map_or(CLIENT_GONE, |status| status.as_u16()),
             sent: self.sent,
-            duration: self.began.elapsed(),
+            duration: self.started_at.elapsed(),
             task_duration: self.task_duration,
             service: self.service(),
-            task: self.open.as_ref().map(Open::task),
+            task: self.open.as_ref().map(ActiveRequest::task),
             request_id: self.request_id.to_str().unwrap_or_default(),
             error: if gone { "client-gone" } else { self.error },
             logged: self.logged,
@@ -136,26 +136,26 @@ impl Drop for Flow {
     }
 }
 
-impl fmt::Debug for Flow {
+impl fmt::Debug for RequestContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Flow").finish_non_exhaustive()
     }
 }
 
 /// Returns true if an ID is safe to put into any log or header.
-fn is_sane(id: &&HeaderValue) -> bool {
+fn is_safe_id(id: &&HeaderValue) -> bool {
     let id = id.as_bytes();
     let plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.:=/+@".contains(byte);
     (1..=REQUEST_ID_MAX).contains(&id.len()) && id.iter().all(plain)
 }
 
 /// Generates an ID of 32 hexadecimal digits, as Interlock did.
-fn request_id_of(client: &Client) -> HeaderValue {
+fn generate_request_id(client: &Client) -> HeaderValue {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let worker = &client.worker;
-    let chance = [worker.chance().to_be_bytes(), worker.chance().to_be_bytes()];
+    let random = [worker.random().to_be_bytes(), worker.random().to_be_bytes()];
     let mut text = [b'0'; 32];
-    for (pair, byte) in text.chunks_exact_mut(2).zip(chance.as_flattened()) {
+    for (pair, byte) in text.chunks_exact_mut(2).zip(random.as_flattened()) {
         let digits = [byte >> 4, byte & 15].map(|digit| DIGITS.get(usize::from(digit)));
         for (place, digit) in pair.iter_mut().zip(digits.into_iter().flatten()) {
             *place = *digit;
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_clients_request_id_is_kept_only_if_it_is_safe_to_log() {
-        let sane = |id: &str| is_sane(&&HeaderValue::from_str(id).unwrap());
+        let sane = |id: &str| is_safe_id(&&HeaderValue::from_str(id).unwrap());
         assert!(sane("4bf92f3577b34da6a3ce929d0e0e4736") && sane("Root=1-67891233-abcdef"));
         assert!(!sane("") && !sane("a b") && !sane("a\"") && !sane(&"a".repeat(129)));
     }

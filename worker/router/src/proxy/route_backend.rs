@@ -2,10 +2,10 @@
 
 use crate::balance;
 use crate::balance::pin;
-use crate::filter::{Change, Users};
+use crate::filter::{HeaderOp, Users};
 use crate::proxy::Worker;
 use crate::state::RoutedService;
-use crate::upstream::{Target, Way};
+use crate::upstream::{Target, Transport};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use std::cell::Cell;
 use std::net::IpAddr;
@@ -15,42 +15,42 @@ use weft_routes::{Action, Balance, Entry, Forward, HostPattern, Redirect, Route,
 
 /// One of the services behind a route.
 #[derive(Debug)]
-pub(crate) struct Member {
+pub(crate) struct RouteBackend {
     pub(crate) service: Arc<RoutedService>,
     /// Status of the redirect from plain HTTP to HTTPS, if there is one.
     pub(crate) https_only: Option<StatusCode>,
-    pub(crate) plan: Plan,
+    pub(crate) action: RouteAction,
 }
 
 /// How the route's requests are handled.
 #[derive(Debug)]
-pub(crate) enum Plan {
-    Forward(Box<Delivery>),
+pub(crate) enum RouteAction {
+    Forward(Box<Upstream>),
     Redirect(Redirect),
     Deny(StatusCode),
 }
 
 /// The tasks of a service, and the settings for forwarding requests to them.
 #[derive(Debug)]
-pub(crate) struct Delivery {
+pub(crate) struct Upstream {
     pub(crate) forward: Forward,
     pub(crate) targets: Vec<Rc<Target>>,
     pub(crate) host: Option<HeaderValue>,
-    pub(crate) request_headers: Vec<Change>,
-    pub(crate) response_headers: Vec<Change>,
+    pub(crate) request_headers: Vec<HeaderOp>,
+    pub(crate) response_headers: Vec<HeaderOp>,
     pub(crate) users: Option<Users>,
     /// Identifies the route in the limits that all threads share.
     pub(crate) key: u64,
     /// The sticky session cookie.
     pub(crate) pin: Option<StickyCookie>,
-    turn: Cell<usize>,
+    cursor: Cell<usize>,
 }
 
 /// The inputs of a load balancing decision.
-pub(crate) struct Asking<'a> {
+pub(crate) struct BalanceInput<'a> {
     pub(crate) client: IpAddr,
     pub(crate) headers: &'a HeaderMap,
-    pub(crate) chance: u64,
+    pub(crate) random: u64,
     /// Selects the eligible tasks.
     pub(crate) usable: Usable<'a>,
 }
@@ -58,7 +58,7 @@ pub(crate) struct Asking<'a> {
 /// A predicate for eligible tasks.
 pub(crate) type Usable<'a> = &'a dyn Fn(&Rc<Target>) -> bool;
 
-impl Member {
+impl RouteBackend {
     pub(crate) fn new(entry: &Entry<Arc<RoutedService>>, worker: &Worker) -> Self {
         let Entry { route, service } = entry;
         let status = |code: u16| StatusCode::from_u16(code).unwrap_or(StatusCode::FORBIDDEN);
@@ -66,42 +66,42 @@ impl Member {
         Self {
             service: service.clone(),
             https_only: https_only.and_then(|code| StatusCode::from_u16(code).ok()),
-            plan: match &route.action {
+            action: match &route.action {
                 Action::Forward(forward) => {
-                    Plan::Forward(Box::new(Delivery::new(route, forward, service, worker)))
+                    RouteAction::Forward(Box::new(Upstream::new(route, forward, service, worker)))
                 }
-                Action::Redirect(redirect) => Plan::Redirect(redirect.clone()),
-                Action::Deny(code) => Plan::Deny(status(*code)),
+                Action::Redirect(redirect) => RouteAction::Redirect(redirect.clone()),
+                Action::Deny(code) => RouteAction::Deny(status(*code)),
                 // TLS passthrough connections never reach the HTTP layer.
-                Action::Passthrough(_) => Plan::Deny(StatusCode::MISDIRECTED_REQUEST),
+                Action::Passthrough(_) => RouteAction::Deny(StatusCode::MISDIRECTED_REQUEST),
             },
         }
     }
 
     /// Returns the service's share of the route's traffic.
     pub(crate) fn weight(&self) -> u64 {
-        let Plan::Forward(delivery) = &self.plan else {
+        let RouteAction::Forward(upstream) = &self.action else {
             return 1;
         };
-        let tasks = delivery.targets.len() as u64;
-        match delivery.forward.weight {
+        let tasks = upstream.targets.len() as u64;
+        match upstream.forward.weight {
             _ if tasks == 0 => 0,
             Some(weight) => u64::from(weight),
-            None if delivery.forward.per_service => 1,
+            None if upstream.forward.per_service => 1,
             None => tasks,
         }
     }
 
     /// Returns the upstream; `None` if the route does not forward requests.
-    pub(crate) fn delivery(&self) -> Option<&Delivery> {
-        match &self.plan {
-            Plan::Forward(delivery) => Some(delivery),
-            Plan::Redirect(_) | Plan::Deny(_) => None,
+    pub(crate) fn upstream(&self) -> Option<&Upstream> {
+        match &self.action {
+            RouteAction::Forward(upstream) => Some(upstream),
+            RouteAction::Redirect(_) | RouteAction::Deny(_) => None,
         }
     }
 }
 
-impl Delivery {
+impl Upstream {
     fn new(route: &Route, forward: &Forward, service: &RoutedService, worker: &Worker) -> Self {
         let named = route.matches.hosts.iter().find_map(|host| match host {
             HostPattern::Exact(name) => Some(name.as_str()),
@@ -109,40 +109,41 @@ impl Delivery {
         });
         let host = forward.host.as_deref();
         let name = host.and_then(|host| host.split(':').next()).or(named).unwrap_or(&service.name);
-        let way = Way::new(forward.port, forward.protocol, name, forward.proxy_protocol);
-        let way = Rc::new(way);
+        let transport =
+            Transport::new(forward.port, forward.protocol, name, forward.proxy_protocol);
+        let transport = Rc::new(transport);
         let targets: Vec<_> =
-            service.backends.iter().map(|task| worker.pool.target(task, &way)).collect();
+            service.backends.iter().map(|task| worker.pool.target(task, &transport)).collect();
         let secret = |name: &String| service.secrets.get(name).map(|secret| secret.bytes());
-        let turn = usize::try_from(worker.chance() >> 33).unwrap_or(0);
+        let cursor = usize::try_from(worker.random() >> 33).unwrap_or(0);
         Self {
             host: host.and_then(|host| HeaderValue::from_str(host).ok()),
-            request_headers: Change::read(&forward.request_headers),
-            response_headers: Change::read(&forward.response_headers),
+            request_headers: HeaderOp::read(&forward.request_headers),
+            response_headers: HeaderOp::read(&forward.response_headers),
             users: forward
                 .users
                 .as_ref()
                 .map(|users| Users::new(users, users.secret.as_ref().and_then(secret))),
             key: balance::hash(format!("{}/{}", service.id, route.name).as_bytes()),
-            pin: pin_of(&forward.balance),
-            turn: Cell::new(turn),
+            pin: sticky_cookie(&forward.balance),
+            cursor: Cell::new(cursor),
             forward: forward.clone(),
             targets,
         }
     }
 
     /// Returns the task that the client's sticky cookie refers to.
-    pub(crate) fn pinned(&self, asking: &Asking<'_>) -> Option<&Rc<Target>> {
-        let token = pin(asking.headers, &self.pin.as_ref()?.name)?;
-        self.targets.iter().find(|target| target.token == token && (asking.usable)(target))
+    pub(crate) fn pinned(&self, input: &BalanceInput<'_>) -> Option<&Rc<Target>> {
+        let token = pin(input.headers, &self.pin.as_ref()?.name)?;
+        self.targets.iter().find(|target| target.token == token && (input.usable)(target))
     }
 
     /// Returns the hash key, if the route balances by consistent hashing.
-    pub(crate) fn key_of(&self, asking: &Asking<'_>) -> Option<u64> {
+    pub(crate) fn hash_key(&self, input: &BalanceInput<'_>) -> Option<u64> {
         match &self.forward.balance {
-            Balance::ClientAddress => Some(balance::hash(asking.client.to_string().as_bytes())),
+            Balance::ClientAddress => Some(balance::hash(input.client.to_string().as_bytes())),
             Balance::ApplicationCookie(name) => {
-                let value = balance::cookie(asking.headers, name)?;
+                let value = balance::cookie(input.headers, name)?;
                 Some(balance::hash(value.as_bytes()))
             }
             Balance::LeastRequests | Balance::RoundRobin | Balance::RouterCookie(_) => None,
@@ -150,20 +151,20 @@ impl Delivery {
     }
 
     /// Chooses a task.
-    pub(crate) fn choose(&self, asking: &Asking<'_>) -> Option<&Rc<Target>> {
+    pub(crate) fn choose(&self, input: &BalanceInput<'_>) -> Option<&Rc<Target>> {
         let targets = &self.targets;
-        let usable = |at: usize| targets.get(at).is_some_and(|target| (asking.usable)(target));
+        let usable = |at: usize| targets.get(at).is_some_and(|target| (input.usable)(target));
         let token = |at: usize| targets.get(at).map_or(0, |target| target.token);
         let open = |at: usize| targets.get(at).map_or(0, |target| target.open_requests());
         let count = targets.len();
-        let at = match (self.key_of(asking), &self.forward.balance) {
+        let at = match (self.hash_key(input), &self.forward.balance) {
             (Some(key), _) => balance::by_key(count, key, token, usable),
             (None, Balance::RoundRobin) => {
-                let at = balance::in_turn(count, self.turn.get(), usable);
-                self.turn.set(at.map_or(0, |at| at + 1));
+                let at = balance::round_robin(count, self.cursor.get(), usable);
+                self.cursor.set(at.map_or(0, |at| at + 1));
                 at
             }
-            (None, _) => balance::two_by_chance(count, asking.chance, usable, open),
+            (None, _) => balance::power_of_two_choices(count, input.random, usable, open),
         };
         at.and_then(|at| targets.get(at))
     }
@@ -171,7 +172,7 @@ impl Delivery {
 
 /// Returns the sticky cookie of a route. Affinity by application cookie needs one too: the task
 /// that first sets the application's cookie is usually not the one that its value hashes to.
-fn pin_of(balance: &Balance) -> Option<StickyCookie> {
+fn sticky_cookie(balance: &Balance) -> Option<StickyCookie> {
     match balance {
         Balance::RouterCookie(cookie) => Some(cookie.clone()),
         Balance::ApplicationCookie(name) => Some(StickyCookie {

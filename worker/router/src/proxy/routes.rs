@@ -1,11 +1,11 @@
 //! Matches a request to a service and a task, using a per-thread view of the routing table.
 
-use crate::balance::Shares;
+use crate::balance::WeightedRoundRobin;
 use crate::proxy::Worker;
-use crate::proxy::error::Problem;
-use crate::proxy::request_context::Flow;
-use crate::proxy::retry::Tried;
-use crate::proxy::route_backend::{Asking, Member, Usable};
+use crate::proxy::error::ProxyError;
+use crate::proxy::request_context::RequestContext;
+use crate::proxy::retry::Attempts;
+use crate::proxy::route_backend::{BalanceInput, RouteBackend, Usable};
 use crate::proxy::validation::{Address, is_websocket};
 use crate::state::{RoutedService, State};
 use crate::upstream::Target;
@@ -27,14 +27,14 @@ pub(crate) struct Routes {
 
 /// The services whose routes have the same match conditions.
 struct Group {
-    members: Vec<Rc<Member>>,
-    shares: Shares,
+    backends: Vec<Rc<RouteBackend>>,
+    shares: WeightedRoundRobin,
 }
 
 /// The result of routing a request.
-pub(crate) struct Found {
+pub(crate) struct RouteMatch {
     pub(crate) routes: Rc<Routes>,
-    pub(crate) member: Rc<Member>,
+    pub(crate) backend: Rc<RouteBackend>,
     /// `None` if no task is available, or the route needs none.
     pub(crate) target: Option<Rc<Target>>,
     /// The normalized path, if it differs from the one that the client sent.
@@ -56,29 +56,33 @@ impl Routes {
     }
 
     /// Finds the route for a request and selects a task.
-    pub(crate) fn find(self: Rc<Self>, flow: &Flow, tried: &Tried) -> Result<Found, Problem> {
-        let head = &flow.head;
-        let worker = &flow.client.worker;
-        let server_name = flow.client.connection.server_name.as_deref();
+    pub(crate) fn find(
+        self: Rc<Self>,
+        context: &RequestContext,
+        attempts: &Attempts,
+    ) -> Result<RouteMatch, ProxyError> {
+        let head = &context.head;
+        let worker = &context.client.worker;
+        let server_name = context.client.connection.server_name.as_deref();
         let Address { host, path } = Address::read(head, server_name)?;
         let method = if is_websocket(head) { "GET" } else { head.method.as_str() };
         let group = self.group(
             &Request {
-                scheme: flow.origin.scheme,
+                scheme: context.origin.scheme,
                 host: &host,
                 path: &path,
                 method,
                 headers: &head.headers,
-                client: flow.origin.client,
+                client: context.origin.client,
             },
             worker,
         );
-        let (member, target) = group.ok_or(Problem::NoRoute)?.choose(flow, tried)?;
+        let (backend, target) = group.ok_or(ProxyError::NoRoute)?.choose(context, attempts)?;
         let path = match path {
             Cow::Borrowed(_) => None,
             Cow::Owned(path) => Some(path),
         };
-        Ok(Found { routes: self, member, target, path })
+        Ok(RouteMatch { routes: self, backend, target, path })
     }
 
     fn group(&self, request: &Request<'_>, worker: &Worker) -> Option<Rc<Group>> {
@@ -99,66 +103,73 @@ impl fmt::Debug for Routes {
 
 impl Group {
     fn new(entries: &[Entry<Arc<RoutedService>>], worker: &Worker) -> Self {
-        let members: Vec<Rc<Member>> =
-            entries.iter().map(|entry| Rc::new(Member::new(entry, worker))).collect();
-        let weights = members.iter().map(|member| member.weight()).collect();
-        Self { members, shares: Shares::new(weights, worker.chance()) }
+        let backends: Vec<Rc<RouteBackend>> =
+            entries.iter().map(|entry| Rc::new(RouteBackend::new(entry, worker))).collect();
+        let weights = backends.iter().map(|backend| backend.weight()).collect();
+        Self { backends, shares: WeightedRoundRobin::new(weights, worker.random()) }
     }
 
     fn choose(
         &self,
-        flow: &Flow,
-        tried: &Tried,
-    ) -> Result<(Rc<Member>, Option<Rc<Target>>), Problem> {
-        let worker = &flow.client.worker;
-        let now = worker.watch.now();
-        let rested = |target: &Rc<Target>| !tried.has(target) && !target.rests(now);
+        context: &RequestContext,
+        attempts: &Attempts,
+    ) -> Result<(Rc<RouteBackend>, Option<Rc<Target>>), ProxyError> {
+        let worker = &context.client.worker;
+        let now = worker.timers.now();
+        let healthy = |target: &Rc<Target>| !attempts.has(target) && !target.is_ejected(now);
         // If all remaining tasks are ejected, try one of them anyway.
-        let left = |target: &Rc<Target>| !tried.has(target);
-        let chance = worker.chance();
-        let usable: [Usable<'_>; 2] = [&rested, &left];
+        let left = |target: &Rc<Target>| !attempts.has(target);
+        let random = worker.random();
+        let usable: [Usable<'_>; 2] = [&healthy, &left];
         let mut chosen = None;
         for usable in usable {
-            let asking =
-                Asking { client: flow.origin.client, headers: &flow.head.headers, chance, usable };
-            let (member, target) = self.choose_of(&asking).ok_or(Problem::NoRoute)?;
-            let done = target.is_some() || member.delivery().is_none();
-            chosen = Some((member, target));
+            let input = BalanceInput {
+                client: context.origin.client,
+                headers: &context.head.headers,
+                random,
+                usable,
+            };
+            let (backend, target) = self.choose_among(&input).ok_or(ProxyError::NoRoute)?;
+            let done = target.is_some() || backend.upstream().is_none();
+            chosen = Some((backend, target));
             if done {
                 break;
             }
         }
-        chosen.ok_or(Problem::NoRoute)
+        chosen.ok_or(ProxyError::NoRoute)
     }
 
-    fn choose_of(&self, asking: &Asking<'_>) -> Option<(Rc<Member>, Option<Rc<Target>>)> {
-        let first = self.members.first()?;
-        for member in &self.members {
-            let pinned = member.delivery().and_then(|delivery| delivery.pinned(asking));
+    fn choose_among(
+        &self,
+        input: &BalanceInput<'_>,
+    ) -> Option<(Rc<RouteBackend>, Option<Rc<Target>>)> {
+        let first = self.backends.first()?;
+        for backend in &self.backends {
+            let pinned = backend.upstream().and_then(|upstream| upstream.pinned(input));
             if let Some(target) = pinned {
-                return Some((member.clone(), Some(target.clone())));
+                return Some((backend.clone(), Some(target.clone())));
             }
         }
-        let member = match self.members.len() {
+        let backend = match self.backends.len() {
             1 => first,
             _ => {
-                let key = first.delivery().and_then(|delivery| delivery.key_of(asking));
+                let key = first.upstream().and_then(|upstream| upstream.hash_key(input));
                 key.map_or_else(|| self.shares.next(), |key| self.shares.by_key(key))
-                    .and_then(|at| self.members.get(at))
+                    .and_then(|at| self.backends.get(at))
                     .unwrap_or(first)
             }
         };
-        let choose = |member: &Rc<Member>| member.delivery()?.choose(asking).cloned();
-        let target = choose(member);
-        if target.is_some() || self.members.len() == 1 || member.delivery().is_none() {
-            return Some((member.clone(), target));
+        let choose = |backend: &Rc<RouteBackend>| backend.upstream()?.choose(input).cloned();
+        let target = choose(backend);
+        if target.is_some() || self.backends.len() == 1 || backend.upstream().is_none() {
+            return Some((backend.clone(), target));
         }
         // This service has no usable task, so fall back to any other with a nonzero weight.
-        self.members
+        self.backends
             .iter()
             .filter(|other| other.weight() > 0)
             .filter_map(|other| Some((other.clone(), Some(choose(other)?))))
             .next()
-            .or_else(|| Some((member.clone(), None)))
+            .or_else(|| Some((backend.clone(), None)))
     }
 }

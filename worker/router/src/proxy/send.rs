@@ -1,11 +1,11 @@
 //! Sends a request to a task, and enforces the route's response timeout.
 
-use crate::proxy::Alarm;
-use crate::proxy::error::Problem;
-use crate::proxy::request_context::Flow;
-use crate::proxy::retry::{Failure, Known};
-use crate::proxy::upstream_request::{Parcel, Upgrade};
-use crate::upstream::{Lost, Party, Reply, Target, Transfer, Wants};
+use crate::proxy::Timer;
+use crate::proxy::error::ProxyError;
+use crate::proxy::request_context::RequestContext;
+use crate::proxy::retry::{Failure, Progress};
+use crate::proxy::upstream_request::{Upgrade, UpstreamRequest};
+use crate::upstream::{ConnectOptions, SendError, Side, Target, Transfer, UpstreamResponse};
 use http::Response;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -13,100 +13,108 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// Sends a request to a task and returns its response.
-pub(crate) async fn deliver(
-    flow: &mut Flow,
-    parcel: &Parcel<'_>,
+pub(crate) async fn send_request(
+    context: &mut RequestContext,
+    upstream_request: &UpstreamRequest<'_>,
     target: &Rc<Target>,
-) -> Result<Response<Box<Reply>>, Failure> {
-    let Parcel { delivery, upgrade, transfer, again, .. } = *parcel;
-    let client = flow.client.clone();
-    let unsent = |problem| Failure { problem, known: Known::Nothing, reused: false };
+) -> Result<Response<Box<UpstreamResponse>>, Failure> {
+    let UpstreamRequest { upstream, upgrade, transfer, is_retry, .. } = *upstream_request;
+    let client = context.client.clone();
+    let unsent = |error| Failure { problem: error, progress: Progress::Unsent, reused: false };
     let connected = {
-        let wants = Wants {
-            watch: &client.worker.watch,
-            outbox: &client.worker.outbox,
-            limit: delivery.forward.timeouts.connect,
+        let options = ConnectOptions {
+            timers: &client.worker.timers,
+            batcher: &client.worker.batcher,
+            limit: upstream.forward.timeouts.connect,
             client: client.connection.client,
             local: client.connection.local,
-            repeatable: transfer.is_none() && flow.head.method.is_idempotent(),
-            fresh: again,
+            retryable: transfer.is_none() && context.head.method.is_idempotent(),
+            fresh: is_retry,
             http1: *upgrade != Upgrade::None,
             body: transfer.is_some(),
         };
-        target.connect(&wants).await
+        target.connect(&options).await
     };
-    let lease = connected.map_err(|_| unsent(Problem::Unreachable))?;
+    let lease = connected.map_err(|_| unsent(ProxyError::Unreachable))?;
     let reused = lease.reused;
-    let last = |problem| Failure { problem, known: Known::Final, reused };
-    let mut reply = lease.send(&(&*flow, parcel)).map_err(last)?;
-    flow.ask();
-    let mut deadline = Deadline { asked: client.worker.watch.now(), alarm: None };
+    let last = |error| Failure { problem: error, progress: Progress::NotRetryable, reused };
+    let mut reply = lease.send(&(&*context, upstream_request)).map_err(last)?;
+    context.mark_sent();
+    let mut deadline = Deadline { sent_at: client.worker.timers.now(), timer: None };
     let head = poll_fn(|cx| match reply.poll_head(cx) {
         Poll::Ready(head) => Poll::Ready(head.map_err(|lost| failure(&lost, transfer, reused))),
-        Poll::Pending => deadline.poll(flow, parcel, cx).map(last).map(Err),
+        Poll::Pending => deadline.poll(context, upstream_request, cx).map(last).map(Err),
     })
     .await?;
-    flow.answered();
+    context.mark_headers_received();
     Ok(head.map(|()| reply))
 }
 
 /// Classifies a send error for the retry policy.
-fn failure(lost: &Lost, transfer: Option<&Rc<Transfer>>, reused: bool) -> Failure {
-    let known = match transfer {
-        _ if lost.malformed => Known::Final,
-        None if lost.unsent => Known::Nothing,
-        None => Known::All,
-        Some(transfer) if transfer.is_untouched() => match lost.unsent {
-            true => Known::Nothing,
-            false => Known::Head,
-        },
-        Some(_) => Known::Final,
+fn failure(lost: &SendError, transfer: Option<&Rc<Transfer>>, reused: bool) -> Failure {
+    let progress = match transfer {
+        _ if lost.malformed => Progress::NotRetryable,
+        None if lost.unsent => Progress::Unsent,
+        None => Progress::FullySent,
+        Some(transfer) if transfer.is_untouched() => {
+            if lost.unsent {
+                Progress::Unsent
+            } else {
+                Progress::HeadersSent
+            }
+        }
+        Some(_) => Progress::NotRetryable,
     };
-    let problem = if transfer.is_some_and(|transfer| transfer.is_too_large()) {
-        Problem::TooLarge
+    let error = if transfer.is_some_and(|transfer| transfer.is_too_large()) {
+        ProxyError::TooLarge
     } else if lost.malformed {
-        Problem::BadAnswer
+        ProxyError::BadResponse
     } else {
-        Problem::Unreachable
+        ProxyError::Unreachable
     };
-    tracing::debug!(error = ?lost.error, ?known, "upstream request failed");
-    Failure { problem, known, reused }
+    tracing::debug!(error = ?lost.error, known = ?progress, "upstream request failed");
+    Failure { problem: error, progress, reused }
 }
 
 /// The response timeout, counted from the end of the request. During the upload, the timeout of the
 /// side that is stalling applies.
 struct Deadline {
     /// When the request was sent, in milliseconds of the thread's clock.
-    asked: u64,
-    alarm: Option<Alarm>,
+    sent_at: u64,
+    timer: Option<Timer>,
 }
 
 impl Deadline {
     /// Ready once the timeout expires.
-    fn poll(&mut self, flow: &Flow, parcel: &Parcel<'_>, cx: &Context<'_>) -> Poll<Problem> {
-        let worker = &flow.client.worker;
-        let timeouts = parcel.delivery.forward.timeouts;
-        let for_client = match flow.client.http2 {
+    fn poll(
+        &mut self,
+        context: &RequestContext,
+        upstream_request: &UpstreamRequest<'_>,
+        cx: &Context<'_>,
+    ) -> Poll<ProxyError> {
+        let worker = &context.client.worker;
+        let timeouts = upstream_request.upstream.forward.timeouts;
+        let for_client = match context.client.http2 {
             // Both sides of a gRPC stream may be idle for a long time.
             true => timeouts.idle,
             false => worker.limits.body,
         };
-        let first = || worker.watch.alarm(timeouts.response.min(for_client));
-        let alarm = self.alarm.get_or_insert_with(first);
-        while alarm.poll(cx).is_ready() {
-            let since = Duration::from_millis(worker.watch.now().saturating_sub(self.asked));
-            let (party, silent) = parcel
+        let first = || worker.timers.timer(timeouts.response.min(for_client));
+        let timer = self.timer.get_or_insert_with(first);
+        while timer.poll(cx).is_ready() {
+            let since = Duration::from_millis(worker.timers.now().saturating_sub(self.sent_at));
+            let (side, silent) = upstream_request
                 .transfer
-                .map(|transfer| transfer.waits_for())
-                .unwrap_or((Party::Task, since));
-            let (limit, problem) = match party {
-                Party::Client => (for_client, Problem::SlowClient),
-                Party::Task => (timeouts.response, Problem::TimedOut),
+                .map(|transfer| transfer.stalled_side())
+                .unwrap_or((Side::Task, since));
+            let (limit, error) = match side {
+                Side::Client => (for_client, ProxyError::SlowClient),
+                Side::Task => (timeouts.response, ProxyError::TimedOut),
             };
             if silent >= limit {
-                return Poll::Ready(problem);
+                return Poll::Ready(error);
             }
-            alarm.set(limit - silent);
+            timer.set(limit - silent);
         }
         Poll::Pending
     }

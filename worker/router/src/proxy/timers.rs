@@ -13,17 +13,17 @@ pub(crate) const TICK: Duration = Duration::from_millis(100);
 
 /// A coarse clock and its timers. The owner must call `tick` while any timer exists.
 #[derive(Clone, Debug)]
-pub(crate) struct Watch(Rc<Inner>);
+pub(crate) struct Timers(Rc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    began: Instant,
+    epoch: Instant,
     now: Cell<u64>,
-    alarms: RefCell<Alarms>,
+    slab: RefCell<TimerSlab>,
 }
 
 #[derive(Debug, Default)]
-struct Alarms {
+struct TimerSlab {
     entries: Vec<Entry>,
     free: Vec<usize>,
 }
@@ -40,14 +40,10 @@ struct Entry {
 /// The deadline of an inactive timer.
 const NEVER: u64 = u64::MAX;
 
-impl Watch {
+impl Timers {
     /// Starts the clock.
     pub(crate) fn new() -> Self {
-        Self(Rc::new(Inner {
-            began: Instant::now(),
-            now: Cell::new(0),
-            alarms: RefCell::default(),
-        }))
+        Self(Rc::new(Inner { epoch: Instant::now(), now: Cell::new(0), slab: RefCell::default() }))
     }
 
     /// Returns the milliseconds since the clock started, as of the last tick.
@@ -57,23 +53,23 @@ impl Watch {
 
     /// Updates the cached time from the real clock.
     pub(crate) fn refresh(&self) {
-        self.0.now.set(millis(self.0.began.elapsed()));
+        self.0.now.set(millis(self.0.epoch.elapsed()));
     }
 
     /// Starts a timer.
-    pub(crate) fn alarm(&self, limit: Duration) -> Alarm {
+    pub(crate) fn timer(&self, limit: Duration) -> Timer {
         self.enter(limit, false)
     }
 
     /// Starts a timer that also fires once when the router shuts down.
-    pub(crate) fn alarm_or_shutdown(&self, limit: Duration) -> Alarm {
+    pub(crate) fn timer_or_shutdown(&self, limit: Duration) -> Timer {
         self.enter(limit, true)
     }
 
-    fn enter(&self, limit: Duration, at_shutdown: bool) -> Alarm {
+    fn enter(&self, limit: Duration, at_shutdown: bool) -> Timer {
         let entry = Entry { due: self.due(limit), waker: None, flag: None, at_shutdown };
-        let mut alarms = self.0.alarms.borrow_mut();
-        let Alarms { entries, free } = &mut *alarms;
+        let mut slab = self.0.slab.borrow_mut();
+        let TimerSlab { entries, free } = &mut *slab;
         let slot = match free.pop() {
             Some(slot) => {
                 if let Some(old) = entries.get_mut(slot) {
@@ -86,7 +82,7 @@ impl Watch {
                 entries.len() - 1
             }
         };
-        Alarm { watch: self.clone(), slot }
+        Timer { timers: self.clone(), slot }
     }
 
     fn due(&self, limit: Duration) -> u64 {
@@ -94,15 +90,15 @@ impl Watch {
     }
 
     /// Awaits a future with a timeout. Starts no timer if the future is immediately ready.
-    pub(crate) async fn within<F: Future>(&self, limit: Duration, future: F) -> Option<F::Output> {
+    pub(crate) async fn timeout<F: Future>(&self, limit: Duration, future: F) -> Option<F::Output> {
         let mut future = pin!(future);
-        let mut alarm = None;
+        let mut timer = None;
         std::future::poll_fn(|cx| {
             if let Poll::Ready(done) = future.as_mut().poll(cx) {
                 return Poll::Ready(Some(done));
             }
-            let alarm = alarm.get_or_insert_with(|| self.alarm(limit));
-            alarm.poll(cx).map(|()| None)
+            let timer = timer.get_or_insert_with(|| self.timer(limit));
+            timer.poll(cx).map(|()| None)
         })
         .await
     }
@@ -111,9 +107,9 @@ impl Watch {
     pub(crate) fn tick(&self, shutdown: bool) -> bool {
         self.refresh();
         let now = self.now();
-        let mut alarms = self.0.alarms.borrow_mut();
+        let mut slab = self.0.slab.borrow_mut();
         let mut over = Vec::new();
-        for entry in &mut alarms.entries {
+        for entry in &mut slab.entries {
             if shutdown && entry.at_shutdown {
                 entry.at_shutdown = false;
                 entry.due = 0;
@@ -123,9 +119,9 @@ impl Watch {
                 entry.flag.take().inspect(|flag| flag.set(true));
             }
         }
-        let left = alarms.entries.len() > alarms.free.len();
+        let left = slab.entries.len() > slab.free.len();
         // Release the borrow first: a waker may use the timers.
-        drop(alarms);
+        drop(slab);
         over.into_iter().for_each(Waker::wake);
         left
     }
@@ -133,12 +129,12 @@ impl Watch {
 
 /// A timer, canceled when dropped.
 #[derive(Debug)]
-pub(crate) struct Alarm {
-    watch: Watch,
+pub(crate) struct Timer {
+    timers: Timers,
     slot: usize,
 }
 
-impl Alarm {
+impl Timer {
     /// Resets the timer.
     pub(crate) fn set(&self, limit: Duration) {
         self.change(limit, None);
@@ -150,8 +146,8 @@ impl Alarm {
     }
 
     fn change(&self, limit: Duration, flag: Option<Rc<Cell<bool>>>) {
-        let due = self.watch.due(limit);
-        if let Some(entry) = self.watch.0.alarms.borrow_mut().entries.get_mut(self.slot) {
+        let due = self.timers.due(limit);
+        if let Some(entry) = self.timers.0.slab.borrow_mut().entries.get_mut(self.slot) {
             entry.due = due;
             entry.flag = flag;
         }
@@ -159,34 +155,34 @@ impl Alarm {
 
     /// Ready once the timer has fired, until it is reset.
     pub(crate) fn poll(&self, cx: &Context<'_>) -> Poll<()> {
-        let mut alarms = self.watch.0.alarms.borrow_mut();
-        let Some(entry) = alarms.entries.get_mut(self.slot) else {
+        let mut slab = self.timers.0.slab.borrow_mut();
+        let Some(entry) = slab.entries.get_mut(self.slot) else {
             return Poll::Pending;
         };
-        if entry.due <= self.watch.now() {
+        if entry.due <= self.timers.now() {
             return Poll::Ready(());
         }
         let known = entry.waker.as_ref();
         if known.is_none_or(|waker| !waker.will_wake(cx.waker())) {
             let old = entry.waker.replace(cx.waker().clone());
-            drop(alarms);
+            drop(slab);
             drop(old);
         }
         Poll::Pending
     }
 }
 
-impl Drop for Alarm {
+impl Drop for Timer {
     fn drop(&mut self) {
-        let mut alarms = self.watch.0.alarms.borrow_mut();
-        let old = alarms.entries.get_mut(self.slot).map(|entry| {
+        let mut slab = self.timers.0.slab.borrow_mut();
+        let old = slab.entries.get_mut(self.slot).map(|entry| {
             entry.due = NEVER;
             entry.flag = None;
             entry.at_shutdown = false;
             entry.waker.take()
         });
-        alarms.free.push(self.slot);
-        drop(alarms);
+        slab.free.push(self.slot);
+        drop(slab);
         drop(old);
     }
 }
@@ -202,48 +198,48 @@ mod tests {
 
     #[test]
     fn a_timer_fires_at_its_deadline_and_can_be_reset() {
-        let watch = Watch::new();
-        let alarm = watch.alarm(Duration::from_secs(1));
+        let timers = Timers::new();
+        let timer = timers.timer(Duration::from_secs(1));
         let cx = Context::from_waker(Waker::noop());
-        assert!(alarm.poll(&cx).is_pending());
-        watch.0.now.set(1_050);
-        assert!(alarm.poll(&cx).is_pending(), "never early");
-        watch.0.now.set(1_100);
-        assert!(alarm.poll(&cx).is_ready());
-        alarm.set(Duration::from_secs(1));
-        assert!(alarm.poll(&cx).is_pending());
+        assert!(timer.poll(&cx).is_pending());
+        timers.0.now.set(1_050);
+        assert!(timer.poll(&cx).is_pending(), "never early");
+        timers.0.now.set(1_100);
+        assert!(timer.poll(&cx).is_ready());
+        timer.set(Duration::from_secs(1));
+        assert!(timer.poll(&cx).is_pending());
     }
 
     #[test]
     fn a_timer_sets_its_flag_without_being_polled() {
-        let watch = Watch::new();
+        let timers = Timers::new();
         let flag = Rc::default();
-        let alarm = watch.alarm(Duration::ZERO);
-        alarm.set_flag(Duration::ZERO, &flag);
-        alarm.set(Duration::ZERO);
-        watch.0.alarms.borrow_mut().entries[0].due = 0;
-        watch.tick(false);
+        let timer = timers.timer(Duration::ZERO);
+        timer.set_flag(Duration::ZERO, &flag);
+        timer.set(Duration::ZERO);
+        timers.0.slab.borrow_mut().entries[0].due = 0;
+        timers.tick(false);
         assert!(!flag.get(), "asked in time");
-        alarm.set_flag(Duration::ZERO, &flag);
-        watch.0.alarms.borrow_mut().entries[0].due = 0;
-        watch.tick(false);
+        timer.set_flag(Duration::ZERO, &flag);
+        timers.0.slab.borrow_mut().entries[0].due = 0;
+        timers.tick(false);
         assert!(flag.get());
     }
 
     #[test]
     fn only_shutdown_timers_fire_at_shutdown_and_only_once() {
-        let watch = Watch::new();
+        let timers = Timers::new();
         let minute = Duration::from_secs(60);
-        let connection = watch.alarm_or_shutdown(minute);
-        let body = watch.alarm(minute);
+        let connection = timers.timer_or_shutdown(minute);
+        let body = timers.timer(minute);
         let cx = Context::from_waker(Waker::noop());
-        assert!(watch.tick(true));
+        assert!(timers.tick(true));
         assert!(connection.poll(&cx).is_ready());
         assert!(body.poll(&cx).is_pending());
         connection.set(minute);
-        assert!(watch.tick(true));
+        assert!(timers.tick(true));
         assert!(connection.poll(&cx).is_pending());
         drop((connection, body));
-        assert!(!watch.tick(true), "no alarm is left");
+        assert!(!timers.tick(true), "no alarm is left");
     }
 }

@@ -1,6 +1,6 @@
 //! Tunnels upgraded connections, such as WebSockets.
 
-use crate::proxy::request_context::Flow;
+use crate::proxy::request_context::RequestContext;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use std::cell::Cell;
@@ -12,19 +12,19 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf, copy_bidirectional};
 
 /// Copies bytes between a client and a task until they close, or the tunnel is idle for `idle`.
 pub(crate) async fn tunnel(
-    mut flow: Box<Flow>,
+    mut context: Box<RequestContext>,
     client: OnUpgrade,
     task: OnUpgrade,
     idle: Duration,
 ) {
     let Ok((client, task)) = tokio::try_join!(client, task) else {
-        flow.error = "client-gone";
+        context.error = "client-gone";
         return;
     };
-    let [of_client, of_task] = [Seen::default(), Seen::default()];
-    let mut client = Watched(TokioIo::new(client), &of_client);
-    let mut task = Watched(TokioIo::new(task), &of_task);
-    let alarm = flow.client.worker.watch.alarm(idle);
+    let [client_activity, task_activity] = [Activity::default(), Activity::default()];
+    let mut client = Tracked(TokioIo::new(client), &client_activity);
+    let mut task = Tracked(TokioIo::new(task), &task_activity);
+    let timer = context.client.worker.timers.timer(idle);
     let mut seen = 0;
     {
         let mut copied = pin!(copy_bidirectional(&mut client, &mut task));
@@ -35,27 +35,27 @@ pub(crate) async fn tunnel(
             }
             // Chromium never closes its side of a stream, which would count against its stream
             // limit.
-            if flow.client.http2 && of_client.shut_down.get() {
+            if context.client.http2 && client_activity.shut_down.get() {
                 return Poll::Ready(());
             }
-            while alarm.poll(cx).is_ready() {
-                let all = of_client.read.get() + of_task.read.get();
+            while timer.poll(cx).is_ready() {
+                let all = client_activity.read.get() + task_activity.read.get();
                 if all == seen {
                     return Poll::Ready(());
                 }
                 seen = all;
-                alarm.set(idle);
+                timer.set(idle);
             }
             Poll::Pending
         })
         .await;
     }
-    flow.sent = of_task.read.get();
+    context.sent = task_activity.read.get();
 }
 
 /// The activity at one end of the tunnel.
 #[derive(Default)]
-struct Seen {
+struct Activity {
     /// Bytes read from this end.
     read: Cell<u64>,
     /// True once the write side has been shut down.
@@ -63,9 +63,9 @@ struct Seen {
 }
 
 /// A stream that records its activity.
-struct Watched<'a, I>(I, &'a Seen);
+struct Tracked<'a, I>(I, &'a Activity);
 
-impl<I: AsyncRead + Unpin> AsyncRead for Watched<'_, I> {
+impl<I: AsyncRead + Unpin> AsyncRead for Tracked<'_, I> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -79,7 +79,7 @@ impl<I: AsyncRead + Unpin> AsyncRead for Watched<'_, I> {
     }
 }
 
-impl<I: AsyncWrite + Unpin> AsyncWrite for Watched<'_, I> {
+impl<I: AsyncWrite + Unpin> AsyncWrite for Tracked<'_, I> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

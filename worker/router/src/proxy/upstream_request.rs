@@ -1,12 +1,12 @@
 //! Builds the request that is sent to a task.
 
 use crate::filter;
-use crate::filter::Change;
-use crate::proxy::error::Problem;
-use crate::proxy::request_context::{Flow, REQUEST_ID};
-use crate::proxy::route_backend::Delivery;
+use crate::filter::HeaderOp;
+use crate::proxy::error::ProxyError;
+use crate::proxy::request_context::{REQUEST_ID, RequestContext};
+use crate::proxy::route_backend::Upstream;
 use crate::proxy::validation::is_websocket;
-use crate::upstream::{Direct, Question, Transfer, Upload};
+use crate::upstream::{Direct, OutgoingRequest, Transfer, Upload};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{CONNECTION, HOST, SEC_WEBSOCKET_KEY, TRANSFER_ENCODING, UPGRADE};
@@ -35,18 +35,18 @@ pub(crate) enum Upgrade {
 impl Upgrade {
     /// Determines the requested upgrade. A route may restrict upgrades to certain paths; elsewhere
     /// the request is an ordinary one.
-    pub(crate) fn of(head: &Parts, delivery: &Delivery, path: &str) -> Result<Self, Problem> {
+    pub(crate) fn of(head: &Parts, upstream: &Upstream, path: &str) -> Result<Self, ProxyError> {
         let wanted = match (is_websocket(head), filter::upgrade(head)) {
             (true, _) => Self::Stream,
             (false, Some(to)) => Self::Header(to.clone()),
             (false, None) => return Ok(Self::None),
         };
-        let paths = delivery.forward.upgrades.as_ref();
+        let paths = upstream.forward.upgrades.as_ref();
         let allowed = paths.is_none_or(|paths| paths.iter().any(|pattern| pattern.takes(path)));
         match wanted {
-            wanted if allowed && delivery.forward.protocol != Protocol::Http2 => Ok(wanted),
+            wanted if allowed && upstream.forward.protocol != Protocol::Http2 => Ok(wanted),
             Self::Stream => {
-                Err(Problem::Malformed("WebSockets are not available at this address."))
+                Err(ProxyError::Malformed("WebSockets are not available at this address."))
             }
             Self::Header(_) | Self::None => Ok(Self::None),
         }
@@ -54,38 +54,38 @@ impl Upgrade {
 }
 
 /// A request to forward to a task.
-pub(crate) struct Parcel<'a> {
-    pub(crate) delivery: &'a Delivery,
+pub(crate) struct UpstreamRequest<'a> {
+    pub(crate) upstream: &'a Upstream,
     /// The normalized path, if it differs from the one that the client sent.
     pub(crate) path: Option<&'a str>,
     pub(crate) upgrade: &'a Upgrade,
     pub(crate) transfer: Option<&'a Rc<Transfer>>,
     /// True if this is a retry.
-    pub(crate) again: bool,
+    pub(crate) is_retry: bool,
 }
 
-impl Question for (&Flow, &Parcel<'_>) {
-    type Error = Problem;
+impl OutgoingRequest for (&RequestContext, &UpstreamRequest<'_>) {
+    type Error = ProxyError;
 
-    fn write(&self, to: &mut Direct) -> Result<(), Problem> {
-        let (flow, parcel) = *self;
-        let target = target(&flow.head, parcel.delivery, parcel.path)?;
-        to.ask(&flow.head.method, &target, |lines| {
-            each_header(flow, parcel.delivery, |name, value| lines.add(name, value))
+    fn write(&self, to: &mut Direct) -> Result<(), ProxyError> {
+        let (context, upstream_request) = *self;
+        let target = target(&context.head, upstream_request.upstream, upstream_request.path)?;
+        to.start_request(&context.head.method, &target, |lines| {
+            each_header(context, upstream_request.upstream, |name, value| lines.add(name, value))
         })
     }
 
-    fn request(&self, http2: bool) -> Result<Request<Upload>, Problem> {
-        let (flow, parcel) = *self;
-        let delivery = parcel.delivery;
-        let upload = Upload::of(parcel.transfer);
-        let head = &flow.head;
+    fn request(&self, http2: bool) -> Result<Request<Upload>, ProxyError> {
+        let (context, upstream_request) = *self;
+        let upstream = upstream_request.upstream;
+        let upload = Upload::of(upstream_request.transfer);
+        let head = &context.head;
         let mut headers = HeaderMap::with_capacity(head.headers.len() + ADDED);
-        each_header(flow, delivery, |name, value| {
+        each_header(context, upstream, |name, value| {
             headers.append(name, value.clone());
         })?;
         let mut method = head.method.clone();
-        match parcel.upgrade {
+        match upstream_request.upgrade {
             Upgrade::None => {}
             Upgrade::Header(to) => {
                 headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
@@ -93,12 +93,12 @@ impl Question for (&Flow, &Parcel<'_>) {
             }
             Upgrade::Stream => {
                 method = Method::GET;
-                become_websocket(&mut headers, flow);
+                add_websocket_headers(&mut headers, context);
             }
         }
-        let target = target(head, delivery, parcel.path)?.into_owned();
+        let target = target(head, upstream, upstream_request.path)?.into_owned();
         let uri = if http2 {
-            let secure = matches!(delivery.forward.protocol, Protocol::Https { .. });
+            let secure = matches!(upstream.forward.protocol, Protocol::Https { .. });
             let host = headers.remove(HOST);
             absolute(target, host.as_ref(), secure)?
         } else {
@@ -120,44 +120,44 @@ impl Question for (&Flow, &Parcel<'_>) {
 
 /// Calls `put` for each header of the upstream request.
 fn each_header(
-    flow: &Flow,
-    delivery: &Delivery,
+    context: &RequestContext,
+    upstream: &Upstream,
     mut put: impl FnMut(&HeaderName, &HeaderValue),
-) -> Result<(), Problem> {
-    let given = &flow.head.headers;
-    let authority = flow
+) -> Result<(), ProxyError> {
+    let original = &context.head.headers;
+    let authority = context
         .head
         .uri
         .authority()
         .map(|host| HeaderValue::from_str(host.as_str()))
         .transpose()
-        .map_err(|_| Problem::Malformed("The host is invalid."))?;
-    let host = authority.as_ref().or_else(|| given.get(HOST));
-    let changes = &delivery.request_headers;
+        .map_err(|_| ProxyError::Malformed("The host is invalid."))?;
+    let host = authority.as_ref().or_else(|| original.get(HOST));
+    let changes = &upstream.request_headers;
     let mut unless_replaced = |name: &HeaderName, value: &HeaderValue| {
-        if !Change::replace(changes, name) {
+        if !HeaderOp::replace(changes, name) {
             put(name, value);
         }
     };
-    if let Some(host) = delivery.host.as_ref().or(host) {
+    if let Some(host) = upstream.host.as_ref().or(host) {
         unless_replaced(&HOST, host);
     }
-    let origin = &flow.origin;
-    filter::for_task(given, |name, value| {
-        if !origin.refuses(name) && !Change::are_shadowed_by(changes, name) {
+    let origin = &context.origin;
+    filter::end_to_end_headers(original, |name, value| {
+        if !origin.strips(name) && !HeaderOp::are_shadowed_by(changes, name) {
             unless_replaced(name, value);
         }
     });
-    origin.announce(given, host, &flow.client, &mut unless_replaced);
-    unless_replaced(&REQUEST_ID, &flow.request_id);
-    Change::bring(changes, put);
+    origin.write_headers(original, host, &context.client, &mut unless_replaced);
+    unless_replaced(&REQUEST_ID, &context.request_id);
+    HeaderOp::for_each_added(changes, put);
     Ok(())
 }
 
 /// Adds the headers of an HTTP/1.1 WebSocket handshake.
-fn become_websocket(headers: &mut HeaderMap, flow: &Flow) {
-    let worker = &flow.client.worker;
-    let key = [worker.chance().to_be_bytes(), worker.chance().to_be_bytes()];
+fn add_websocket_headers(headers: &mut HeaderMap, context: &RequestContext) {
+    let worker = &context.client.worker;
+    let key = [worker.random().to_be_bytes(), worker.random().to_be_bytes()];
     let key = HeaderValue::try_from(STANDARD.encode(key.as_flattened()));
     headers.extend(key.ok().map(|key| (SEC_WEBSOCKET_KEY, key)));
     headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
@@ -169,20 +169,20 @@ fn become_websocket(headers: &mut HeaderMap, flow: &Flow) {
 /// Returns path and query for the task.
 fn target<'a>(
     head: &'a Parts,
-    delivery: &Delivery,
+    upstream: &Upstream,
     path: Option<&str>,
-) -> Result<Cow<'a, PathAndQuery>, Problem> {
-    let given = head.uri.path_and_query();
-    let rewrites = &delivery.forward.rewrites;
-    if let (None, true, Some(given)) = (path, rewrites.is_empty(), given) {
-        return Ok(Cow::Borrowed(given));
+) -> Result<Cow<'a, PathAndQuery>, ProxyError> {
+    let original = head.uri.path_and_query();
+    let rewrites = &upstream.forward.rewrites;
+    if let (None, true, Some(original)) = (path, rewrites.is_empty(), original) {
+        return Ok(Cow::Borrowed(original));
     }
     let path = filter::rewritten(rewrites, path.unwrap_or(head.uri.path()));
     let target = match head.uri.query() {
         Some(query) => PathAndQuery::try_from(format!("{path}?{query}")),
         None => PathAndQuery::try_from(path.into_owned()),
     };
-    target.map(Cow::Owned).map_err(|_| Problem::Malformed("The path cannot be forwarded."))
+    target.map(Cow::Owned).map_err(|_| ProxyError::Malformed("The path cannot be forwarded."))
 }
 
 /// Builds an absolute URI, since HTTP/2 carries the host there.
@@ -190,8 +190,8 @@ fn absolute(
     target: PathAndQuery,
     host: Option<&HeaderValue>,
     secure: bool,
-) -> Result<Uri, Problem> {
-    let unknown = Problem::Malformed("This service requires a host name.");
+) -> Result<Uri, ProxyError> {
+    let unknown = ProxyError::Malformed("This service requires a host name.");
     let host = host.and_then(|host| Authority::try_from(host.as_bytes()).ok());
     let mut parts = http::uri::Parts::default();
     parts.scheme = Some(if secure { Scheme::HTTPS } else { Scheme::HTTP });

@@ -1,7 +1,7 @@
 //! Extracts the host and path of a request, and rejects requests that two servers could interpret
 //! differently.
 
-use crate::proxy::error::Problem;
+use crate::proxy::error::ProxyError;
 use http::header::{HOST, TRANSFER_ENCODING};
 use http::request::Parts;
 use http::{Method, Version};
@@ -18,19 +18,21 @@ pub(crate) struct Address<'a> {
 
 impl<'a> Address<'a> {
     /// Validates a request. `server_name` is the SNI of the connection, if it uses TLS.
-    pub(crate) fn read(head: &'a Parts, server_name: Option<&str>) -> Result<Self, Problem> {
+    pub(crate) fn read(head: &'a Parts, server_name: Option<&str>) -> Result<Self, ProxyError> {
         if head.method == Method::TRACE || head.method == Method::CONNECT && !is_websocket(head) {
-            return Err(Problem::Method);
+            return Err(ProxyError::Method);
         }
         check_encoding(head)?;
-        let host = normalize::host(host(head)?)
-            .map_err(|_| Problem::Malformed("The Host header has an invalid host name or port."))?;
+        let host = normalize::host(host(head)?).map_err(|_| {
+            ProxyError::Malformed("The Host header has an invalid host name or port.")
+        })?;
         let misdirected = |name: &&str| !name.is_empty() && !name.eq_ignore_ascii_case(&host);
         if server_name.filter(misdirected).is_some() {
-            return Err(Problem::Misdirected);
+            return Err(ProxyError::Misdirected);
         }
-        let path = normalize::path(head.uri.path())
-            .map_err(|_| Problem::Malformed("The path is ambiguous or points outside the root."))?;
+        let path = normalize::path(head.uri.path()).map_err(|_| {
+            ProxyError::Malformed("The path is ambiguous or points outside the root.")
+        })?;
         Ok(Self { host, path })
     }
 }
@@ -42,39 +44,40 @@ pub(crate) fn is_websocket(head: &Parts) -> bool {
 }
 
 /// Encodings other than `chunked` would be lost in forwarding, and enable request smuggling.
-fn check_encoding(head: &Parts) -> Result<(), Problem> {
+fn check_encoding(head: &Parts) -> Result<(), ProxyError> {
     let mut encodings = head.headers.get_all(TRANSFER_ENCODING).iter();
     let chunked = encodings
         .next()
         .is_none_or(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"chunked"));
-    match chunked && encodings.next().is_none() {
-        true => Ok(()),
-        false => {
-            Err(Problem::Malformed("The only supported Transfer-Encoding is a single chunked."))
-        }
+    if chunked && encodings.next().is_none() {
+        Ok(())
+    } else {
+        Err(ProxyError::Malformed("The only supported Transfer-Encoding is a single chunked."))
     }
 }
 
 /// Returns the host as sent by the client.
-fn host(head: &Parts) -> Result<&str, Problem> {
+fn host(head: &Parts) -> Result<&str, ProxyError> {
     let mut headers = head.headers.get_all(HOST).iter();
     let header = headers.next();
     if headers.next().is_some() {
-        return Err(Problem::Malformed("There is more than one Host header."));
+        return Err(ProxyError::Malformed("There is more than one Host header."));
     }
     let header = header
         .map(|host| host.to_str())
         .transpose()
-        .map_err(|_| Problem::Malformed("The Host header is not a valid host name."))?;
+        .map_err(|_| ProxyError::Malformed("The Host header is not a valid host name."))?;
     match (head.uri.authority(), header) {
-        (Some(target), Some(header)) if !target.as_str().eq_ignore_ascii_case(header) => Err(
-            Problem::Malformed("The request target and the Host header specify different hosts."),
-        ),
+        (Some(target), Some(header)) if !target.as_str().eq_ignore_ascii_case(header) => {
+            Err(ProxyError::Malformed(
+                "The request target and the Host header specify different hosts.",
+            ))
+        }
         (Some(target), _) => Ok(target.as_str()),
         (None, Some(header)) => Ok(header),
         // Sent by old clients and by load balancer health checks.
         (None, None) if head.version == Version::HTTP_10 => Ok(""),
-        (None, None) => Err(Problem::Malformed("There is no Host header.")),
+        (None, None) => Err(ProxyError::Malformed("There is no Host header.")),
     }
 }
 
@@ -83,7 +86,7 @@ mod tests {
     use super::*;
     use http::Request;
 
-    fn read(request: http::request::Builder, name: Option<&str>) -> Result<String, Problem> {
+    fn read(request: http::request::Builder, name: Option<&str>) -> Result<String, ProxyError> {
         let (head, ()) = request.body(()).unwrap().into_parts();
         let address = Address::read(&head, name)?;
         Ok(format!("{}{}", address.host, address.path))
@@ -116,7 +119,7 @@ mod tests {
         for request in refused {
             let shown = format!("{request:?}");
             let read = read(request, None);
-            assert!(matches!(read, Err(Problem::Malformed(_))), "{shown}");
+            assert!(matches!(read, Err(ProxyError::Malformed(_))), "{shown}");
         }
     }
 
@@ -126,7 +129,7 @@ mod tests {
         assert!(read(request(), Some("A.example.com")).is_ok());
         assert!(read(request(), Some("")).is_ok(), "the client named none");
         let other = read(request(), Some("b.example.com"));
-        assert!(matches!(other, Err(Problem::Misdirected)));
+        assert!(matches!(other, Err(ProxyError::Misdirected)));
     }
 
     #[test]
@@ -146,8 +149,8 @@ mod tests {
     #[test]
     fn the_router_is_not_a_forward_proxy() {
         let connect = Request::connect("example.com:443");
-        assert!(matches!(read(connect, None), Err(Problem::Method)));
+        assert!(matches!(read(connect, None), Err(ProxyError::Method)));
         let trace = Request::builder().method("TRACE").header(HOST, "a");
-        assert!(matches!(read(trace, None), Err(Problem::Method)));
+        assert!(matches!(read(trace, None), Err(ProxyError::Method)));
     }
 }

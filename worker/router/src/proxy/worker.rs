@@ -3,12 +3,12 @@
 use crate::exchange::Recorder;
 use crate::filter::Clients;
 use crate::proxy::limits::Limits;
-use crate::proxy::retry::Budget;
+use crate::proxy::retry::RetryBudget;
 use crate::proxy::routes::Routes;
-use crate::proxy::timers::{TICK, Watch};
+use crate::proxy::timers::{TICK, Timers};
 use crate::state::State;
-use crate::upstream::{Leftovers, Pool};
-use crate::write_batcher::Outbox;
+use crate::upstream::{LingeringBodies, Pool};
+use crate::write_batcher::WriteBatcher;
 use arc_swap::{ArcSwap, Cache};
 use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};
@@ -26,15 +26,15 @@ pub(crate) struct Worker {
     pub(crate) shutdown: CancellationToken,
     pub(crate) clients: Arc<Clients>,
     pub(crate) limits: Limits,
-    pub(crate) watch: Watch,
+    pub(crate) timers: Timers,
     pub(crate) pool: Pool,
-    pub(crate) outbox: Outbox,
-    pub(crate) budget: Budget,
-    pub(crate) leftovers: Rc<Leftovers>,
+    pub(crate) batcher: WriteBatcher,
+    pub(crate) budget: RetryBudget,
+    pub(crate) lingering: Rc<LingeringBodies>,
     /// The routing table, swapped atomically when it changes.
     current: RefCell<Cache<Arc<ArcSwap<State>>, Arc<State>>>,
     routes: RefCell<Rc<Routes>>,
-    chance: RefCell<SmallRng>,
+    random: RefCell<SmallRng>,
     ticking: Cell<bool>,
 }
 
@@ -44,7 +44,7 @@ impl Worker {
         state: Arc<ArcSwap<State>>,
         clients: Arc<Clients>,
         recorder: Rc<dyn Recorder>,
-        outbox: Outbox,
+        batcher: WriteBatcher,
         shutdown: CancellationToken,
     ) -> Self {
         let routes = Rc::new(Routes::new(state.load_full()));
@@ -53,14 +53,14 @@ impl Worker {
             shutdown,
             clients,
             limits: Limits::default(),
-            watch: Watch::new(),
+            timers: Timers::new(),
             pool: Pool::default(),
-            outbox,
-            budget: Budget::default(),
-            leftovers: Rc::default(),
+            batcher,
+            budget: RetryBudget::default(),
+            lingering: Rc::default(),
             current: RefCell::new(Cache::new(state)),
             routes: RefCell::new(routes),
-            chance: RefCell::new(SmallRng::from_os_rng()),
+            random: RefCell::new(SmallRng::from_os_rng()),
             ticking: Cell::new(false),
         }
     }
@@ -85,13 +85,13 @@ impl Worker {
     }
 
     /// Returns a random number.
-    pub(crate) fn chance(&self) -> u64 {
-        self.chance.borrow_mut().next_u64()
+    pub(crate) fn random(&self) -> u64 {
+        self.random.borrow_mut().next_u64()
     }
 
     /// Starts the tick task, which runs as long as this thread has connections.
-    pub(crate) fn keep_time(self: &Rc<Self>) {
-        self.watch.refresh();
+    pub(crate) fn start_ticking(self: &Rc<Self>) {
+        self.timers.refresh();
         if !self.ticking.replace(true) {
             tokio::task::spawn_local(tick(Rc::downgrade(self)));
         }
@@ -106,9 +106,9 @@ async fn tick(worker: Weak<Worker>) {
         };
         // Releases removed tasks even when there is no traffic.
         drop(worker.routes());
-        worker.leftovers.drain(&worker.watch);
-        let idle = worker.pool.tidy(worker.watch.now());
-        let quiet = !worker.watch.tick(worker.shutdown.is_cancelled());
+        worker.lingering.drain(&worker.timers);
+        let idle = worker.pool.sweep(worker.timers.now());
+        let quiet = !worker.timers.tick(worker.shutdown.is_cancelled());
         if quiet && idle {
             worker.ticking.set(false);
             return;

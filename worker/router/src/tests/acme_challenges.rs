@@ -1,6 +1,6 @@
 //! ACME challenges are served regardless of the host's routes.
 
-use super::fixture::{TestRouter, answer_to};
+use super::fixture::{TestRouter, get_path};
 use crate::fixture::{named, secret, service};
 use crate::tls::ACME_TLS;
 use crate::tls::fixture::make;
@@ -14,7 +14,7 @@ use weft_proto::assignment::Assignment;
 use weft_proto::object::AcmeChallenge;
 
 /// Returns the error that a handshake fails with.
-async fn refusal(port: u16, host: &str, protocol: &[u8]) -> String {
+async fn handshake_error(port: u16, host: &str, protocol: &[u8]) -> String {
     let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
@@ -45,7 +45,7 @@ async fn challenges_take_precedence_over_redirects_and_authentication() {
     let problems: Vec<&str> = report.problems.iter().map(|problem| &*problem.message).collect();
     assert_eq!(problems, ["there is no certificate for a.test"]);
     let (port, tls_port) = (router.settings.port, router.settings.tls_port);
-    let ask = async |path| answer_to(port, "a.test", path).await.unwrap();
+    let ask = async |path| get_path(port, "a.test", path).await.unwrap();
     let proof = ask("/.well-known/acme-challenge/abc").await;
     assert!(proof.starts_with("HTTP/1.1 200 "), "{proof}");
     assert!(proof.ends_with("\r\n\r\nabc.thumbprint"), "{proof}");
@@ -54,9 +54,9 @@ async fn challenges_take_precedence_over_redirects_and_authentication() {
     assert!(other.starts_with("HTTP/1.1 308 "), "{other}");
 
     // The client gets a certificate with an extension that only a CA understands.
-    let proof = refusal(tls_port, "a.test", ACME_TLS).await;
+    let proof = handshake_error(tls_port, "a.test", ACME_TLS).await;
     assert!(proof.contains("UnsupportedCriticalExtension"), "{proof}");
-    let nothing = refusal(tls_port, "b.test", ACME_TLS).await;
+    let nothing = handshake_error(tls_port, "b.test", ACME_TLS).await;
     assert!(nothing.contains("UnrecognisedName"), "{nothing}");
 
     record.secrets.push(named("auto a.test", 1));
@@ -66,7 +66,7 @@ async fn challenges_take_precedence_over_redirects_and_authentication() {
     let issued = vec![settings, Assignment::HttpService(record), issued];
     let report = router.change(issued, vec![]).await;
     assert_eq!(report.problems, []);
-    let issued = refusal(tls_port, "a.test", b"h2").await;
+    let issued = handshake_error(tls_port, "a.test", b"h2").await;
     assert!(issued.contains("UnknownIssuer"), "{issued}");
     let over = ask("/.well-known/acme-challenge/abc").await;
     assert!(over.starts_with("HTTP/1.1 308 "), "{over}");

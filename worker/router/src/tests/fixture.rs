@@ -20,9 +20,9 @@ use weft_proto::assignment::{Assignment, AssignmentKey, Assignments, HttpRouterR
 use weft_proto::wire;
 
 /// The connection limit of a router in tests.
-const ROOM: usize = 1000;
+const MAX_CONNECTIONS: usize = 1000;
 /// Generous enough for a busy machine.
-pub(super) const CEILING: Duration = Duration::from_secs(30);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Finds two ports for a router that binds later. The kernel will not assign them in the meantime,
 /// since ephemeral ports start at 32768.
@@ -70,7 +70,7 @@ impl TestRouter {
     }
 
     async fn start_in(dir: Arc<TempDir>, settings: HttpRouterRecord) -> Self {
-        let router = Router::start(dir.path(), now, ROOM).unwrap();
+        let router = Router::start(dir.path(), now, MAX_CONNECTIONS).unwrap();
         let stop = CancellationToken::new();
         Self {
             daemon: connect(dir.path()).await,
@@ -109,7 +109,7 @@ impl TestRouter {
 
     /// Waits for the router to exit.
     pub(super) async fn ended(self) {
-        let ended = timeout(CEILING, self.ended).await;
+        let ended = timeout(TIMEOUT, self.ended).await;
         ended.expect("the router ends").unwrap().unwrap();
     }
 
@@ -147,14 +147,14 @@ impl TestRouter {
                 }
             }
         };
-        timeout(CEILING, reading).await.expect("a report comes")
+        timeout(TIMEOUT, reading).await.expect("a report comes")
     }
 
     /// Sends an invalid message, and waits to be disconnected.
-    pub(super) async fn send_nonsense(&mut self) {
+    pub(super) async fn send_invalid_message(&mut self) {
         self.daemon.write_all(&[3, 0xff, 0xff, 0xff]).await.unwrap();
         let mut rest = Vec::new();
-        let end = timeout(CEILING, self.daemon.read_to_end(&mut rest)).await;
+        let end = timeout(TIMEOUT, self.daemon.read_to_end(&mut rest)).await;
         end.expect("the router disconnects").unwrap();
     }
 
@@ -176,14 +176,14 @@ pub(super) async fn task(name: &'static str) -> u16 {
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             // The router may close a connection at any time.
-            tokio::spawn(async move { answer(stream, name).await });
+            tokio::spawn(async move { serve_task(stream, name).await });
         }
     });
     port
 }
 
 /// Responds to requests without bodies until the client disconnects.
-pub(super) async fn answer(
+pub(super) async fn serve_task(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     name: &str,
 ) -> io::Result<()> {
@@ -194,8 +194,8 @@ pub(super) async fn answer(
         }
         let body = format!("{name}\n{head}");
         let length = body.len();
-        let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n{body}");
-        stream.write_all(answer.as_bytes()).await?;
+        let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n{body}");
+        stream.write_all(response.as_bytes()).await?;
         stream.flush().await?;
     }
 }
@@ -207,7 +207,7 @@ pub(super) async fn get(port: u16, host: &str) -> io::Result<String> {
 }
 
 /// Like [`get`], for another path.
-pub(super) async fn answer_to(port: u16, host: &str, path: &str) -> io::Result<String> {
+pub(super) async fn get_path(port: u16, host: &str, path: &str) -> io::Result<String> {
     let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
     ask(stream, host, path).await
 }
@@ -228,16 +228,16 @@ async fn ask(
     let request = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     stream.flush().await?;
-    let mut answer = String::new();
-    timeout(CEILING, stream.read_to_string(&mut answer)).await??;
-    Ok(answer)
+    let mut response = String::new();
+    timeout(TIMEOUT, stream.read_to_string(&mut response)).await??;
+    Ok(response)
 }
 
 /// Polls until a condition holds.
 pub(super) async fn until(what: &str, holds: impl AsyncFn() -> bool) {
     let begun = Instant::now();
     while !holds().await {
-        assert!(begun.elapsed() < CEILING, "waited in vain: {what}");
+        assert!(begun.elapsed() < TIMEOUT, "waited in vain: {what}");
         sleep(Duration::from_millis(5)).await;
     }
 }

@@ -20,8 +20,8 @@ async fn no_connection_is_refused_or_reset_while_a_new_process_takes_over() {
         let (answered, done) = (Arc::clone(&answered), Arc::clone(&done));
         tokio::spawn(async move {
             while !done.load(Ordering::Relaxed) {
-                let answer = get(http, "a.test").await.expect("the connection works");
-                assert!(answer.contains(" 200 "), "{answer}");
+                let response = get(http, "a.test").await.expect("the connection works");
+                assert!(response.contains(" 200 "), "{response}");
                 answered.fetch_add(1, Ordering::Relaxed);
             }
         })

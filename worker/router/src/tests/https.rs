@@ -1,8 +1,8 @@
 //! TLS termination and TLS passthrough.
 
-use super::fixture::{CEILING, TestRouter, answer, get, get_over, task};
+use super::fixture::{TIMEOUT, TestRouter, get, get_over, serve_task, task};
 use crate::fixture::{named, secret, service};
-use crate::tls::fixture::{Made, make};
+use crate::tls::fixture::{TestCertificate, make};
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -24,7 +24,7 @@ static OLD_VERSIONS: [&SupportedProtocolVersion; 1] = [&TLS12];
 /// A client that trusts the issuer of a certificate.
 struct Client<'a> {
     port: u16,
-    trusts: &'a Made,
+    trusts: &'a TestCertificate,
     versions: &'static [&'static SupportedProtocolVersion],
 }
 
@@ -50,7 +50,13 @@ impl Client<'_> {
 }
 
 /// A service with a certificate in a secret of its own name.
-fn shop(number: u128, host: &str, port: u16, version: u64, made: &Made) -> Vec<Assignment> {
+fn shop(
+    number: u128,
+    host: &str,
+    port: u16,
+    version: u64,
+    generated: &TestCertificate,
+) -> Vec<Assignment> {
     let (port, name) = (port.to_string(), format!("shop-{number}"));
     let host = Some(("weft.http.host", host)).filter(|(_, host)| !host.is_empty());
     let default = host.is_none().then_some(("weft.http.default", "true"));
@@ -58,7 +64,7 @@ fn shop(number: u128, host: &str, port: u16, version: u64, made: &Made) -> Vec<A
     let labels: Vec<_> = labels.into_iter().chain(host).chain(default).collect();
     let mut record = service(number, &labels, &[number]);
     record.secrets.push(named(&name, version));
-    let secret = secret(&name, version, made.bundle());
+    let secret = secret(&name, version, generated.bundle());
     vec![Assignment::HttpService(record), secret]
 }
 
@@ -94,9 +100,9 @@ async fn each_host_has_its_certificate_and_a_new_one_breaks_no_connection() {
 }
 
 /// Starts a task that expects a PROXY header and then terminates TLS itself. Returns its port.
-async fn task_with_tls(made: &Made) -> u16 {
-    let chain = CertificateDer::from_pem_slice(made.certificate.as_bytes()).unwrap();
-    let key = PrivateKeyDer::from_pem_slice(made.key.as_bytes()).unwrap();
+async fn task_with_tls(generated: &TestCertificate) -> u16 {
+    let chain = CertificateDer::from_pem_slice(generated.certificate.as_bytes()).unwrap();
+    let key = PrivateKeyDer::from_pem_slice(generated.key.as_bytes()).unwrap();
     let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
@@ -113,7 +119,7 @@ async fn task_with_tls(made: &Made) -> u16 {
         }
         assert!(header.starts_with("PROXY TCP4 127.0.0.1 "), "{header}");
         let mut stream = TlsAcceptor::from(Arc::new(config)).accept(stream).await.unwrap();
-        drop(answer(&mut stream, "own").await);
+        drop(serve_task(&mut stream, "own").await);
         drop(stream.shutdown().await);
     });
     port
@@ -122,8 +128,8 @@ async fn task_with_tls(made: &Made) -> u16 {
 #[tokio::test]
 async fn a_task_can_terminate_tls_itself() {
     let mut router = TestRouter::start().await;
-    let made = make(&["a.test"], 0);
-    let port = task_with_tls(&made).await.to_string();
+    let generated = make(&["a.test"], 0);
+    let port = task_with_tls(&generated).await.to_string();
     let labels = [
         ("weft.http.host", "a.test"),
         ("weft.http.port", &port),
@@ -132,14 +138,15 @@ async fn a_task_can_terminate_tls_itself() {
     ];
     let record = service(1, &labels, &[1]);
     router.reset(vec![Assignment::HttpService(record)]).await;
-    let client = Client { port: router.settings.tls_port, trusts: &made, versions: ALL_VERSIONS };
+    let client =
+        Client { port: router.settings.tls_port, trusts: &generated, versions: ALL_VERSIONS };
     let mut stream = client.connect("a.test").await.unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
     stream.flush().await.unwrap();
-    let mut answer = [0; 15];
-    let answered = timeout(CEILING, stream.read_exact(&mut answer)).await;
+    let mut response = [0; 15];
+    let answered = timeout(TIMEOUT, stream.read_exact(&mut response)).await;
     answered.expect("the task answers").unwrap();
-    assert_eq!(&answer, b"HTTP/1.1 200 OK");
+    assert_eq!(&response, b"HTTP/1.1 200 OK");
     drop(stream);
     router.end().await;
 }

@@ -1,6 +1,6 @@
 //! The daemon sends route updates and receives reports.
 
-use super::fixture::{CEILING, TestRouter, get, get_over, task, until};
+use super::fixture::{TIMEOUT, TestRouter, get, get_over, task, until};
 use crate::fixture::service;
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
@@ -35,9 +35,9 @@ async fn an_acknowledged_update_is_active_and_outlives_the_daemon() {
     assert_eq!((mode("") & 0o777, mode("control.sock") & 0o777), (0o700, 0o600));
     let mut earlier = router.connect_again().await;
     let mut rest = Vec::new();
-    let end = timeout(CEILING, earlier.read_to_end(&mut rest)).await;
+    let end = timeout(TIMEOUT, earlier.read_to_end(&mut rest)).await;
     end.expect("it is disconnected").unwrap();
-    router.send_nonsense().await;
+    router.send_invalid_message().await;
     router.connect_again().await;
     assert!(get(http, "b.test").await.unwrap().contains(" 200 "));
     let removed = vec![AssignmentKey::HttpService(ServiceId::from_entropy(1))];
@@ -81,13 +81,13 @@ async fn a_revision_is_drained_once_requests_to_its_removed_tasks_complete() {
     router.reset(vec![web("a.test", slow)]).await;
     let http = router.settings.port;
     let client = tokio::spawn(async move { get(http, "a.test").await.unwrap() });
-    let accepted = timeout(CEILING, listener.accept()).await;
+    let accepted = timeout(TIMEOUT, listener.accept()).await;
     let (stream, _) = accepted.expect("the task is called").unwrap();
     // The task is removed while its request is in flight.
     let removed = vec![AssignmentKey::HttpService(ServiceId::from_entropy(1))];
     let report = router.change(vec![], removed).await;
     assert_eq!((report.revision, report.drained_revision), (2, 1));
-    tokio::spawn(super::fixture::answer(stream, "slow"));
+    tokio::spawn(super::fixture::serve_task(stream, "slow"));
     assert!(client.await.unwrap().contains("slow"));
     router.report_with(|report| report.drained_revision == 2).await;
     router.end().await;
@@ -108,8 +108,8 @@ async fn only_trusted_proxies_can_set_the_client_address() {
     assert!(!through_proxy().await.contains(" 200 "));
     router.settings.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
     router.reset(vec![web("a.test", port)]).await;
-    let answer = through_proxy().await;
-    assert!(answer.contains("192.0.2.7"), "{answer}");
+    let response = through_proxy().await;
+    assert!(response.contains("192.0.2.7"), "{response}");
     assert!(get(http, "a.test").await.unwrap().contains("127.0.0.1"));
     router.end().await;
 }

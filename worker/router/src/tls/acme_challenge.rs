@@ -12,18 +12,22 @@ use tracing::warn;
 use weft_proto::object::AcmeChallenge;
 
 /// Generates a certificate for each host with a pending challenge.
-pub(crate) fn proofs(challenges: &[AcmeChallenge]) -> HashMap<String, Arc<CertifiedKey>> {
-    let proof = |challenge: &AcmeChallenge| match proof(challenge) {
-        Ok(proof) => Some((challenge.host.clone(), Arc::new(proof))),
+pub(crate) fn challenge_certificates(
+    challenges: &[AcmeChallenge],
+) -> HashMap<String, Arc<CertifiedKey>> {
+    let challenge_certificate = |challenge: &AcmeChallenge| match challenge_certificate(challenge) {
+        Ok(challenge_certificate) => {
+            Some((challenge.host.clone(), Arc::new(challenge_certificate)))
+        }
         Err(error) => {
             warn!(host = challenge.host, %error, "cannot generate the certificate for an ACME challenge");
             None
         }
     };
-    challenges.iter().filter_map(proof).collect()
+    challenges.iter().filter_map(challenge_certificate).collect()
 }
 
-fn proof(challenge: &AcmeChallenge) -> Result<CertifiedKey, Box<dyn Error>> {
+fn challenge_certificate(challenge: &AcmeChallenge) -> Result<CertifiedKey, Box<dyn Error>> {
     let digest = digest(&SHA256, challenge.answer.as_bytes());
     let mut params = CertificateParams::new(vec![challenge.host.clone()])?;
     params.custom_extensions = vec![CustomExtension::new_acme_identifier(digest.as_ref())];
@@ -44,14 +48,14 @@ mod tests {
     /// This is what the CA validates (RFC 8737, 3).
     #[test]
     fn a_challenge_certificate_has_one_host_and_the_key_authorization_digest() {
-        let answer = "token.thumbprint";
+        let response = "token.thumbprint";
         let challenge = AcmeChallenge {
             host: "a.test".to_owned(),
             token: "token".to_owned(),
-            answer: answer.to_owned(),
+            answer: response.to_owned(),
         };
-        let proofs = proofs(&[challenge]);
-        let der = proofs["a.test"].end_entity_cert().unwrap();
+        let challenge_certificates = challenge_certificates(&[challenge]);
+        let der = challenge_certificates["a.test"].end_entity_cert().unwrap();
         let (_, certificate) = X509Certificate::from_der(der).unwrap();
         let names = certificate.subject_alternative_name().unwrap().unwrap();
         assert_eq!(names.value.general_names, [GeneralName::DNSName("a.test")]);
@@ -61,7 +65,7 @@ mod tests {
             .find(|one| one.oid.to_id_string() == "1.3.6.1.5.5.7.1.31")
             .unwrap();
         assert!(found.critical);
-        let expected = digest(&SHA256, answer.as_bytes());
+        let expected = digest(&SHA256, response.as_bytes());
         assert_eq!(found.value, [&[4, 32], expected.as_ref()].concat());
     }
 }

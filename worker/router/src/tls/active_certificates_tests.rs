@@ -9,12 +9,12 @@ use weft_routes::{Action, Dialect, Forward, HostPattern, Matches, Tls};
 struct Service {
     secrets: Secrets,
     version: u64,
-    used: InForce,
+    used: ActiveCertificates,
 }
 
 impl Service {
     fn new() -> Self {
-        Self { secrets: Secrets::default(), version: 0, used: InForce::default() }
+        Self { secrets: Secrets::default(), version: 0, used: ActiveCertificates::default() }
     }
 
     /// Sets another certificate, and returns the problems.
@@ -29,7 +29,7 @@ impl Service {
         let secret = (SecretOrConfigId::from_entropy(1), self.version);
         let named = [("shop", secret)].into();
         let earlier = Some(&self.used);
-        self.used = InForce::read(&[route()], &named, &mut self.secrets, earlier, now);
+        self.used = ActiveCertificates::read(&[route()], &named, &mut self.secrets, earlier, now);
         self.used.problems(now).collect()
     }
 

@@ -36,7 +36,7 @@ pub(crate) enum CertificateError {
     #[error("the private key has an unsupported type: expected RSA, ECDSA or Ed25519")]
     UnknownKey,
     #[error("the private key does not belong to the certificate")]
-    OtherKey,
+    KeyMismatch,
     #[error("it is damaged")]
     Damaged,
 }
@@ -47,9 +47,9 @@ pub(crate) enum Flaw {
     #[error("it expired on {0}")]
     Expired(String),
     #[error("it is not valid before {0}")]
-    Early(String),
+    NotYetValid(String),
     #[error("it is for {0} only")]
-    OtherNames(String),
+    NameMismatch(String),
 }
 
 impl Certificate {
@@ -75,7 +75,7 @@ impl Certificate {
             return Err(CertificateError::NoCertificate);
         }
         let key = any_supported_type(&key?).map_err(|_| CertificateError::UnknownKey)?;
-        let chain = in_order(certificates, key.public_key())?;
+        let chain = order_chain(certificates, key.public_key())?;
         let leaf = chain.first().ok_or(CertificateError::NoCertificate)?;
         let leaf = parse(leaf)?;
         let validity = leaf.validity();
@@ -92,20 +92,20 @@ impl Certificate {
     }
 
     /// Checks the validity period.
-    pub(crate) fn flaw_of_time(&self, now: SystemTime) -> Option<Flaw> {
+    pub(crate) fn check_validity_period(&self, now: SystemTime) -> Option<Flaw> {
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
         let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         let (first, last) = self.valid;
         match now {
             _ if now > last => Some(Flaw::Expired(date(last))),
-            _ if now < first => Some(Flaw::Early(date(first))),
+            _ if now < first => Some(Flaw::NotYetValid(date(first))),
             _ => None,
         }
     }
 
     /// Checks that the certificate covers a host. `None` stands for hosts that are not known in
     /// advance.
-    pub(crate) fn flaw_of_name(&self, host: Option<&HostPattern>) -> Option<Flaw> {
+    pub(crate) fn check_name(&self, host: Option<&HostPattern>) -> Option<Flaw> {
         let host = match host? {
             HostPattern::Exact(host) => host.clone(),
             // Any name under the wildcard will do.
@@ -117,9 +117,10 @@ impl Certificate {
         let fits =
             leaf.zip(name).is_some_and(|(leaf, name)| verify_server_name(&leaf, &name).is_ok());
         (!fits).then(|| {
-            Flaw::OtherNames(match self.names.is_empty() {
-                true => "a common name, which clients ignore,".to_owned(),
-                false => self.names.join(", "),
+            Flaw::NameMismatch(if self.names.is_empty() {
+                "a common name, which clients ignore,".to_owned()
+            } else {
+                self.names.join(", ")
             })
         })
     }
@@ -135,7 +136,7 @@ fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Certifi
 }
 
 /// Orders the chain: the certificate that matches the key first, then each issuer in turn.
-fn in_order(
+fn order_chain(
     mut certificates: Vec<CertificateDer<'static>>,
     key: Option<SubjectPublicKeyInfoDer<'_>>,
 ) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
@@ -145,7 +146,7 @@ fn in_order(
             parse(der).is_ok_and(|certificate| certificate.public_key().raw == key.as_ref())
         };
         let found = certificates.iter().position(of_key);
-        own = found.ok_or(CertificateError::OtherKey)?;
+        own = found.ok_or(CertificateError::KeyMismatch)?;
     }
     let mut chain = vec![certificates.swap_remove(own)];
     while let Some(last) = chain.last() {

@@ -9,8 +9,8 @@ fn read(text: &str) -> Result<Certificate, CertificateError> {
 
 #[test]
 fn certificates_and_key_may_be_in_any_order_and_in_one_input_or_two() {
-    let made = make(&["a.test"], 0);
-    let (own, issuer, key) = (&made.certificate, &made.issuer, &made.key);
+    let generated = make(&["a.test"], 0);
+    let (own, issuer, key) = (&generated.certificate, &generated.issuer, &generated.key);
     let orders = [
         read(&format!("{own}{issuer}{key}")),
         read(&format!("{key}\n{issuer}{own}")),
@@ -29,15 +29,16 @@ fn certificates_and_key_may_be_in_any_order_and_in_one_input_or_two() {
 
 #[test]
 fn all_common_key_types_are_supported() {
-    // The SEC1 form of an ECDSA key is inside of its PKCS#8 form, and so is the PKCS#1 form of an RSA key.
+    // The SEC1 form of an ECDSA key is inside of its PKCS#8 form, and so is the PKCS#1 form of an
+    // RSA key.
     let ecdsa = KeyPair::generate().unwrap();
     let rsa = KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap();
     for (key, old_label, begin) in [
         (&ecdsa, "EC PRIVATE KEY", [0x30, 0x6b, 2, 1, 1]),
         (&rsa, "RSA PRIVATE KEY", [0x30, 0x82, 0, 0, 0]),
     ] {
-        let made = make_with(&["a.test"], 0, key);
-        assert!(read(&format!("{}{}", made.certificate, made.key)).is_ok());
+        let generated = make_with(&["a.test"], 0, key);
+        assert!(read(&format!("{}{}", generated.certificate, generated.key)).is_ok());
         let der = key.serialized_der();
         let inner = match old_label {
             "EC PRIVATE KEY" => der.windows(5).position(|at| at == begin).unwrap(),
@@ -45,7 +46,7 @@ fn all_common_key_types_are_supported() {
             _ => 26,
         };
         let old = pem_of(old_label, &der[inner..]);
-        let text = format!("{}{old}", made.certificate);
+        let text = format!("{}{old}", generated.certificate);
         assert!(read(&text).is_ok(), "{old_label}: {:?}", read(&text).err());
     }
 }
@@ -57,12 +58,12 @@ fn pem_of(label: &str, der: &[u8]) -> String {
 
 #[test]
 fn an_unusable_certificate_reports_why() {
-    let (made, other) = (make(&["a.test"], 0), make(&["a.test"], 0));
+    let (generated, other) = (make(&["a.test"], 0), make(&["a.test"], 0));
     let why = |text: String| read(&text).unwrap_err();
-    let (own, key) = (&made.certificate, &made.key);
+    let (own, key) = (&generated.certificate, &generated.key);
     assert_eq!(why(key.clone()), CertificateError::NoCertificate);
     assert_eq!(why(own.clone()), CertificateError::NoKey);
-    assert_eq!(why(format!("{own}{}", other.key)), CertificateError::OtherKey);
+    assert_eq!(why(format!("{own}{}", other.key)), CertificateError::KeyMismatch);
     let encrypted = key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
     assert_eq!(why(format!("{own}{encrypted}")), CertificateError::EncryptedKey);
     let damaged = own.replace("MII", "???");
@@ -72,21 +73,21 @@ fn an_unusable_certificate_reports_why() {
 
 #[test]
 fn names_and_validity_period_are_checked() {
-    let made = make(&["a.test", "*.b.test"], 0);
-    let read = Certificate::read(&[&made.bundle()]).unwrap();
-    let exact = |name: &str| read.flaw_of_name(Some(&HostPattern::Exact(name.to_owned())));
+    let generated = make(&["a.test", "*.b.test"], 0);
+    let read = Certificate::read(&[&generated.bundle()]).unwrap();
+    let exact = |name: &str| read.check_name(Some(&HostPattern::Exact(name.to_owned())));
     assert_eq!((exact("a.test"), exact("x.b.test")), (None, None));
     let flaw = exact("c.test").unwrap();
     assert_eq!(flaw.to_string(), "it is for a.test, *.b.test only");
-    let suffix = |name: &str| read.flaw_of_name(Some(&HostPattern::Suffix(name.to_owned())));
+    let suffix = |name: &str| read.check_name(Some(&HostPattern::Suffix(name.to_owned())));
     assert_eq!(suffix(".b.test"), None);
     assert!(suffix(".a.test").is_some());
-    assert_eq!(read.flaw_of_name(None), None);
+    assert_eq!(read.check_name(None), None);
 
     let day = Duration::from_secs(24 * 3600);
-    assert_eq!(read.flaw_of_time(now()), None);
-    let late = read.flaw_of_time(now() + 2 * day).unwrap().to_string();
+    assert_eq!(read.check_validity_period(now()), None);
+    let late = read.check_validity_period(now() + 2 * day).unwrap().to_string();
     assert!(late.starts_with("it expired on "), "{late}");
-    let early = read.flaw_of_time(now() - day).unwrap().to_string();
+    let early = read.check_validity_period(now() - day).unwrap().to_string();
     assert!(early.starts_with("it is not valid before "), "{early}");
 }

@@ -12,11 +12,11 @@ const HOST_NAME: u8 = 0;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Hello {
     /// More bytes are needed.
-    Partial,
+    Incomplete,
     /// A complete ClientHello, with its server name if it has one.
-    Whole(Option<String>),
+    Complete(Option<String>),
     /// This is not TLS.
-    Foreign,
+    NotTls,
 }
 
 /// Parses the first bytes of a connection.
@@ -27,10 +27,10 @@ pub(crate) fn read_hello(bytes: &[u8]) -> Hello {
         if records.first().is_some_and(|kind| *kind != HANDSHAKE)
             || records.get(1).is_some_and(|major| *major != 3)
         {
-            return Hello::Foreign;
+            return Hello::NotTls;
         }
         let Some(([_, _, _, high, low], body)) = records.split_first_chunk() else {
-            return Hello::Partial;
+            return Hello::Incomplete;
         };
         let length = usize::from(u16::from_be_bytes([*high, *low]));
         message.extend_from_slice(body.get(..length).unwrap_or(body));
@@ -38,7 +38,7 @@ pub(crate) fn read_hello(bytes: &[u8]) -> Hello {
             Some(name) => return name,
             None => match body.get(length..) {
                 Some(next) => records = next,
-                None => return Hello::Partial,
+                None => return Hello::Incomplete,
             },
         }
     }
@@ -51,11 +51,11 @@ impl<'a> Reader<'a> {
     /// Returns `None` if the message is not complete.
     fn hello(&mut self) -> Option<Hello> {
         if self.byte()? != CLIENT_HELLO {
-            return Some(Hello::Foreign);
+            return Some(Hello::NotTls);
         }
         let body = self.field(3)?;
         // A malformed message is left for the TLS implementation to reject.
-        Some(Hello::Whole(Reader(body).server_name()))
+        Some(Hello::Complete(Reader(body).server_name()))
     }
 
     fn server_name(&mut self) -> Option<String> {
@@ -129,17 +129,17 @@ mod tests {
     }
 
     fn whole(name: &str) -> Hello {
-        Hello::Whole(Some(name.to_owned()))
+        Hello::Complete(Some(name.to_owned()))
     }
 
     #[test]
     fn the_name_is_found_once_the_message_is_complete() {
         let bytes = hello("Shop.Example.Com");
         for end in 0..bytes.len() {
-            assert_eq!(read_hello(&bytes[..end]), Hello::Partial, "{end}");
+            assert_eq!(read_hello(&bytes[..end]), Hello::Incomplete, "{end}");
         }
         assert_eq!(read_hello(&bytes), whole("shop.example.com"));
-        assert_eq!(read_hello(&hello("127.0.0.1")), Hello::Whole(None));
+        assert_eq!(read_hello(&hello("127.0.0.1")), Hello::Complete(None));
     }
 
     #[test]
@@ -153,14 +153,14 @@ mod tests {
             cut.extend_from_slice(part);
         }
         assert_eq!(read_hello(&cut), whole("a.test"));
-        assert_eq!(read_hello(&cut[..cut.len() - 1]), Hello::Partial);
+        assert_eq!(read_hello(&cut[..cut.len() - 1]), Hello::Incomplete);
     }
 
     #[test]
     fn other_protocols_are_detected_by_the_first_byte() {
-        assert_eq!(read_hello(b"G"), Hello::Foreign);
-        assert_eq!(read_hello(&[HANDSHAKE, 3, 1, 0, 1, 2]), Hello::Foreign);
+        assert_eq!(read_hello(b"G"), Hello::NotTls);
+        assert_eq!(read_hello(&[HANDSHAKE, 3, 1, 0, 1, 2]), Hello::NotTls);
         let damaged = [HANDSHAKE, 3, 1, 0, 5, CLIENT_HELLO, 0, 0, 1, 9];
-        assert_eq!(read_hello(&damaged), Hello::Whole(None));
+        assert_eq!(read_hello(&damaged), Hello::Complete(None));
     }
 }

@@ -5,13 +5,13 @@ use std::time::{Duration, SystemTime};
 use weft_proto::time::{Clock, SystemClock};
 
 /// A certificate, its issuer's certificate and its key, in PEM.
-pub(crate) struct Made {
+pub(crate) struct TestCertificate {
     pub(crate) certificate: String,
     pub(crate) issuer: String,
     pub(crate) key: String,
 }
 
-impl Made {
+impl TestCertificate {
     /// Returns the chain and the key as one PEM bundle.
     pub(crate) fn bundle(&self) -> Vec<u8> {
         format!("{}{}{}", self.certificate, self.issuer, self.key).into_bytes()
@@ -24,11 +24,11 @@ pub(crate) fn now() -> SystemTime {
 }
 
 /// Generates a certificate that is valid for one day, starting `from_day` days from now.
-pub(crate) fn make(hosts: &[&str], from_day: i64) -> Made {
+pub(crate) fn make(hosts: &[&str], from_day: i64) -> TestCertificate {
     make_with(hosts, from_day, &KeyPair::generate().unwrap())
 }
 
-pub(crate) fn make_with(hosts: &[&str], from_day: i64, key: &KeyPair) -> Made {
+pub(crate) fn make_with(hosts: &[&str], from_day: i64, key: &KeyPair) -> TestCertificate {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, "Issuer of tests");
@@ -37,13 +37,10 @@ pub(crate) fn make_with(hosts: &[&str], from_day: i64, key: &KeyPair) -> Made {
     let mut params = CertificateParams::new(hosts).unwrap();
     let day = Duration::from_secs(24 * 3600);
     let days = day * u32::try_from(from_day.abs()).unwrap();
-    let from = match from_day < 0 {
-        true => now() - days,
-        false => now() + days,
-    };
+    let from = if from_day < 0 { now() - days } else { now() + days };
     params.not_before = from.into();
     params.not_after = (from + day).into();
-    Made {
+    TestCertificate {
         certificate: params.signed_by(key, &issuer).unwrap().pem(),
         issuer: issuer.pem(),
         key: key.serialize_pem(),

@@ -10,12 +10,12 @@ mod resolver;
 mod secrets;
 mod sni_map;
 
-pub(crate) use acme_challenge::proofs;
-pub(crate) use active_certificates::InForce;
+pub(crate) use acme_challenge::challenge_certificates;
+pub(crate) use active_certificates::ActiveCertificates;
 pub(crate) use client_hello::{Hello, read_hello};
 pub(crate) use resolver::{ACME_TLS, Certificates, server_config};
 pub(crate) use secrets::Secrets;
-pub(crate) use sni_map::{Scope, show};
+pub(crate) use sni_map::{Scope, format_scope};
 
 /// Alert codes for an unknown server name and for an upstream failure (RFC 8446, 6.2).
 pub(crate) const UNRECOGNIZED_NAME: u8 = 112;

@@ -1,8 +1,8 @@
 //! Selects the certificate for a TLS connection.
 
 use super::certificate::Certificate;
-use crate::tls::active_certificates::InForce;
-use crate::tls::sni_map::{Names, Scope, show};
+use crate::tls::active_certificates::ActiveCertificates;
+use crate::tls::sni_map::{Scope, SniMap, format_scope};
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
@@ -19,9 +19,9 @@ pub(crate) const ACME_TLS: &[u8] = b"acme-tls/1";
 /// The certificates of all routes. Immutable: an update replaces it.
 #[derive(Debug, Default)]
 pub(crate) struct Certificates {
-    names: Names<Arc<Certificate>>,
+    names: SniMap<Arc<Certificate>>,
     /// TLS-ALPN-01 challenge certificates by host name.
-    proofs: HashMap<String, Arc<CertifiedKey>>,
+    challenge_certificates: HashMap<String, Arc<CertifiedKey>>,
     /// Expiry as Unix time, by host pattern.
     expiry: BTreeMap<String, i64>,
 }
@@ -30,14 +30,14 @@ impl Certificates {
     /// Merges the certificates of all services. If two cover the same name, the one that stays
     /// valid longer wins.
     pub(crate) fn new<'a>(
-        services: impl Iterator<Item = &'a InForce>,
-        proofs: HashMap<String, Arc<CertifiedKey>>,
+        services: impl Iterator<Item = &'a ActiveCertificates>,
+        challenge_certificates: HashMap<String, Arc<CertifiedKey>>,
         now: SystemTime,
     ) -> Self {
-        let mut all = Self { proofs, ..Self::default() };
-        let rank = |one: &Certificate| (one.flaw_of_time(now).is_none(), one.expires());
+        let mut all = Self { challenge_certificates, ..Self::default() };
+        let rank = |one: &Certificate| (one.check_validity_period(now).is_none(), one.expires());
         for (scope, certificate) in services.flat_map(|used| &used.certificates) {
-            let expires = all.expiry.entry(show(scope)).or_insert(i64::MIN);
+            let expires = all.expiry.entry(format_scope(scope)).or_insert(i64::MIN);
             *expires = certificate.expires().max(*expires);
             let new = rank(certificate);
             all.names.insert(scope.clone(), Arc::clone(certificate), |old| rank(old) >= new);
@@ -47,7 +47,8 @@ impl Certificates {
 
     /// Returns true if there is a certificate for this server name.
     pub(crate) fn has(&self, name: Option<&str>) -> bool {
-        self.names.find(name).is_some() || name.is_some_and(|name| self.proofs.contains_key(name))
+        self.names.find(name).is_some()
+            || name.is_some_and(|name| self.challenge_certificates.contains_key(name))
     }
 
     /// Returns true if there is a certificate for the names in this scope.
@@ -76,7 +77,7 @@ impl ResolvesServerCert for Resolver {
         let name = hello.server_name();
         let mut protocols = hello.alpn().into_iter().flatten();
         if protocols.any(|protocol| protocol == ACME_TLS) {
-            return certificates.proofs.get(name?).cloned();
+            return certificates.challenge_certificates.get(name?).cloned();
         }
         let found = certificates.names.find(name)?;
         Some(Arc::clone(&found.key))

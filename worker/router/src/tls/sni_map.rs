@@ -7,7 +7,7 @@ use weft_routes::HostPattern;
 pub(crate) type Scope = Option<HostPattern>;
 
 /// Formats a scope for users.
-pub(crate) fn show(scope: &Scope) -> String {
+pub(crate) fn format_scope(scope: &Scope) -> String {
     match scope {
         Some(HostPattern::Exact(name)) => name.clone(),
         Some(HostPattern::Suffix(suffix)) => format!("*{suffix}"),
@@ -18,14 +18,14 @@ pub(crate) fn show(scope: &Scope) -> String {
 
 /// Values by server name.
 #[derive(Debug)]
-pub(crate) struct Names<T> {
+pub(crate) struct SniMap<T> {
     exact: HashMap<String, T>,
     suffixes: HashMap<String, T>,
     prefixes: HashMap<String, T>,
     rest: Option<T>,
 }
 
-impl<T> Default for Names<T> {
+impl<T> Default for SniMap<T> {
     fn default() -> Self {
         Self {
             exact: HashMap::new(),
@@ -36,21 +36,21 @@ impl<T> Default for Names<T> {
     }
 }
 
-impl<T> Names<T> {
+impl<T> SniMap<T> {
     /// Inserts a value, unless `keep` returns true for the existing one.
-    pub(crate) fn insert(&mut self, scope: Scope, value: T, stays: impl Fn(&T) -> bool) {
+    pub(crate) fn insert(&mut self, scope: Scope, value: T, keep: impl Fn(&T) -> bool) {
         let (names, name) = match scope {
             Some(HostPattern::Exact(name)) => (&mut self.exact, name),
             Some(HostPattern::Suffix(name)) => (&mut self.suffixes, name),
             Some(HostPattern::Prefix(name)) => (&mut self.prefixes, name),
             None => {
-                if !self.rest.as_ref().is_some_and(stays) {
+                if !self.rest.as_ref().is_some_and(keep) {
                     self.rest = Some(value);
                 }
                 return;
             }
         };
-        if !names.get(&name).is_some_and(stays) {
+        if !names.get(&name).is_some_and(keep) {
             names.insert(name, value);
         }
     }
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn exact_names_win_over_wildcards_and_wildcards_over_the_default() {
-        let mut names = Names::default();
+        let mut names = SniMap::default();
         let scopes = [
             Some(HostPattern::Exact("a.x.test".to_owned())),
             Some(HostPattern::Suffix(".x.test".to_owned())),
@@ -85,11 +85,11 @@ mod tests {
             Some(HostPattern::Prefix("shop.".to_owned())),
         ];
         for scope in scopes {
-            names.insert(scope.clone(), show(&scope), |_| false);
+            names.insert(scope.clone(), format_scope(&scope), |_| false);
         }
         assert_eq!(names.find(Some("y.test")), None);
         assert_eq!(names.find(None), None);
-        names.insert(None, show(&None), |_| false);
+        names.insert(None, format_scope(&None), |_| false);
         for (name, expected) in [
             ("a.x.test", "a.x.test"),
             ("c.x.test", "*.x.test"),
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn an_existing_value_can_be_kept() {
-        let mut names = Names::default();
+        let mut names = SniMap::default();
         for value in [2, 1, 3] {
             names.insert(None, value, |old| *old > value);
         }

@@ -13,11 +13,11 @@ const TRAILERS: usize = 64;
 /// The body is not valid chunked encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the response has invalid chunked encoding")]
-pub(crate) struct Damaged;
+pub(crate) struct InvalidChunk;
 
 /// What the decoder expects next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum DecodeState {
     Size,
     /// This many remaining bytes of a chunk.
     Data(u64),
@@ -28,8 +28,8 @@ enum Place {
 
 /// Decodes a chunked body.
 #[derive(Debug)]
-pub(crate) struct Chunks {
-    place: Place,
+pub(crate) struct Chunked {
+    state: DecodeState,
     /// The partial line read so far, or all trailers read so far.
     text: Vec<u8>,
 }
@@ -41,60 +41,60 @@ pub(crate) enum Part {
     Trailers(HeaderMap),
 }
 
-impl Default for Chunks {
+impl Default for Chunked {
     fn default() -> Self {
-        Self { place: Place::Size, text: Vec::new() }
+        Self { state: DecodeState::Size, text: Vec::new() }
     }
 }
 
-impl Chunks {
+impl Chunked {
     /// Returns true once the whole body has been decoded.
-    pub(crate) fn have_ended(&self) -> bool {
-        self.place == Place::End
+    pub(crate) fn is_complete(&self) -> bool {
+        self.state == DecodeState::End
     }
 
     /// Consumes the next frame from `received`. Returns `None` if more input is needed or the body
     /// is complete.
-    pub(crate) fn next(&mut self, received: &mut Bytes) -> Result<Option<Part>, Damaged> {
+    pub(crate) fn next(&mut self, received: &mut Bytes) -> Result<Option<Part>, InvalidChunk> {
         loop {
-            match self.place {
-                Place::End => return Ok(None),
-                Place::Data(0) => self.place = Place::EndOfData,
-                Place::Data(left) => {
+            match self.state {
+                DecodeState::End => return Ok(None),
+                DecodeState::Data(0) => self.state = DecodeState::EndOfData,
+                DecodeState::Data(left) => {
                     let here = usize::try_from(left).unwrap_or(usize::MAX);
                     let part = received.split_to(received.len().min(here));
                     if part.is_empty() {
                         return Ok(None);
                     }
-                    self.place = Place::Data(left - part.len() as u64);
+                    self.state = DecodeState::Data(left - part.len() as u64);
                     return Ok(Some(Part::Data(part)));
                 }
-                Place::Size => {
+                DecodeState::Size => {
                     if !self.take_line(received, SIZE_LINE_MAX)? {
                         return Ok(None);
                     }
-                    self.place = match size(&self.text)? {
-                        0 => Place::Trailers,
-                        size => Place::Data(size),
+                    self.state = match size(&self.text)? {
+                        0 => DecodeState::Trailers,
+                        size => DecodeState::Data(size),
                     };
                     self.text.clear();
                 }
-                Place::EndOfData => {
+                DecodeState::EndOfData => {
                     if !self.take_line(received, 2)? {
                         return Ok(None);
                     }
                     if self.text != b"\r\n" {
-                        return Err(Damaged);
+                        return Err(InvalidChunk);
                     }
                     self.text.clear();
-                    self.place = Place::Size;
+                    self.state = DecodeState::Size;
                 }
-                Place::Trailers => {
+                DecodeState::Trailers => {
                     if !self.take_line(received, TRAILERS_MAX)? {
                         return Ok(None);
                     }
                     if self.text == b"\r\n" || self.text.ends_with(b"\n\r\n") {
-                        self.place = Place::End;
+                        self.state = DecodeState::End;
                         let trailers = trailers(&std::mem::take(&mut self.text))?;
                         return Ok((!trailers.is_empty()).then_some(Part::Trailers(trailers)));
                     }
@@ -104,11 +104,11 @@ impl Chunks {
     }
 
     /// Buffers the rest of a line. Returns false if the line is still incomplete.
-    fn take_line(&mut self, received: &mut Bytes, most: usize) -> Result<bool, Damaged> {
+    fn take_line(&mut self, received: &mut Bytes, limit: usize) -> Result<bool, InvalidChunk> {
         let end = received.iter().position(|byte| *byte == b'\n');
         let length = end.map_or(received.len(), |end| end + 1);
-        if self.text.len() + length > most {
-            return Err(Damaged);
+        if self.text.len() + length > limit {
+            return Err(InvalidChunk);
         }
         self.text.extend_from_slice(received.get(..length).unwrap_or_default());
         received.advance(length);
@@ -116,24 +116,24 @@ impl Chunks {
     }
 }
 
-fn size(line: &[u8]) -> Result<u64, Damaged> {
-    let line = line.strip_suffix(b"\r\n").ok_or(Damaged)?;
+fn size(line: &[u8]) -> Result<u64, InvalidChunk> {
+    let line = line.strip_suffix(b"\r\n").ok_or(InvalidChunk)?;
     let digits = line.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii_end();
     let plain = digits.iter().all(u8::is_ascii_hexdigit);
     let text = std::str::from_utf8(digits).ok().filter(|_| plain);
-    text.and_then(|text| u64::from_str_radix(text, 16).ok()).ok_or(Damaged)
+    text.and_then(|text| u64::from_str_radix(text, 16).ok()).ok_or(InvalidChunk)
 }
 
-fn trailers(text: &[u8]) -> Result<HeaderMap, Damaged> {
+fn trailers(text: &[u8]) -> Result<HeaderMap, InvalidChunk> {
     let mut lines = [httparse::EMPTY_HEADER; TRAILERS];
-    let parsed = httparse::parse_headers(text, &mut lines).map_err(|_| Damaged)?;
+    let parsed = httparse::parse_headers(text, &mut lines).map_err(|_| InvalidChunk)?;
     let httparse::Status::Complete((_, lines)) = parsed else {
-        return Err(Damaged);
+        return Err(InvalidChunk);
     };
     let mut trailers = HeaderMap::new();
     for line in lines {
-        let name = HeaderName::from_bytes(line.name.as_bytes()).map_err(|_| Damaged)?;
-        let value = HeaderValue::from_bytes(line.value).map_err(|_| Damaged)?;
+        let name = HeaderName::from_bytes(line.name.as_bytes()).map_err(|_| InvalidChunk)?;
+        let value = HeaderValue::from_bytes(line.value).map_err(|_| InvalidChunk)?;
         trailers.append(name, value);
     }
     Ok(trailers)
@@ -147,8 +147,8 @@ mod tests {
     fn read(
         text: &'static str,
         piece: usize,
-    ) -> Result<(String, Option<HeaderMap>, bool), Damaged> {
-        let (mut chunks, mut body, mut trailers) = (Chunks::default(), Vec::new(), None);
+    ) -> Result<(String, Option<HeaderMap>, bool), InvalidChunk> {
+        let (mut chunks, mut body, mut trailers) = (Chunked::default(), Vec::new(), None);
         for piece in text.as_bytes().chunks(piece) {
             let mut received = Bytes::from_static(piece);
             while let Some(part) = chunks.next(&mut received)? {
@@ -159,7 +159,7 @@ mod tests {
             }
         }
         let body = String::from_utf8(body).unwrap();
-        Ok((body, trailers, chunks.have_ended()))
+        Ok((body, trailers, chunks.is_complete()))
     }
 
     #[test]
@@ -190,7 +190,7 @@ mod tests {
             "5\r\nhello0\r\n\r\n",
             "0\r\nno header\r\n\r\n",
         ] {
-            assert_eq!(read(text, 99), Err(Damaged), "{text:?}");
+            assert_eq!(read(text, 99), Err(InvalidChunk), "{text:?}");
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Opens connections to tasks.
 
 use crate::upstream::http1_client::Direct;
-use crate::upstream::pool::{Kind, Way};
+use crate::upstream::pool::{Transport, UpstreamProtocol};
 use crate::upstream::request_body::Upload;
-use crate::upstream::target::Wants;
+use crate::upstream::target::ConnectOptions;
 use crate::upstream::tls;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
@@ -34,41 +34,44 @@ impl fmt::Debug for Dialed {
 
 /// Connects to a task.
 pub(crate) async fn dial(
-    way: &Way,
+    transport: &Transport,
     addr: SocketAddr,
-    wants: &Wants<'_>,
+    options: &ConnectOptions<'_>,
 ) -> Result<Dialed, Box<dyn Error + Send + Sync>> {
     let mut stream = TcpStream::connect(addr).await?;
     stream.set_nodelay(true)?;
-    if let Some(version) = way.proxy_protocol {
+    if let Some(version) = transport.proxy_protocol {
         let header = match version {
-            1 => HeaderBuilder::v1_proxy(wants.client, wants.local),
-            _ => HeaderBuilder::v2_proxy(wants.client, wants.local),
+            1 => HeaderBuilder::v1_proxy(options.client, options.local),
+            _ => HeaderBuilder::v2_proxy(options.client, options.local),
         };
         stream.write_all(&header.build()).await?;
     }
-    let stream = wants.outbox.attach(stream);
-    match &way.kind {
-        Kind::Http1 if wants.direct() => Ok(Dialed::Direct(Box::new(Direct::new(stream)))),
-        Kind::Http1 => Ok(Dialed::Http1(begin_http1(stream).await?)),
-        Kind::Http2 => begin_http2(stream).await,
-        Kind::Https { name, verify } => {
-            let config = tls::client_config(*verify, wants.http1)
+    let stream = options.batcher.attach(stream);
+    match &transport.kind {
+        UpstreamProtocol::Http1 if options.direct() => {
+            Ok(Dialed::Direct(Box::new(Direct::new(stream))))
+        }
+        UpstreamProtocol::Http1 => Ok(Dialed::Http1(handshake_http1(stream).await?)),
+        UpstreamProtocol::Http2 => handshake_http2(stream).await,
+        UpstreamProtocol::Https { name, verify } => {
+            let config = tls::client_config(*verify, options.http1)
                 .ok_or("cannot read this machine's CA certificates")?;
             let name = ServerName::try_from(String::from(&**name))
                 .unwrap_or_else(|_| ServerName::from(addr.ip()));
             let stream = TlsConnector::from(config).connect(name, stream).await?;
             let (_, session) = stream.get_ref();
-            match session.alpn_protocol() == Some(tls::HTTP2) {
-                true => begin_http2(stream).await,
-                false => Ok(Dialed::Http1(begin_http1(stream).await?)),
+            if session.alpn_protocol() == Some(tls::HTTP2) {
+                handshake_http2(stream).await
+            } else {
+                Ok(Dialed::Http1(handshake_http1(stream).await?))
             }
         }
     }
 }
 
 /// Hands a connection to hyper's HTTP/1 client.
-pub(crate) async fn begin_http1<I>(io: I) -> Result<http1::SendRequest<Upload>, hyper::Error>
+pub(crate) async fn handshake_http1<I>(io: I) -> Result<http1::SendRequest<Upload>, hyper::Error>
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -83,7 +86,7 @@ where
     Ok(sender)
 }
 
-async fn begin_http2<I>(io: I) -> Result<Dialed, Box<dyn Error + Send + Sync>>
+async fn handshake_http2<I>(io: I) -> Result<Dialed, Box<dyn Error + Send + Sync>>
 where
     I: AsyncRead + AsyncWrite + Unpin + 'static,
 {

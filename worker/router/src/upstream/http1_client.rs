@@ -4,8 +4,8 @@
 //! channels to it. Requests where both sides may send concurrently go through hyper.
 
 use crate::upstream::chunked::Part;
-use crate::upstream::lease::Lost;
-use crate::upstream::response::{Head, Rest};
+use crate::upstream::lease::SendError;
+use crate::upstream::response::{BodyDecoder, Head};
 use crate::write_batcher::Batched;
 use bytes::{Bytes, BytesMut};
 use http::header::CONTENT_LENGTH;
@@ -22,14 +22,14 @@ use tokio_util::io::poll_read_buf;
 
 /// Initial and maximum read size in bytes. Most responses fit into the first; the size doubles
 /// after each full read.
-const READ: (usize, usize) = (8 << 10, 128 << 10);
+const READ_SIZE: (usize, usize) = (8 << 10, 128 << 10);
 
 /// A connection to a task that serves one request at a time.
 #[derive(Debug)]
 pub(crate) struct Direct {
     io: Batched,
     /// The buffer for the next read, and the size of that read.
-    room: BytesMut,
+    buffer: BytesMut,
     size: usize,
     /// Bytes that were read but not yet consumed.
     received: Bytes,
@@ -37,14 +37,14 @@ pub(crate) struct Direct {
     head: Vec<u8>,
     sent: usize,
     /// True if the current request is a `HEAD` request.
-    asks_head: bool,
-    rest: Rest,
+    is_head: bool,
+    rest: BodyDecoder,
     /// True if the connection cannot be reused.
     last: bool,
     /// True if the last poll returned a frame, which may not have been flushed yet.
-    passed_on: bool,
+    returned_frame: bool,
     /// A body error, deferred to the next poll.
-    broken: Option<BodyError>,
+    deferred_error: Option<BodyError>,
 }
 
 /// An error while reading a response body.
@@ -54,16 +54,16 @@ impl Direct {
     pub(crate) fn new(io: Batched) -> Self {
         Self {
             io,
-            room: BytesMut::new(),
-            size: READ.0,
+            buffer: BytesMut::new(),
+            size: READ_SIZE.0,
             received: Bytes::new(),
             head: Vec::new(),
             sent: 0,
-            asks_head: false,
-            rest: Rest::Length(0),
+            is_head: false,
+            rest: BodyDecoder::Length(0),
             last: false,
-            passed_on: false,
-            broken: None,
+            returned_frame: false,
+            deferred_error: None,
         }
     }
 
@@ -79,36 +79,39 @@ impl Direct {
     }
 
     /// Encodes a request without a body. `poll_response` sends it.
-    pub(crate) fn ask<T>(
+    pub(crate) fn start_request<T>(
         &mut self,
         method: &Method,
         target: &PathAndQuery,
-        headers: impl FnOnce(&mut Lines<'_>) -> T,
+        headers: impl FnOnce(&mut HeaderWriter<'_>) -> T,
     ) -> T {
         self.sent = 0;
-        self.asks_head = method == Method::HEAD;
+        self.is_head = method == Method::HEAD;
         self.head.clear();
         for part in [method.as_str(), " ", target.as_str(), " HTTP/1.1\r\n"] {
             self.head.extend_from_slice(part.as_bytes());
         }
-        let written = headers(&mut Lines(&mut self.head));
+        let written = headers(&mut HeaderWriter(&mut self.head));
         self.head.extend_from_slice(b"\r\n");
         written
     }
 
     /// Sends the rest of the request and reads the response headers. The state lives here instead
     /// of in a future, because a request's future is moved several times.
-    pub(crate) fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, Lost>> {
+    pub(crate) fn poll_response(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Response<()>, SendError>> {
         loop {
             if !self.received.is_empty() {
-                let head = Head::take(&mut self.received, self.asks_head);
-                if let Some(head) = head.map_err(Lost::malformed)? {
+                let head = Head::take(&mut self.received, self.is_head);
+                if let Some(head) = head.map_err(SendError::malformed)? {
                     self.last |= head.last || self.sent < self.head.len();
                     self.rest = head.rest;
                     return Poll::Ready(Ok(head.response));
                 }
                 // The headers span several reads, which is rare.
-                self.room = BytesMut::from(&*std::mem::take(&mut self.received));
+                self.buffer = BytesMut::from(&*std::mem::take(&mut self.received));
             }
             // Read before writing: if the connection is already closed, the request stays unsent
             // and can be retried on another task.
@@ -125,7 +128,7 @@ impl Direct {
         }
     }
 
-    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Lost>> {
+    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         while let Some(left) = self.head.get(self.sent..).filter(|left| !left.is_empty()) {
             let error = match ready!(Pin::new(&mut self.io).poll_write(cx, left)) {
                 Ok(0) => io::ErrorKind::WriteZero.into(),
@@ -140,35 +143,32 @@ impl Direct {
         Poll::Ready(Ok(()))
     }
 
-    fn lost(&mut self, error: io::Error) -> Lost {
-        Lost::broken(error, self.io.take_back() == self.sent)
+    fn lost(&mut self, error: io::Error) -> SendError {
+        SendError::broken(error, self.io.discard_unsent() == self.sent)
     }
 
     /// Returns the decoder of the remaining response body.
-    pub(crate) fn rest(&self) -> &Rest {
+    pub(crate) fn rest(&self) -> &BodyDecoder {
         &self.rest
     }
 
     /// Reads more data. All previously received bytes must have been consumed.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let io = Pin::new(&mut self.io);
-        let count = if self.size == READ.0 {
+        let count = if self.size == READ_SIZE.0 {
             // The stack is hot in the CPU cache, and a waiting connection then needs no buffer of
             // its own.
-            let mut stack = [MaybeUninit::uninit(); READ.0];
+            let mut stack = [MaybeUninit::uninit(); READ_SIZE.0];
             let mut read = ReadBuf::uninit(&mut stack);
             ready!(io.poll_read(cx, &mut read))?;
-            self.room.extend_from_slice(read.filled());
+            self.buffer.extend_from_slice(read.filled());
             read.filled().len()
         } else {
-            self.room.reserve(self.size);
-            ready!(poll_read_buf(io, cx, &mut self.room))?
+            self.buffer.reserve(self.size);
+            ready!(poll_read_buf(io, cx, &mut self.buffer))?
         };
-        self.size = match count >= self.size {
-            true => READ.1.min(self.size * 2),
-            false => READ.0,
-        };
-        self.received = self.room.split().freeze();
+        self.size = if count >= self.size { READ_SIZE.1.min(self.size * 2) } else { READ_SIZE.0 };
+        self.received = self.buffer.split().freeze();
         Poll::Ready(Ok(count))
     }
 
@@ -178,14 +178,15 @@ impl Direct {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        if let Some(error) = self.broken.take() {
+        if let Some(error) = self.deferred_error.take() {
             return Poll::Ready(Some(Err(error)));
         }
         let part = ready!(self.poll_part(cx));
-        let passed_on = std::mem::replace(&mut self.passed_on, matches!(part, Some(Ok(_))));
+        let returned_frame =
+            std::mem::replace(&mut self.returned_frame, matches!(part, Some(Ok(_))));
         match part {
-            Some(Err(error)) if passed_on => {
-                self.broken = Some(error);
+            Some(Err(error)) if returned_frame => {
+                self.deferred_error = Some(error);
                 cx.waker().wake_by_ref();
                 Poll::Pending
             }
@@ -203,12 +204,14 @@ impl Direct {
                 Ok(Some(Part::Trailers(all))) => {
                     return Poll::Ready(Some(Ok(Frame::trailers(all))));
                 }
-                Err(damaged) => return Poll::Ready(Some(Err(damaged.into()))),
+                Err(invalid) => return Poll::Ready(Some(Err(invalid.into()))),
                 Ok(None) if self.rest.has_ended() => return Poll::Ready(None),
                 Ok(None) => {}
             }
             match ready!(self.poll_read(cx)) {
-                Ok(0) if matches!(self.rest, Rest::UntilClosed) => self.rest = Rest::Length(0),
+                Ok(0) if matches!(self.rest, BodyDecoder::UntilClosed) => {
+                    self.rest = BodyDecoder::Length(0)
+                }
                 Ok(0) => {
                     let error = io::Error::from(io::ErrorKind::UnexpectedEof);
                     return Poll::Ready(Some(Err(error.into())));
@@ -222,9 +225,9 @@ impl Direct {
 
 /// Writes the headers of a request.
 #[derive(Debug)]
-pub(crate) struct Lines<'a>(&'a mut Vec<u8>);
+pub(crate) struct HeaderWriter<'a>(&'a mut Vec<u8>);
 
-impl Lines<'_> {
+impl HeaderWriter<'_> {
     pub(crate) fn add(&mut self, name: &HeaderName, value: &HeaderValue) {
         self.0.extend_from_slice(name.as_str().as_bytes());
         self.0.extend_from_slice(b": ");

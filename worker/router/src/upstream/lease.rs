@@ -1,10 +1,10 @@
 //! Sends a request over an exclusive or multiplexed connection, and reads the response.
 
-use crate::upstream::connect::begin_http1;
+use crate::upstream::connect::handshake_http1;
 use crate::upstream::http1_client::Direct;
 use crate::upstream::request_body::Upload;
-use crate::upstream::response::{Malformed, Rest};
-use crate::upstream::target::{Free, Target, Unreachable};
+use crate::upstream::response::{BodyDecoder, Malformed};
+use crate::upstream::target::{IdleSender, Target, Unreachable};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body::{Body, Frame, SizeHint};
@@ -33,7 +33,7 @@ type Driven =
     Pin<Box<dyn Future<Output = Result<Response<Incoming>, TrySendError<Request<Upload>>>>>>;
 
 /// A request that can be encoded for any kind of connection.
-pub(crate) trait Question {
+pub(crate) trait OutgoingRequest {
     /// Why the request cannot be forwarded.
     type Error;
 
@@ -76,7 +76,7 @@ impl Drop for Stream {
 
 /// A request that failed without a response.
 #[derive(Debug)]
-pub(crate) struct Lost {
+pub(crate) struct SendError {
     pub(crate) error: Box<dyn Error + Send + Sync>,
     /// True if no byte of the request was sent.
     pub(crate) unsent: bool,
@@ -84,7 +84,7 @@ pub(crate) struct Lost {
     pub(crate) malformed: bool,
 }
 
-impl Lost {
+impl SendError {
     /// The connection was closed or failed.
     pub(crate) fn broken(error: io::Error, unsent: bool) -> Self {
         Self { error: error.into(), unsent, malformed: false }
@@ -108,7 +108,7 @@ impl Lease {
     pub(crate) async fn prepare(mut self) -> Result<Self, Unreachable> {
         self.sender = match self.sender {
             Sender::Direct(connection) => {
-                let driven = begin_http1(connection.into_io()).await;
+                let driven = handshake_http1(connection.into_io()).await;
                 Sender::Http1(driven.map_err(|_| Unreachable)?)
             }
             driven @ (Sender::Http1(_) | Sender::Http2(..)) => driven,
@@ -117,29 +117,32 @@ impl Lease {
     }
 
     /// Starts sending a request.
-    pub(crate) fn send<Q: Question>(mut self, question: &Q) -> Result<Box<Reply>, Q::Error> {
+    pub(crate) fn send<Q: OutgoingRequest>(
+        mut self,
+        outgoing: &Q,
+    ) -> Result<Box<UpstreamResponse>, Q::Error> {
         let source = match &mut self.sender {
             Sender::Direct(connection) => {
-                question.write(connection)?;
+                outgoing.write(connection)?;
                 Source::Direct
             }
             Sender::Http1(sender) => {
-                Source::Awaited(Box::pin(sender.try_send_request(question.request(false)?)))
+                Source::Awaited(Box::pin(sender.try_send_request(outgoing.request(false)?)))
             }
             Sender::Http2(sender, _) => {
-                Source::Awaited(Box::pin(sender.try_send_request(question.request(true)?)))
+                Source::Awaited(Box::pin(sender.try_send_request(outgoing.request(true)?)))
             }
         };
         let lease = Some(self);
         // Boxed, since it is moved many times on its way to the client.
-        Ok(Box::new(Reply { source, lease }))
+        Ok(Box::new(UpstreamResponse { source, lease }))
     }
 
     /// Returns the connection to the pool. The response must have been read completely.
-    fn give_back(self) {
+    fn return_to_pool(self) {
         let free = match self.sender {
-            Sender::Direct(connection) if connection.is_ready() => Free::Direct(connection),
-            Sender::Http1(sender) if !sender.is_closed() => Free::Driven(sender),
+            Sender::Direct(connection) if connection.is_ready() => IdleSender::Direct(connection),
+            Sender::Http1(sender) if !sender.is_closed() => IdleSender::Driven(sender),
             Sender::Direct(_) | Sender::Http1(_) | Sender::Http2(..) => return,
         };
         self.target.keep(free, self.owner);
@@ -147,7 +150,7 @@ impl Lease {
 }
 
 /// A task's response and the connection it arrives on. Yields the headers first, then the body.
-pub(crate) struct Reply {
+pub(crate) struct UpstreamResponse {
     source: Source,
     lease: Option<Lease>,
 }
@@ -159,21 +162,24 @@ enum Source {
     Driven(Incoming),
 }
 
-impl fmt::Debug for Reply {
+impl fmt::Debug for UpstreamResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Reply").finish_non_exhaustive()
     }
 }
 
-impl Reply {
+impl UpstreamResponse {
     /// Polls for the status and headers. They are returned only once.
-    pub(crate) fn poll_head(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, Lost>> {
-        if let Source::Awaited(answer) = &mut self.source {
-            let response = ready!(answer.as_mut().poll(cx)).map_err(Lost::of)?;
+    pub(crate) fn poll_head(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Response<()>, SendError>> {
+        if let Source::Awaited(pending) = &mut self.source {
+            let response = ready!(pending.as_mut().poll(cx)).map_err(SendError::of)?;
             return Poll::Ready(Ok(response.map(|body| self.source = Source::Driven(body))));
         }
         match self.direct() {
-            Some(connection) => connection.poll_answer(cx),
+            Some(connection) => connection.poll_response(cx),
             None => Poll::Pending,
         }
     }
@@ -185,7 +191,7 @@ impl Reply {
         }
     }
 
-    fn rest(&self) -> Option<&Rest> {
+    fn rest(&self) -> Option<&BodyDecoder> {
         match &self.lease.as_ref()?.sender {
             Sender::Direct(connection) => Some(connection.rest()),
             Sender::Http1(_) | Sender::Http2(..) => None,
@@ -193,14 +199,14 @@ impl Reply {
     }
 
     /// Returns the connection to the pool once the response has been read.
-    pub(crate) fn give_back(&mut self) {
+    pub(crate) fn return_to_pool(&mut self) {
         if let Some(lease) = self.lease.take() {
-            lease.give_back();
+            lease.return_to_pool();
         }
     }
 }
 
-impl Body for Reply {
+impl Body for UpstreamResponse {
     type Data = Bytes;
     type Error = Box<dyn Error + Send + Sync>;
 
@@ -221,13 +227,15 @@ impl Body for Reply {
         if let Source::Driven(body) = &self.source {
             return body.is_end_stream();
         }
-        self.rest().is_none_or(Rest::has_ended)
+        self.rest().is_none_or(BodyDecoder::has_ended)
     }
 
     fn size_hint(&self) -> SizeHint {
         if let Source::Driven(body) = &self.source {
             return body.size_hint();
         }
-        self.rest().and_then(Rest::length).map_or_else(SizeHint::default, SizeHint::with_exact)
+        self.rest()
+            .and_then(BodyDecoder::length)
+            .map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }

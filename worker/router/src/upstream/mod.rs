@@ -11,7 +11,7 @@ mod target;
 mod tls;
 
 pub(crate) use http1_client::Direct;
-pub(crate) use lease::{Lost, Question, Reply};
-pub(crate) use pool::{Pool, Way};
-pub(crate) use request_body::{Leftovers, Party, Transfer, Upload};
-pub(crate) use target::{Open, Target, Wants};
+pub(crate) use lease::{OutgoingRequest, SendError, UpstreamResponse};
+pub(crate) use pool::{Pool, Transport};
+pub(crate) use request_body::{LingeringBodies, Side, Transfer, Upload};
+pub(crate) use target::{ActiveRequest, ConnectOptions, Target};

@@ -12,20 +12,20 @@ use weft_routes::{Protocol, ProxyVersion};
 
 /// Interval between sweeps of the pool, in milliseconds. The idle connections to a removed task are
 /// closed within two intervals of its last request, so that it can exit promptly.
-const TIDY_MS: u64 = 1_000;
+const SWEEP_INTERVAL_MS: u64 = 1_000;
 
 /// How to connect to the tasks of a route.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Way {
+pub(crate) struct Transport {
     pub(crate) port: u16,
-    pub(crate) kind: Kind,
+    pub(crate) kind: UpstreamProtocol,
     /// The PROXY protocol version to start connections with, if any.
     pub(crate) proxy_protocol: Option<u8>,
 }
 
 /// The protocol that the tasks speak.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Kind {
+pub(crate) enum UpstreamProtocol {
     Http1,
     Http2,
     /// HTTPS. With `verify`, the certificate must be valid for `name`.
@@ -35,7 +35,7 @@ pub(crate) enum Kind {
     },
 }
 
-impl Way {
+impl Transport {
     /// `name` is the server name for TLS handshakes.
     pub(crate) fn new(
         port: u16,
@@ -46,9 +46,9 @@ impl Way {
         Self {
             port,
             kind: match protocol {
-                Protocol::Http => Kind::Http1,
-                Protocol::Http2 => Kind::Http2,
-                Protocol::Https { verify } => Kind::Https { name: name.into(), verify },
+                Protocol::Http => UpstreamProtocol::Http1,
+                Protocol::Http2 => UpstreamProtocol::Http2,
+                Protocol::Https { verify } => UpstreamProtocol::Https { name: name.into(), verify },
             },
             proxy_protocol: proxy_protocol.map(|version| match version {
                 ProxyVersion::V1 => 1,
@@ -58,8 +58,8 @@ impl Way {
     }
 
     /// Returns true if the tasks speak HTTP/2 with prior knowledge.
-    pub(crate) fn begins_http2(&self) -> bool {
-        self.kind == Kind::Http2
+    pub(crate) fn is_http2(&self) -> bool {
+        self.kind == UpstreamProtocol::Http2
     }
 
     /// Returns the only client that may use a new connection. A PROXY header ties a connection to
@@ -72,8 +72,8 @@ impl Way {
 /// The tasks that a thread sends to.
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
-    targets: RefCell<HashMap<(TaskId, Rc<Way>), Entry>>,
-    tidied: Cell<u64>,
+    targets: RefCell<HashMap<(TaskId, Rc<Transport>), Entry>>,
+    last_sweep: Cell<u64>,
 }
 
 #[derive(Debug)]
@@ -85,10 +85,10 @@ struct Entry {
 
 impl Pool {
     /// Returns the target for a port of a task, with its pooled connections.
-    pub(crate) fn target(&self, backend: &Arc<Backend>, way: &Rc<Way>) -> Rc<Target> {
+    pub(crate) fn target(&self, backend: &Arc<Backend>, transport: &Rc<Transport>) -> Rc<Target> {
         let mut targets = self.targets.borrow_mut();
-        let entry = targets.entry((backend.task, way.clone())).or_insert_with(|| Entry {
-            target: Rc::new(Target::new(backend.clone(), way.clone())),
+        let entry = targets.entry((backend.task, transport.clone())).or_insert_with(|| Entry {
+            target: Rc::new(Target::new(backend.clone(), transport.clone())),
             unused: false,
         });
         entry.target.clone()
@@ -96,15 +96,15 @@ impl Pool {
 
     /// Closes expired connections, and those to tasks that no route has referred to for a while.
     /// Returns true if no connections are left. `now` is in milliseconds.
-    pub(crate) fn tidy(&self, now: u64) -> bool {
+    pub(crate) fn sweep(&self, now: u64) -> bool {
         let mut targets = self.targets.borrow_mut();
-        if now.saturating_sub(self.tidied.get()) < TIDY_MS {
+        if now.saturating_sub(self.last_sweep.get()) < SWEEP_INTERVAL_MS {
             return targets.is_empty();
         }
-        self.tidied.set(now);
+        self.last_sweep.set(now);
         let mut idle = true;
         targets.retain(|_, entry| {
-            idle &= entry.target.tidy(now);
+            idle &= entry.target.sweep(now);
             // Routes and active requests hold references to their targets.
             let unused = Rc::strong_count(&entry.target) == 1;
             !(std::mem::replace(&mut entry.unused, unused) && unused)

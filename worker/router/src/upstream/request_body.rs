@@ -1,6 +1,6 @@
 //! Streams a request body to its task without buffering it.
 
-use crate::proxy::Watch;
+use crate::proxy::Timers;
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
@@ -18,13 +18,13 @@ const LINGER: Duration = Duration::from_secs(30);
 
 /// Request bodies that are no longer needed, but that their clients are still sending.
 #[derive(Debug, Default)]
-pub(crate) struct Leftovers(RefCell<Vec<Incoming>>);
+pub(crate) struct LingeringBodies(RefCell<Vec<Incoming>>);
 
-impl Leftovers {
+impl LingeringBodies {
     /// Reads and discards them in the background.
-    pub(crate) fn drain(&self, watch: &Watch) {
+    pub(crate) fn drain(&self, timers: &Timers) {
         for mut body in self.0.take() {
-            let watch = watch.clone();
+            let timers = timers.clone();
             tokio::task::spawn_local(async move {
                 let end = poll_fn(|cx| {
                     while let Poll::Ready(frame) = Pin::new(&mut body).poll_frame(cx) {
@@ -35,7 +35,7 @@ impl Leftovers {
                     Poll::Pending
                 });
                 // Give up after the timeout, whether or not the body is complete.
-                let _ended = watch.within(LINGER, end).await;
+                let _ended = timers.timeout(LINGER, end).await;
             });
         }
     }
@@ -43,7 +43,7 @@ impl Leftovers {
 
 /// The side that is stalling a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Party {
+pub(crate) enum Side {
     Client,
     Task,
 }
@@ -54,37 +54,37 @@ pub(crate) struct Transfer {
     /// The body, while no connection is reading it.
     rest: RefCell<Option<Incoming>>,
     /// True once any of it has been read.
-    begun: Cell<bool>,
+    started: Cell<bool>,
     ended: Cell<bool>,
     /// True if the last poll found no data from the client.
-    hungry: Cell<bool>,
+    awaiting_client: Cell<bool>,
     /// When it last made progress, in milliseconds of the thread's clock.
-    moved: Cell<u64>,
+    last_progress: Cell<u64>,
     /// Remaining bytes before the size limit is exceeded.
     allowed: Cell<u64>,
     too_large: Cell<bool>,
-    watch: Watch,
-    leftovers: Option<Rc<Leftovers>>,
+    timers: Timers,
+    lingering: Option<Rc<LingeringBodies>>,
 }
 
 impl Transfer {
     /// Wraps a request body; `None` if it is empty. An unread remainder is passed to `lingering`.
     pub(crate) fn new(
         body: Incoming,
-        watch: &Watch,
-        leftovers: Option<&Rc<Leftovers>>,
+        timers: &Timers,
+        lingering: Option<&Rc<LingeringBodies>>,
     ) -> Option<Rc<Self>> {
         (!body.is_end_stream()).then(|| {
             Rc::new(Self {
                 rest: RefCell::new(Some(body)),
-                begun: Cell::new(false),
+                started: Cell::new(false),
                 ended: Cell::new(false),
-                hungry: Cell::new(false),
-                moved: Cell::new(watch.now()),
+                awaiting_client: Cell::new(false),
+                last_progress: Cell::new(timers.now()),
                 allowed: Cell::new(u64::MAX),
                 too_large: Cell::new(false),
-                watch: watch.clone(),
-                leftovers: leftovers.cloned(),
+                timers: timers.clone(),
+                lingering: lingering.cloned(),
             })
         })
     }
@@ -109,24 +109,24 @@ impl Transfer {
 
     /// Returns true if nothing has been read, so that the body can be sent to another task.
     pub(crate) fn is_untouched(&self) -> bool {
-        !self.begun.get() && self.rest.borrow().is_some()
+        !self.started.get() && self.rest.borrow().is_some()
     }
 
     /// Returns the side that is stalling, and for how long.
-    pub(crate) fn waits_for(&self) -> (Party, Duration) {
-        let client = self.hungry.get() && !self.ended.get();
-        let party = if client { Party::Client } else { Party::Task };
-        (party, self.silent())
+    pub(crate) fn stalled_side(&self) -> (Side, Duration) {
+        let client = self.awaiting_client.get() && !self.ended.get();
+        let side = if client { Side::Client } else { Side::Task };
+        (side, self.idle_time())
     }
 
     /// Returns the time since the last progress.
-    pub(crate) fn silent(&self) -> Duration {
-        Duration::from_millis(self.watch.now().saturating_sub(self.moved.get()))
+    pub(crate) fn idle_time(&self) -> Duration {
+        Duration::from_millis(self.timers.now().saturating_sub(self.last_progress.get()))
     }
 
     fn read(&self, frame: &Frame<Bytes>) -> Result<(), TooLarge> {
-        self.begun.set(true);
-        self.moved.set(self.watch.now());
+        self.started.set(true);
+        self.last_progress.set(self.timers.now());
         let bytes = frame.data_ref().map_or(0, |data| data.len() as u64);
         match self.allowed.get().checked_sub(bytes) {
             Some(left) => {
@@ -142,14 +142,14 @@ impl Transfer {
 
     fn end(&self) {
         self.ended.set(true);
-        self.moved.set(self.watch.now());
+        self.last_progress.set(self.timers.now());
     }
 }
 
 impl Drop for Transfer {
     fn drop(&mut self) {
-        if let (Some(rest), Some(leftovers)) = (self.rest.take(), &self.leftovers) {
-            leftovers.0.borrow_mut().push(rest);
+        if let (Some(rest), Some(lingering)) = (self.rest.take(), &self.lingering) {
+            lingering.0.borrow_mut().push(rest);
         }
     }
 }
@@ -189,7 +189,7 @@ impl Body for Upload {
             return Poll::Ready(None);
         };
         let polled = Pin::new(&mut *body).poll_frame(cx);
-        transfer.hungry.set(polled.is_pending());
+        transfer.awaiting_client.set(polled.is_pending());
         match polled {
             Poll::Pending => Poll::Pending,
             Poll::Ready(Some(Ok(frame))) => {

@@ -1,6 +1,6 @@
 //! Parses a task's HTTP/1 response: the headers and the framing of the body (RFC 9112, 6.3).
 
-use crate::upstream::chunked::{Chunks, Damaged, Part};
+use super::chunked::{Chunked, InvalidChunk, Part};
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use std::mem::MaybeUninit;
@@ -19,7 +19,7 @@ pub(crate) struct Malformed(&'static str);
 #[derive(Debug)]
 pub(crate) struct Head {
     pub(crate) response: Response<()>,
-    pub(crate) rest: Rest,
+    pub(crate) rest: BodyDecoder,
     /// True if the connection cannot be reused.
     pub(crate) last: bool,
 }
@@ -27,7 +27,7 @@ pub(crate) struct Head {
 impl Head {
     /// Consumes the headers from `received`. Returns `None` if more input is needed. `is_head` is
     /// true for a response to a `HEAD` request.
-    pub(crate) fn take(received: &mut Bytes, asks_head: bool) -> Result<Option<Self>, Malformed> {
+    pub(crate) fn take(received: &mut Bytes, is_head: bool) -> Result<Option<Self>, Malformed> {
         loop {
             let mut lines = [const { MaybeUninit::uninit() }; HEADERS_MAX];
             let mut head = httparse::Response::new(&mut []);
@@ -35,9 +35,10 @@ impl Head {
                 .parse_response_with_uninit_headers(&mut head, received, &mut lines)
                 .map_err(|_| Malformed("the headers cannot be parsed"))?;
             let httparse::Status::Complete(length) = parsed else {
-                return match received.len() > HEAD_MAX {
-                    true => Err(Malformed("the headers are too large")),
-                    false => Ok(None),
+                return if received.len() > HEAD_MAX {
+                    Err(Malformed("the headers are too large"))
+                } else {
+                    Ok(None)
                 };
             };
             let status = head
@@ -55,14 +56,15 @@ impl Head {
             let framing = read_headers(head.headers, received, response.headers_mut())?;
             let http10 = head.version == Some(0);
             let empty = matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
-            let rest = match asks_head || switches || empty {
-                true => Rest::Length(0),
-                false => framing.rest(http10)?,
+            let rest = if is_head || switches || empty {
+                BodyDecoder::Length(0)
+            } else {
+                framing.rest(http10)?
             };
             let closes = framing.close || http10 && !framing.keep_alive;
             received.advance(length);
             return Ok(Some(Self {
-                last: closes || switches || matches!(rest, Rest::UntilClosed),
+                last: closes || switches || matches!(rest, BodyDecoder::UntilClosed),
                 response,
                 rest,
             }));
@@ -83,24 +85,24 @@ struct Framing {
 
 impl Framing {
     fn add_length(&mut self, text: &[u8]) {
-        let said = text.iter().try_fold(0_u64, |number, digit| {
+        let length = text.iter().try_fold(0_u64, |number, digit| {
             let digit = char::from(*digit).to_digit(10)?;
             number.checked_mul(10)?.checked_add(digit.into())
         });
-        let differs = self.length.is_some() && self.length != said;
-        self.bad_length |= text.is_empty() || said.is_none() || differs;
-        self.length = said;
+        let differs = self.length.is_some() && self.length != length;
+        self.bad_length |= text.is_empty() || length.is_none() || differs;
+        self.length = length;
     }
 
-    fn rest(&self, http10: bool) -> Result<Rest, Malformed> {
+    fn rest(&self, http10: bool) -> Result<BodyDecoder, Malformed> {
         match self.chunked {
             Some(_) if http10 => Err(Malformed("HTTP/1.0 does not support chunked encoding")),
-            Some(true) => Ok(Rest::Chunks(Chunks::default())),
-            Some(false) => Ok(Rest::UntilClosed),
+            Some(true) => Ok(BodyDecoder::Chunked(Chunked::default())),
+            Some(false) => Ok(BodyDecoder::UntilClosed),
             None if self.bad_length => {
                 Err(Malformed("the content length is invalid or inconsistent"))
             }
-            None => Ok(self.length.map_or(Rest::UntilClosed, Rest::Length)),
+            None => Ok(self.length.map_or(BodyDecoder::UntilClosed, BodyDecoder::Length)),
         }
     }
 }
@@ -143,19 +145,19 @@ fn read_headers(
 
 /// Decodes the remainder of a response body.
 #[derive(Debug)]
-pub(crate) enum Rest {
+pub(crate) enum BodyDecoder {
     Length(u64),
-    Chunks(Chunks),
+    Chunked(Chunked),
     /// Everything until the task closes the connection.
     UntilClosed,
 }
 
-impl Rest {
+impl BodyDecoder {
     /// Returns true once the whole body has been read.
     pub(crate) fn has_ended(&self) -> bool {
         match self {
             Self::Length(left) => *left == 0,
-            Self::Chunks(chunks) => chunks.have_ended(),
+            Self::Chunked(chunks) => chunks.is_complete(),
             Self::UntilClosed => false,
         }
     }
@@ -164,15 +166,15 @@ impl Rest {
     pub(crate) fn length(&self) -> Option<u64> {
         match self {
             Self::Length(left) => Some(*left),
-            Self::Chunks(_) | Self::UntilClosed => None,
+            Self::Chunked(_) | Self::UntilClosed => None,
         }
     }
 
     /// Consumes the next frame from `received`. Returns `None` if more input is needed or the body
     /// is complete.
-    pub(crate) fn take(&mut self, received: &mut Bytes) -> Result<Option<Part>, Damaged> {
+    pub(crate) fn take(&mut self, received: &mut Bytes) -> Result<Option<Part>, InvalidChunk> {
         let data = match self {
-            Self::Chunks(chunks) => return chunks.next(received),
+            Self::Chunked(chunks) => return chunks.next(received),
             Self::UntilClosed => std::mem::take(received),
             Self::Length(left) => {
                 let here = usize::try_from(*left).unwrap_or(usize::MAX);

@@ -1,14 +1,14 @@
 //! Pools a thread's connections to one port of a task.
 
 use crate::balance;
-use crate::proxy::Watch;
+use crate::proxy::Timers;
 use crate::state::Backend;
 use crate::upstream::connect::{Dialed, dial};
 use crate::upstream::http1_client::Direct;
 use crate::upstream::lease::{Lease, Sender, Stream};
-use crate::upstream::pool::Way;
+use crate::upstream::pool::Transport;
 use crate::upstream::request_body::Upload;
-use crate::write_batcher::Outbox;
+use crate::write_batcher::WriteBatcher;
 use hyper::client::conn::{http1, http2};
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -26,25 +26,25 @@ const IDLE_MS: u64 = 60_000;
 /// Maximum idle time, in milliseconds, of a connection used for a request that cannot be retried.
 /// Servers close idle connections, some after only two seconds, and such a request would be lost if
 /// it raced with the close.
-const YOUNG_MS: u64 = 1_000;
+const NO_RETRY_IDLE_MS: u64 = 1_000;
 /// Number of streams on a connection before another one is opened. Most servers allow this many.
 const STREAMS_MAX: usize = 100;
 /// Initial and maximum time, in milliseconds, for which a task is ejected after a failed connection
 /// attempt. It doubles with each consecutive failure.
-const REST_MS: (u64, u64) = (500, 8_000);
+const EJECTION_MS: (u64, u64) = (500, 8_000);
 
 /// A request's requirements for a connection.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wants<'a> {
-    pub(crate) watch: &'a Watch,
-    pub(crate) outbox: &'a Outbox,
+pub(crate) struct ConnectOptions<'a> {
+    pub(crate) timers: &'a Timers,
+    pub(crate) batcher: &'a WriteBatcher,
     /// The connect timeout.
     pub(crate) limit: Duration,
     /// The client's address and the address it connected to, for PROXY headers.
     pub(crate) client: SocketAddr,
     pub(crate) local: SocketAddr,
     /// The request can be retried if the connection turns out to be closed.
-    pub(crate) repeatable: bool,
+    pub(crate) retryable: bool,
     /// The request needs a new connection instead of a pooled one.
     pub(crate) fresh: bool,
     /// The request needs HTTP/1, because it is an upgrade.
@@ -53,7 +53,7 @@ pub(crate) struct Wants<'a> {
     pub(crate) body: bool,
 }
 
-impl Wants<'_> {
+impl ConnectOptions<'_> {
     /// Returns true if the request can use a direct connection, bypassing hyper.
     pub(crate) fn direct(&self) -> bool {
         !self.http1 && !self.body
@@ -65,7 +65,7 @@ pub(crate) struct Target {
     backend: Arc<Backend>,
     /// Identifies the task in sticky cookies and consistent hashing.
     pub(crate) token: u64,
-    way: Rc<Way>,
+    transport: Rc<Transport>,
     addr: SocketAddr,
     idle: RefCell<Vec<Idle>>,
     shared: RefCell<Vec<Shared>>,
@@ -73,24 +73,24 @@ pub(crate) struct Target {
     http2: Cell<bool>,
     connecting: Cell<bool>,
     connected: Notify,
-    rests_until: Cell<u64>,
+    ejected_until: Cell<u64>,
     failures: Cell<u32>,
     now: Cell<u64>,
 }
 
 struct Idle {
-    free: Free,
+    free: IdleSender,
     owner: Option<SocketAddr>,
     since: u64,
 }
 
 /// An idle HTTP/1 connection.
-pub(crate) enum Free {
+pub(crate) enum IdleSender {
     Direct(Box<Direct>),
     Driven(http1::SendRequest<Upload>),
 }
 
-impl Free {
+impl IdleSender {
     fn is_ready(&self) -> bool {
         match self {
             Self::Direct(connection) => connection.is_ready(),
@@ -119,18 +119,18 @@ pub(crate) struct Unreachable;
 
 impl Target {
     /// Creates a target without connecting to it.
-    pub(crate) fn new(backend: Arc<Backend>, way: Rc<Way>) -> Self {
+    pub(crate) fn new(backend: Arc<Backend>, transport: Rc<Transport>) -> Self {
         Self {
             token: balance::hash(backend.task.to_string().as_bytes()),
-            addr: SocketAddr::from((backend.addr, way.port)),
+            addr: SocketAddr::from((backend.addr, transport.port)),
             backend,
-            http2: Cell::new(way.begins_http2()),
-            way,
+            http2: Cell::new(transport.is_http2()),
+            transport,
             idle: RefCell::default(),
             shared: RefCell::default(),
             connecting: Cell::new(false),
             connected: Notify::new(),
-            rests_until: Cell::new(0),
+            ejected_until: Cell::new(0),
             failures: Cell::new(0),
             now: Cell::new(0),
         }
@@ -142,70 +142,70 @@ impl Target {
     }
 
     /// Returns true if a connection attempt failed recently. `now` is in milliseconds.
-    pub(crate) fn rests(&self, now: u64) -> bool {
-        self.rests_until.get() > now
+    pub(crate) fn is_ejected(&self, now: u64) -> bool {
+        self.ejected_until.get() > now
     }
 
     /// Counts a request as active.
-    pub(crate) fn open(self: &Rc<Self>) -> Open {
+    pub(crate) fn open(self: &Rc<Self>) -> ActiveRequest {
         self.backend.open.fetch_add(1, Ordering::SeqCst);
-        Open { target: self.clone(), counts: true }
+        ActiveRequest { target: self.clone(), counts: true }
     }
 
     /// Returns a connection, from the pool if possible.
     ///
     /// # Errors
     /// The task is unreachable. It is ejected for a short time.
-    pub(crate) async fn connect(self: &Rc<Self>, wants: &Wants<'_>) -> Result<Lease, Unreachable> {
-        let mut fresh = wants.fresh;
+    pub(crate) async fn connect(
+        self: &Rc<Self>,
+        options: &ConnectOptions<'_>,
+    ) -> Result<Lease, Unreachable> {
+        let mut fresh = options.fresh;
         loop {
-            if !fresh && let Some(lease) = self.reuse(wants) {
-                return match wants.direct() {
-                    true => Ok(lease),
-                    false => Box::pin(lease.prepare()).await,
-                };
+            if !fresh && let Some(lease) = self.reuse(options) {
+                return if options.direct() { Ok(lease) } else { Box::pin(lease.prepare()).await };
             }
             // Boxed, so that this rare path does not enlarge the future of every request.
-            if !self.http2.get() || wants.http1 {
-                return Box::pin(self.dial(wants)).await;
+            if !self.http2.get() || options.http1 {
+                return Box::pin(self.dial(options)).await;
             }
             if !self.connecting.replace(true) {
-                let _turn = Turn(self);
-                return Box::pin(self.dial(wants)).await;
+                let _turn = ConnectGuard(self);
+                return Box::pin(self.dial(options)).await;
             }
             // All requests that need a multiplexed connection wait for the same attempt.
             self.connected.notified().await;
-            if self.rests(wants.watch.now()) {
+            if self.is_ejected(options.timers.now()) {
                 return Err(Unreachable);
             }
             fresh = false;
         }
     }
 
-    async fn dial(self: &Rc<Self>, wants: &Wants<'_>) -> Result<Lease, Unreachable> {
-        let dialed = dial(&self.way, self.addr, wants);
-        let dialed = wants.watch.within(wants.limit, dialed).await;
-        let now = wants.watch.now();
+    async fn dial(self: &Rc<Self>, options: &ConnectOptions<'_>) -> Result<Lease, Unreachable> {
+        let dialed = dial(&self.transport, self.addr, options);
+        let dialed = options.timers.timeout(options.limit, dialed).await;
+        let now = options.timers.now();
         let dialed = match dialed {
             Some(Ok(dialed)) => dialed,
             failed => {
                 let name = &self.backend.name;
                 tracing::debug!(task = %name, addr = %self.addr, ?failed, "cannot connect");
-                let (first, longest) = REST_MS;
+                let (first, longest) = EJECTION_MS;
                 let failures = self.failures.get();
                 self.failures.set(failures + 1);
                 let rest = (first << failures.min(10)).min(longest);
-                self.rests_until.set(now + rest);
+                self.ejected_until.set(now + rest);
                 return Err(Unreachable);
             }
         };
         self.failures.set(0);
-        self.rests_until.set(0);
-        let owner = self.way.owner(wants.client);
+        self.ejected_until.set(0);
+        let owner = self.transport.owner(options.client);
         let sender = match dialed {
             Dialed::Direct(connection) => Sender::Direct(connection),
             Dialed::Http1(sender) => {
-                self.http2.set(self.http2.get() && wants.http1);
+                self.http2.set(self.http2.get() && options.http1);
                 Sender::Http1(sender)
             }
             Dialed::Http2(sender) => {
@@ -224,17 +224,14 @@ impl Target {
         Ok(Lease { target: self.clone(), sender, reused: false, owner })
     }
 
-    fn reuse(self: &Rc<Self>, wants: &Wants<'_>) -> Option<Lease> {
-        let now = wants.watch.now();
+    fn reuse(self: &Rc<Self>, options: &ConnectOptions<'_>) -> Option<Lease> {
+        let now = options.timers.now();
         self.now.set(now);
-        let owner = self.way.owner(wants.client);
-        let shared = match wants.http1 {
-            true => None,
-            false => self.join(owner),
-        };
+        let owner = self.transport.owner(options.client);
+        let shared = if options.http1 { None } else { self.join(owner) };
         let sender = shared.or_else(|| {
-            let age = if wants.repeatable { IDLE_MS } else { YOUNG_MS };
-            self.take(owner, now.saturating_sub(age), wants.direct())
+            let age = if options.retryable { IDLE_MS } else { NO_RETRY_IDLE_MS };
+            self.take(owner, now.saturating_sub(age), options.direct())
         })?;
         Some(Lease { target: self.clone(), sender, reused: true, owner })
     }
@@ -254,19 +251,19 @@ impl Target {
     /// that `direct` selects, but falls back to the other.
     fn take(&self, owner: Option<SocketAddr>, oldest: u64, direct: bool) -> Option<Sender> {
         let mut idle = self.idle.borrow_mut();
-        let is_direct = |idle: &Idle| matches!(idle.free, Free::Direct(_));
+        let is_direct = |idle: &Idle| matches!(idle.free, IdleSender::Direct(_));
         let fits =
             |idle: &Idle| idle.owner == owner && idle.since >= oldest && idle.free.is_ready();
         let same = |idle: &Idle| is_direct(idle) == direct && fits(idle);
         let at = idle.iter().rposition(same).or_else(|| idle.iter().rposition(fits))?;
         Some(match idle.remove(at).free {
-            Free::Direct(connection) => Sender::Direct(connection),
-            Free::Driven(sender) => Sender::Http1(sender),
+            IdleSender::Direct(connection) => Sender::Direct(connection),
+            IdleSender::Driven(sender) => Sender::Http1(sender),
         })
     }
 
     /// Returns a connection to the pool after its response.
-    pub(crate) fn keep(&self, free: Free, owner: Option<SocketAddr>) {
+    pub(crate) fn keep(&self, free: IdleSender, owner: Option<SocketAddr>) {
         let mut idle = self.idle.borrow_mut();
         if idle.len() < IDLE_MAX {
             idle.push(Idle { free, owner, since: self.now.get() });
@@ -274,7 +271,7 @@ impl Target {
     }
 
     /// Closes connections that have been idle for too long. Returns false if any are left.
-    pub(crate) fn tidy(&self, now: u64) -> bool {
+    pub(crate) fn sweep(&self, now: u64) -> bool {
         self.now.set(now);
         let oldest = now.saturating_sub(IDLE_MS);
         let mut idle = self.idle.borrow_mut();
@@ -296,9 +293,9 @@ impl fmt::Debug for Target {
 }
 
 /// Wakes the requests that wait for a connection attempt when dropped.
-struct Turn<'a>(&'a Target);
+struct ConnectGuard<'a>(&'a Target);
 
-impl Drop for Turn<'_> {
+impl Drop for ConnectGuard<'_> {
     fn drop(&mut self) {
         self.0.connecting.set(false);
         self.0.connected.notify_waiters();
@@ -307,12 +304,12 @@ impl Drop for Turn<'_> {
 
 /// Counts a request as active on its task, until it is dropped or the connection is upgraded.
 #[derive(Debug)]
-pub(crate) struct Open {
+pub(crate) struct ActiveRequest {
     target: Rc<Target>,
     counts: bool,
 }
 
-impl Open {
+impl ActiveRequest {
     /// The name of the task.
     pub(crate) fn task(&self) -> &str {
         &self.target.backend.name
@@ -326,7 +323,7 @@ impl Open {
     }
 }
 
-impl Drop for Open {
+impl Drop for ActiveRequest {
     fn drop(&mut self) {
         self.release();
     }

@@ -46,7 +46,7 @@ fn configs(
         Some(roots) => config.with_root_certificates(roots).with_no_client_auth(),
         None => config
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Anybody(provider)))
+            .with_custom_certificate_verifier(Arc::new(NoCertVerification(provider)))
             .with_no_client_auth(),
     };
     both.alpn_protocols = vec![HTTP2.to_vec(), HTTP1.to_vec()];
@@ -58,9 +58,9 @@ fn configs(
 /// Accepts any certificate. Most tasks have self-signed ones, and traffic to them stays inside the
 /// cluster, which has its own encryption.
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct NoCertVerification(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for NoCertVerification {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,

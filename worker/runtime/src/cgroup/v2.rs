@@ -15,7 +15,7 @@ use tracing::debug;
 const CONTROLLERS: [&str; 3] = ["cpu", "memory", "pids"];
 
 /// Group for the processes that systemd started in the tasks' unit.
-const HOLDERS: &str = "unit";
+const LEAF_GROUP: &str = "unit";
 
 /// The base group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,12 +53,12 @@ impl CgroupsV2 {
     /// Moves the processes of the tasks' unit into a leaf group, because the kernel enables
     /// controllers only for the children of a group without processes. The root of the hierarchy is
     /// exempt from that rule, and has no type.
-    fn make_room(&self) -> Result<(), CgroupError> {
+    fn move_processes_to_leaf(&self) -> Result<(), CgroupError> {
         if !self.root.join("cgroup.type").exists() {
             return Ok(());
         }
         let holders = read_processes(&self.root)?;
-        let group = self.root.join(HOLDERS);
+        let group = self.root.join(LEAF_GROUP);
         if !holders.is_empty() {
             make_dir(&group)?;
         }
@@ -88,7 +88,7 @@ impl CgroupsV2 {
 impl Hierarchy for CgroupsV2 {
     fn create(&self, group: &str, limits: &Limits) -> Result<(), CgroupError> {
         make_dir(&self.base)?;
-        self.make_room()?;
+        self.move_processes_to_leaf()?;
         Self::delegate_controllers(&self.root)?;
         Self::delegate_controllers(&self.base)?;
         let dir = self.base.join(group);

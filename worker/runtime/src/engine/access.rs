@@ -8,10 +8,10 @@ use crate::engine::client::EngineError;
 use crate::engine::watch::runs_in;
 use crate::engine::{EngineRuntime, client};
 use crate::pidfd::start_ticks;
-use crate::session_helper::HelperOrder;
+use crate::session_helper::HelperRequest;
 use crate::task_dir::ProcessRecord;
 use crate::{
-    AccessError, FilesOrder, OpenProgram, Program, ProgramEvent, TaskAccess, TaskObservation,
+    AccessError, FilesRequest, OpenProgram, Program, ProgramEvent, TaskAccess, TaskObservation,
     session_helper,
 };
 use async_trait::async_trait;
@@ -30,42 +30,47 @@ use weft_proto::access::{ExecOrder, TerminalSize};
 
 /// The engine responds before a command has started, and closes its stream before the exit code is
 /// known. These are the interval and number of the retries.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const ATTEMPTS: usize = 40;
 /// Grace period for a command after its client has disconnected.
-const HANG_UP: Duration = Duration::from_secs(2);
+const HANGUP_GRACE: Duration = Duration::from_secs(2);
 
 #[async_trait]
 impl TaskAccess for EngineRuntime {
-    async fn exec(&self, task: TaskId, order: &ExecOrder) -> Result<OpenProgram, AccessError> {
+    async fn exec(&self, task: TaskId, request: &ExecOrder) -> Result<OpenProgram, AccessError> {
         let container = self.shared.tasks.get(task).map_err(AccessError::new)?.container;
         let engine = client::ready(&self.shared.state).await.map_err(AccessError::new)?;
         let refused = |error| AccessError::new(EngineError::of(error, &engine.socket));
-        let exec = engine.docker.create_exec(&container, create(order)).await.map_err(refused)?.id;
-        let terminal = order.terminal.is_some();
+        let exec =
+            engine.docker.create_exec(&container, create(request)).await.map_err(refused)?.id;
+        let terminal = request.terminal.is_some();
         let (read, write) =
             attach(&engine.socket, &exec, terminal).await.map_err(AccessError::new)?.into_split();
         let mut program = ContainerProgram {
             docker: engine.docker.clone(),
             exec,
             source: ByteSource::new(read),
-            piece: Bytes::new(),
+            received: Bytes::new(),
             streams: (!terminal).then(Multiplexed::default),
             last: Bytes::new(),
             ended: false,
             sizing: JoinSet::new(),
         };
-        if let Some(size) = order.terminal {
+        if let Some(size) = request.terminal {
             program.set_size(size);
         }
         Ok(OpenProgram {
-            input: order.input.then(|| Box::new(write) as _),
+            input: request.input.then(|| Box::new(write) as _),
             program: Box::new(program),
             source: None,
         })
     }
 
-    async fn files(&self, task: TaskId, order: &FilesOrder) -> Result<OpenProgram, AccessError> {
+    async fn files(
+        &self,
+        task: TaskId,
+        request: &FilesRequest,
+    ) -> Result<OpenProgram, AccessError> {
         let entry = self.shared.tasks.get(task).map_err(AccessError::new)?;
         let TaskObservation::Running { pid, .. } = entry.observation else {
             return Err(AccessError::new("the task is not running"));
@@ -75,12 +80,12 @@ impl TaskAccess for EngineRuntime {
             .flatten()
             .filter(|_| self.is_of_task(task, pid))
             .ok_or_else(|| AccessError::new("the task is no longer running"))?;
-        let order = HelperOrder::Files {
+        let request = HelperRequest::Files {
             process: ProcessRecord { pid, start_ticks },
             cgroup: None,
-            order: order.clone(),
+            order: request.clone(),
         };
-        session_helper::start(&self.shared.config.program, order).await
+        session_helper::start(&self.shared.config.program, request).await
     }
 
     fn is_of_task(&self, task: TaskId, pid: u32) -> bool {
@@ -90,14 +95,14 @@ impl TaskAccess for EngineRuntime {
     }
 }
 
-fn create(order: &ExecOrder) -> CreateExecOptions<String> {
+fn create(request: &ExecOrder) -> CreateExecOptions<String> {
     CreateExecOptions {
-        cmd: Some(order.command.clone()),
-        env: Some(order.environment.clone()),
-        user: order.user.clone(),
-        working_dir: order.working_dir.clone(),
-        tty: Some(order.terminal.is_some()),
-        attach_stdin: Some(order.input),
+        cmd: Some(request.command.clone()),
+        env: Some(request.environment.clone()),
+        user: request.user.clone(),
+        working_dir: request.working_dir.clone(),
+        tty: Some(request.terminal.is_some()),
+        attach_stdin: Some(request.input),
         attach_stdout: Some(true),
         attach_stderr: Some(true),
         ..CreateExecOptions::default()
@@ -110,7 +115,7 @@ struct ContainerProgram {
     exec: String,
     source: ByteSource<OwnedReadHalf>,
     /// Bytes that were received and not returned yet.
-    piece: Bytes,
+    received: Bytes,
     /// `None` with a terminal, whose output is one stream.
     streams: Option<Multiplexed>,
     /// The end of its output, where older engines report why they could not run it.
@@ -130,9 +135,9 @@ impl ContainerProgram {
                 && let Some(code) = seen.exit_code
             {
                 let code = i32::try_from(code).unwrap_or(i32::MAX);
-                return Ending { code: told_apart(code, &self.last), message: String::new() };
+                return Ending { code: refine_exit_code(code, &self.last), message: String::new() };
             }
-            sleep(ASK_AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
         }
         Ending {
             code: 1,
@@ -152,7 +157,7 @@ impl ContainerProgram {
                 if docker.resize_exec(&exec, size).await.is_ok() {
                     return;
                 }
-                sleep(ASK_AGAIN).await;
+                sleep(RETRY_INTERVAL).await;
             }
         });
     }
@@ -160,14 +165,11 @@ impl ContainerProgram {
 
 /// Distinguishes a missing command from one that cannot be executed, which engines before version
 /// 23 do not.
-fn told_apart(code: i32, last: &[u8]) -> i32 {
+fn refine_exit_code(code: i32, last: &[u8]) -> i32 {
     let last = String::from_utf8_lossy(last);
     let missing = ["executable file not found", "no such file or directory"];
     let refused = code == NOT_EXECUTABLE && last.starts_with("OCI runtime exec failed");
-    match refused && missing.iter().any(|words| last.contains(words)) {
-        true => NOT_FOUND,
-        false => code,
-    }
+    if refused && missing.iter().any(|pattern| last.contains(pattern)) { NOT_FOUND } else { code }
 }
 
 /// Sends a signal to a command and its children, if it is running. The engine has no API for that.
@@ -188,11 +190,11 @@ impl Program for ContainerProgram {
     async fn next(&mut self) -> ProgramEvent {
         loop {
             let event = match &mut self.streams {
-                None if !self.piece.is_empty() => {
-                    Some(ProgramEvent::Output(std::mem::take(&mut self.piece)))
+                None if !self.received.is_empty() => {
+                    Some(ProgramEvent::Output(std::mem::take(&mut self.received)))
                 }
                 None => None,
-                Some(streams) => streams.next(&mut self.piece),
+                Some(streams) => streams.next(&mut self.received),
             };
             if let Some(event) = event {
                 if let ProgramEvent::Output(data) | ProgramEvent::Errors(data) = &event {
@@ -200,8 +202,8 @@ impl Program for ContainerProgram {
                 }
                 return event;
             }
-            if let Ok(Some(piece)) = self.source.read().await {
-                self.piece = piece;
+            if let Ok(Some(received)) = self.source.read().await {
+                self.received = received;
                 continue;
             }
             let ending = self.ending().await;
@@ -232,7 +234,7 @@ impl Drop for ContainerProgram {
         let (docker, exec) = (self.docker.clone(), self.exec.clone());
         handle.spawn(async move {
             send(&docker, &exec, Signal::SIGHUP).await;
-            sleep(HANG_UP).await;
+            sleep(HANGUP_GRACE).await;
             send(&docker, &exec, Signal::SIGKILL).await;
         });
     }
@@ -246,10 +248,10 @@ mod tests {
     fn a_missing_command_exits_with_127_on_every_engine() {
         let refused = |why: &str| format!("OCI runtime exec failed: exec failed: {why}: unknown");
         let missing = refused("exec: \"x\": executable file not found in $PATH");
-        assert_eq!(told_apart(126, missing.as_bytes()), 127);
+        assert_eq!(refine_exit_code(126, missing.as_bytes()), 127);
         let denied = refused("exec: \"/etc/hosts\": permission denied");
-        assert_eq!(told_apart(126, denied.as_bytes()), 126);
-        assert_eq!(told_apart(126, b"cat: no such file or directory"), 126);
-        assert_eq!(told_apart(3, missing.as_bytes()), 3);
+        assert_eq!(refine_exit_code(126, denied.as_bytes()), 126);
+        assert_eq!(refine_exit_code(126, b"cat: no such file or directory"), 126);
+        assert_eq!(refine_exit_code(3, missing.as_bytes()), 3);
     }
 }

@@ -11,13 +11,13 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 /// Maximum size of the response headers, in bytes.
-const MAX_HEAD: usize = 16 << 10;
+const MAX_HEADERS: usize = 16 << 10;
 /// Maximum size of an engine's error message, in bytes.
 const MAX_MESSAGE: usize = 64 << 10;
 /// Timeout for the body of an error response, which normally arrives with the headers.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Size of a frame header, in bytes.
-const FRAME_HEAD: usize = 8;
+const FRAME_HEADER: usize = 8;
 /// The stream number of stderr in a frame header.
 const STDERR: u8 = 2;
 
@@ -36,14 +36,14 @@ pub(super) async fn attach(socket: &Path, exec: &str, terminal: bool) -> io::Res
     while !head.ends_with(b"\r\n\r\n") {
         // Read byte by byte, because the command's output follows the headers.
         head.push(stream.read_u8().await?);
-        if head.len() > MAX_HEAD {
+        if head.len() > MAX_HEADERS {
             return Err(io::ErrorKind::InvalidData.into());
         }
     }
     match status(&head) {
         // Some engines respond with an upgrade, and others do not.
         Some(101 | 200) => Ok(stream),
-        _ => Err(io::Error::other(read_refusal(stream).await)),
+        _ => Err(io::Error::other(read_error(stream).await)),
     }
 }
 
@@ -54,11 +54,11 @@ fn status(head: &[u8]) -> Option<u16> {
 }
 
 /// Reads an error message. The engine may keep the connection open afterwards.
-async fn read_refusal(mut stream: UnixStream) -> String {
+async fn read_error(mut stream: UnixStream) -> String {
     let mut body = Vec::new();
     while body.len() < MAX_MESSAGE {
-        if let Some(said) = refusal(&body) {
-            return said;
+        if let Some(message) = error_message(&body) {
+            return message;
         }
         match timeout(MESSAGE_TIMEOUT, stream.read_buf(&mut body)).await {
             Ok(Ok(count)) if count > 0 => {}
@@ -70,7 +70,7 @@ async fn read_refusal(mut stream: UnixStream) -> String {
 
 /// Extracts the message from a JSON error body, which may be chunk-encoded; `None` if it is
 /// incomplete.
-fn refusal(body: &[u8]) -> Option<String> {
+fn error_message(body: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(body);
     let json = text.get(text.find('{')?..=text.rfind('}')?)?;
     let json: serde_json::Value = serde_json::from_str(json).ok()?;
@@ -90,7 +90,7 @@ impl Multiplexed {
     /// Consumes the next output from the received bytes; `None` if more are needed. Pure.
     pub(super) fn next(&mut self, received: &mut Bytes) -> Option<ProgramEvent> {
         while self.left == 0 {
-            let missing = (FRAME_HEAD - self.head.len()).min(received.len());
+            let missing = (FRAME_HEADER - self.head.len()).min(received.len());
             self.head.extend_from_slice(&received.split_to(missing));
             let (kind, length) = match *self.head.as_slice() {
                 [kind, _, _, _, a, b, c, d] => (kind, u32::from_be_bytes([a, b, c, d])),
@@ -105,10 +105,7 @@ impl Multiplexed {
         }
         let data = received.split_to(self.left.min(received.len()));
         self.left -= data.len();
-        Some(match self.errors {
-            true => ProgramEvent::Errors(data),
-            false => ProgramEvent::Output(data),
-        })
+        Some(if self.errors { ProgramEvent::Errors(data) } else { ProgramEvent::Output(data) })
     }
 }
 
@@ -128,16 +125,16 @@ mod tests {
         for size in 1..=all.len() {
             let (mut streams, mut out, mut errors) =
                 (Multiplexed::default(), Vec::new(), Vec::new());
-            for piece in all.chunks(size) {
-                let mut piece = Bytes::copy_from_slice(piece);
-                while let Some(event) = streams.next(&mut piece) {
+            for chunk in all.chunks(size) {
+                let mut chunk = Bytes::copy_from_slice(chunk);
+                while let Some(event) = streams.next(&mut chunk) {
                     match event {
                         ProgramEvent::Output(data) => out.extend_from_slice(&data),
                         ProgramEvent::Errors(data) => errors.extend_from_slice(&data),
                         ProgramEvent::OutputEnd | ProgramEvent::Ended(_) => panic!("{event:?}"),
                     }
                 }
-                assert!(piece.is_empty());
+                assert!(chunk.is_empty());
             }
             assert_eq!((out.as_slice(), errors.as_slice()), (&b"out\x01x"[..], &b"err"[..]));
         }
@@ -145,7 +142,7 @@ mod tests {
 
     /// Attaches to an engine that sends this response and keeps the connection open until the call
     /// returns.
-    async fn engine(answer: &'static str) -> io::Result<UnixStream> {
+    async fn engine(response: &'static str) -> io::Result<UnixStream> {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("engine.sock");
         let listener = UnixListener::bind(&socket).unwrap();
@@ -158,7 +155,7 @@ mod tests {
             let request = String::from_utf8(request).unwrap();
             assert!(request.starts_with("POST /exec/e1/start HTTP/1.1\r\n"), "{request}");
             assert!(request.ends_with(r#"{"Detach":false,"Tty":true}"#), "{request}");
-            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.write_all(response.as_bytes()).await.unwrap();
             stream
         };
         tokio::join!(attach(&socket, "e1", true), serve).0
@@ -175,8 +172,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_error_has_the_engines_message() {
-        let answer = "HTTP/1.1 409 Conflict\r\n\r\n{\"message\":\"the container is paused\"}\n";
-        let refused = engine(answer).await.unwrap_err();
+        let response = "HTTP/1.1 409 Conflict\r\n\r\n{\"message\":\"the container is paused\"}\n";
+        let refused = engine(response).await.unwrap_err();
         assert_eq!(refused.to_string(), "the container is paused");
     }
 }

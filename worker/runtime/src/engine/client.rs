@@ -93,9 +93,7 @@ fn lower_limits(socket: &Path) -> Vec<(&'static str, i64)> {
     let all = [("nofile", limits.max_open_files), ("nproc", limits.max_processes)];
     all.into_iter()
         .filter_map(|(name, limit)| match limit.hard_limit {
-            LimitValue::Value(most) if most < PODMAN_LIMIT => {
-                Some((name, i64::try_from(most).ok()?))
-            }
+            LimitValue::Value(max) if max < PODMAN_LIMIT => Some((name, i64::try_from(max).ok()?)),
             LimitValue::Value(_) | LimitValue::Unlimited => None,
         })
         .collect()
@@ -118,7 +116,7 @@ pub enum EngineError {
     NotReady(String),
     /// It is not responding, and may be restarting.
     #[error("the container engine at {} is not responding", socket.display())]
-    Silent {
+    Unresponsive {
         /// Its socket.
         socket: PathBuf,
         /// The error of the connection.
@@ -157,21 +155,22 @@ fn missing(exists: impl Fn(&str) -> bool) -> &'static str {
 impl EngineError {
     /// Classifies a client error by whether the engine responded.
     pub(super) fn of(error: Error, socket: &Path) -> Self {
-        if let Error::DockerResponseServerError { message: said, .. }
-        | Error::DockerStreamError { error: said } = &error
+        if let Error::DockerResponseServerError { message: text, .. }
+        | Error::DockerStreamError { error: text } = &error
         {
-            let said = in_words(said);
-            return match disk_space::is_full(&said) {
-                true => Self::DiskFull(said),
-                false => Self::Refused(said),
+            let text = strip_error_prefix(text);
+            return if disk_space::is_full(&text) {
+                Self::DiskFull(text)
+            } else {
+                Self::Refused(text)
             };
         }
-        Self::Silent { socket: socket.to_owned(), source: error }
+        Self::Unresponsive { socket: socket.to_owned(), source: error }
     }
 }
 
 /// Strips the prefix that Docker adds to its error messages.
-fn in_words(message: &str) -> String {
+fn strip_error_prefix(message: &str) -> String {
     let message = message.trim();
     let inner = message.strip_prefix("Error response from daemon: ").unwrap_or(message);
     inner.to_owned()
@@ -189,7 +188,7 @@ pub(super) fn status(error: &Error) -> Option<u16> {
 pub(super) async fn connect(socket: &Path) -> Result<Engine, EngineError> {
     match timeout(CONNECT_TIMEOUT, agree(socket)).await {
         Ok(connected) => connected,
-        Err(_) => Err(EngineError::Silent {
+        Err(_) => Err(EngineError::Unresponsive {
             socket: socket.to_owned(),
             source: Error::RequestTimeoutError,
         }),
@@ -249,7 +248,7 @@ pub(super) enum EngineState {
 }
 
 /// Waits without a timeout until the engine responds.
-pub(super) async fn answering(states: &watch::Sender<EngineState>) -> Engine {
+pub(super) async fn wait_until_responsive(states: &watch::Sender<EngineState>) -> Engine {
     let mut states = states.subscribe();
     loop {
         if let EngineState::Ready(engine, _) = &*states.borrow_and_update() {
@@ -304,8 +303,8 @@ mod tests {
         let docker = PathBuf::from("/run/none/docker.sock");
         let found = EngineChoice::Found.socket(Some(docker.clone()));
         assert_eq!(found, Some(docker.clone()));
-        let asked = EngineChoice::Socket("/a".into());
-        assert_eq!(asked.socket(Some(docker.clone())), Some("/a".into()));
+        let requested = EngineChoice::Socket("/a".into());
+        assert_eq!(requested.socket(Some(docker.clone())), Some("/a".into()));
         assert_eq!(EngineChoice::Off.socket(Some(docker)), None);
     }
 }

@@ -18,7 +18,7 @@ const CONFLICT: u16 = 409;
 const REMOVAL_CHECKS: u32 = 100;
 const REMOVAL_PAUSE: Duration = Duration::from_millis(100);
 /// Messages that Podman returns with a generic status code instead of [`CONFLICT`].
-const CONFLICT_WORDS: [&str; 2] = ["already in use", "container state improper"];
+const CONFLICT_MESSAGES: [&str; 2] = ["already in use", "container state improper"];
 
 /// Returns true if a call conflicts with the container's state: its name is in use, or it is not
 /// running.
@@ -26,7 +26,7 @@ pub(super) fn is_conflict(error: &Error) -> bool {
     let Error::DockerResponseServerError { status_code, message } = error else {
         return false;
     };
-    *status_code == CONFLICT || CONFLICT_WORDS.iter().any(|words| message.contains(words))
+    *status_code == CONFLICT || CONFLICT_MESSAGES.iter().any(|words| message.contains(words))
 }
 
 /// Starts a container. If it cannot be started, it is reported as exited, which is not an error.
@@ -115,15 +115,15 @@ mod tests {
 
     #[test]
     fn name_conflicts_are_recognized_for_both_engines() {
-        let said = |status_code, message: &str| {
+        let text = |status_code, message: &str| {
             is_conflict(&Error::DockerResponseServerError {
                 status_code,
                 message: message.to_owned(),
             })
         };
-        assert!(said(409, "Conflict. The container name is already in use"));
-        assert!(said(500, "container create: that name is already in use"));
-        assert!(said(500, "can only kill running containers: container state improper"));
-        assert!(!said(500, "no space left on device"));
+        assert!(text(409, "Conflict. The container name is already in use"));
+        assert!(text(500, "container create: that name is already in use"));
+        assert!(text(500, "can only kill running containers: container state improper"));
+        assert!(!text(500, "no space left on device"));
     }
 }

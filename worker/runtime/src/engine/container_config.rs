@@ -3,7 +3,7 @@
 use crate::TaskLaunch;
 use crate::engine::client::EngineKind;
 use crate::engine::container_files::FileMount;
-use crate::engine::image::ImageFacts;
+use crate::engine::image::ImageDetails;
 use crate::engine::{ImageLaunch, RUNTIME};
 use bollard::models::{
     ContainerCreateBody, DeviceMapping, DeviceRequest, HealthConfig, HostConfig,
@@ -31,7 +31,7 @@ pub(super) fn create_body(
     container: &ImageLaunch,
     kind: EngineKind,
     node: &str,
-    facts: &ImageFacts,
+    facts: &ImageDetails,
     files: &[FileMount],
 ) -> ContainerCreateBody {
     let image = &container.image;
@@ -52,10 +52,10 @@ pub(super) fn create_body(
         cmd: Some(launch.command.clone()).filter(|command| !command.is_empty()),
         // To Docker, an empty list means the image's entrypoint, and a single empty string means
         // none.
-        entrypoint: image.entrypoint.clone().map(|words| match words.is_empty() {
-            true => vec![String::new()],
-            false => words,
-        }),
+        entrypoint: image
+            .entrypoint
+            .clone()
+            .map(|words| if words.is_empty() { vec![String::new()] } else { words }),
         // The reconciler checks health, for containers and processes alike.
         healthcheck: Some(HealthConfig {
             test: Some(vec!["NONE".to_owned()]),
@@ -77,12 +77,12 @@ pub(super) fn create_body(
 pub(super) fn add_ulimits(body: &mut ContainerCreateBody, limits: &[(&'static str, i64)]) {
     let host = body.host_config.get_or_insert_default();
     let own = host.ulimits.get_or_insert_default();
-    for (name, most) in limits {
+    for (name, max) in limits {
         if !own.iter().any(|limit| limit.name.as_deref() == Some(*name)) {
             own.push(ResourcesUlimits {
                 name: Some((*name).to_owned()),
-                soft: Some(*most),
-                hard: Some(*most),
+                soft: Some(*max),
+                hard: Some(*max),
             });
         }
     }
@@ -92,7 +92,7 @@ fn host_config(
     launch: &TaskLaunch,
     container: &ImageLaunch,
     kind: EngineKind,
-    facts: &ImageFacts,
+    facts: &ImageDetails,
     files: &[FileMount],
 ) -> HostConfig {
     let options = &container.options;
@@ -166,7 +166,7 @@ fn host_config(
     }
 }
 
-fn mounts(container: &ImageLaunch, facts: &ImageFacts, files: &[FileMount]) -> Vec<EngineMount> {
+fn mounts(container: &ImageLaunch, facts: &ImageDetails, files: &[FileMount]) -> Vec<EngineMount> {
     let own = files.iter().map(|file| EngineMount {
         typ: Some(MountType::BIND),
         source: Some(file.source.display().to_string()),
@@ -174,7 +174,7 @@ fn mounts(container: &ImageLaunch, facts: &ImageFacts, files: &[FileMount]) -> V
         read_only: Some(true),
         ..EngineMount::default()
     });
-    let asked = container.mounts.iter().map(|mount| engine_mount(mount, container));
+    let requested = container.mounts.iter().map(|mount| engine_mount(mount, container));
     // Otherwise every task would get a fresh volume for each one that the image declares. That is
     // right for a one-off task, where the engine removes it with the container.
     let once = container.options.labels.contains_key(RUN_LABEL);
@@ -191,7 +191,7 @@ fn mounts(container: &ImageLaunch, facts: &ImageFacts, files: &[FileMount]) -> V
             source: MountSource::Volume(VolumeSource::default()),
         })
         .map(|mount| engine_mount(&mount, container));
-    own.chain(asked).chain(declared).collect()
+    own.chain(requested).chain(declared).collect()
 }
 
 fn engine_mount(mount: &Mount, container: &ImageLaunch) -> EngineMount {

@@ -27,10 +27,10 @@ fn launch() -> TaskLaunch {
 }
 
 fn body(launch: &TaskLaunch, container: &ImageLaunch, kind: EngineKind) -> ContainerCreateBody {
-    let facts = ImageFacts {
+    let facts = ImageDetails {
         name: "nginx:1.27".to_owned(),
         volumes: vec!["/data".to_owned(), "/var/cache".to_owned()],
-        ..ImageFacts::default()
+        ..ImageDetails::default()
     };
     let files = [FileMount {
         source: "/run/weft/containers/t/resolv.conf".into(),

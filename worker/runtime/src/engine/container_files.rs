@@ -128,9 +128,10 @@ impl TaskFiles {
     /// Records that a container runs.
     pub(super) fn set_running(&self, task: TaskId, record: RunningRecord) -> io::Result<()> {
         let dir = self.dir(task);
-        match dir.exists() {
-            true => fs::write(dir.join(RUNNING), serde_json::to_vec(&record)?),
-            false => Ok(()),
+        if dir.exists() {
+            fs::write(dir.join(RUNNING), serde_json::to_vec(&record)?)
+        } else {
+            Ok(())
         }
     }
 

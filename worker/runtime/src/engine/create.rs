@@ -2,7 +2,7 @@
 
 use crate::engine::client::{Engine, EngineError, EngineState};
 use crate::engine::container::{is_conflict, remove_container};
-use crate::engine::image::ImageFacts;
+use crate::engine::image::ImageDetails;
 use crate::engine::task_entry::Entry;
 use crate::engine::{ImageLaunch, Preparation, Shared, client, container_config, image};
 use crate::{RuntimeError, TaskLaunch, TaskObservation};
@@ -29,9 +29,10 @@ impl Shared {
         let task = launch.id;
         let refused = |why| RuntimeError::Engine { task, why };
         let cancel = CancellationToken::new();
-        let tell = |message| self.tell(task, &cancel, message);
-        let image = || image::ensure(engine, container, &tell);
-        let facts = self.with_room(task, engine, &cancel, image).await.map_err(refused)?;
+        let report_progress = |message| self.report_progress(task, &cancel, message);
+        let image = || image::ensure(engine, container, &report_progress);
+        let facts =
+            self.retry_while_disk_full(task, engine, &cancel, image).await.map_err(refused)?;
         self.pulled.note(&facts, (self.config.now)());
         create_directories(container).map_err(refused)?;
         let created = self.create_with(engine, launch, container, &facts, &cancel).await;
@@ -56,7 +57,7 @@ impl Shared {
         engine: &Engine,
         launch: &TaskLaunch,
         container: &ImageLaunch,
-        facts: &ImageFacts,
+        facts: &ImageDetails,
         cancel: &CancellationToken,
     ) -> Result<String, RuntimeError> {
         let task = launch.id;
@@ -70,10 +71,10 @@ impl Shared {
             container_config::create_body(launch, container, engine.kind, node, facts, &files);
         container_config::add_ulimits(&mut body, &engine.limits);
         if let Some(drivers) = volume_drivers(container) {
-            self.tell(task, cancel, format!("waits for volume driver {drivers}"));
+            self.report_progress(task, cancel, format!("waits for volume driver {drivers}"));
         }
         let create = || create_container(engine, &container.name, &body);
-        self.with_room(task, engine, cancel, create)
+        self.retry_while_disk_full(task, engine, cancel, create)
             .await
             .map_err(|why| RuntimeError::Engine { task, why })
     }
@@ -85,12 +86,17 @@ impl Shared {
             return Ok(engine);
         }
         let cancel = CancellationToken::new();
-        self.tell(task, &cancel, "waits for the container engine".to_owned());
+        self.report_progress(task, &cancel, "waits for the container engine".to_owned());
         self.unless_stopped(task, &cancel, client::ready(&self.state)).await
     }
 
     /// Reports what a task is waiting for. From then on, `cancel` can stop it.
-    pub(super) fn tell(&self, task: TaskId, cancel: &CancellationToken, message: String) {
+    pub(super) fn report_progress(
+        &self,
+        task: TaskId,
+        cancel: &CancellationToken,
+        message: String,
+    ) {
         let preparation = Preparation { message, cancel: cancel.clone() };
         self.preparing.lock().insert(task, preparation);
         self.tasks.notify();
@@ -214,13 +220,13 @@ mod tests {
             data: Data::new(b"hunter2".to_vec()),
         }];
         let refusal = json!({ "message": "invalid mount config" });
-        engine.answer(CREATE, 400, refusal);
+        engine.respond(CREATE, 400, refusal);
         let error = runtime.prepare(launch.clone()).await.unwrap_err();
         assert!(error.to_string().contains("invalid mount config"), "{error}");
         assert_eq!(std::fs::read_dir(engine.files()).unwrap().count(), 0);
         assert!(runtime.observe().is_empty());
 
-        engine.answer(CREATE, 201, json!({ "Id": "c1", "Warnings": [] }));
+        engine.respond(CREATE, 201, json!({ "Id": "c1", "Warnings": [] }));
         runtime.prepare(launch).await.unwrap();
         assert_eq!(std::fs::read_dir(engine.files()).unwrap().count(), 1);
         assert!(!engine.calls().iter().any(|call| call.contains("/images/create")));

@@ -88,10 +88,7 @@ pub(super) fn remove(text: &str, program: &Path, added: Missing) -> Result<Strin
     }
     // The file may have been reformatted since.
     let same = serde_json::from_str::<Value>(&shorter).is_ok_and(|left| left == wanted);
-    Ok(match same {
-        true => shorter,
-        false => format!("{wanted:#}\n"),
-    })
+    Ok(if same { shorter } else { format!("{wanted:#}\n") })
 }
 
 fn runtime_entry(program: &Path) -> String {

@@ -11,12 +11,12 @@ use tracing::warn;
 use weft_proto::TaskId;
 
 /// Interval between checks for free space.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Increase in free space, in bytes, that justifies a retry. Each attempt may download a whole
 /// image again.
-const MORE_ROOM: u64 = 1 << 20;
+const RETRY_THRESHOLD: u64 = 1 << 20;
 /// Time after which a task retries regardless, since a quota may have changed.
-const TRY_ANYWAY: Duration = Duration::from_secs(10 * 60);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// The space on a file system, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,16 +47,16 @@ impl DiskSpace {
 }
 
 /// Returns true if an engine's error message means that its disk is full.
-pub(super) fn is_full(said: &str) -> bool {
-    let said = said.to_lowercase();
-    let words = ["no space left", "disk quota exceeded"];
-    words.iter().any(|words| said.contains(words))
+pub(super) fn is_full(message: &str) -> bool {
+    let message = message.to_lowercase();
+    let patterns = ["no space left", "disk quota exceeded"];
+    patterns.iter().any(|patterns| message.contains(patterns))
 }
 
 impl Shared {
     /// Retries a step while the disk is full, unless the task is stopped meanwhile. Removes unused
     /// images first.
-    pub(super) async fn with_room<T, F>(
+    pub(super) async fn retry_while_disk_full<T, F>(
         &self,
         task: TaskId,
         engine: &Engine,
@@ -74,9 +74,9 @@ impl Shared {
                     done => return done,
                 };
                 warn!(%task, %why, "a task is waiting for disk space");
-                self.tell(task, cancel, waits(engine.kind, &why));
-                if self.make_room(engine).await == 0 {
-                    self.more_room(engine, before).await;
+                self.report_progress(task, cancel, waits(engine.kind, &why));
+                if self.evict_unused_images(engine).await == 0 {
+                    self.wait_for_space(engine, before).await;
                 }
             }
         };
@@ -89,12 +89,12 @@ impl Shared {
     }
 
     /// Waits until there is more free space than before.
-    async fn more_room(&self, engine: &Engine, before: Option<DiskSpace>) {
-        let begun = Instant::now();
-        while begun.elapsed() < TRY_ANYWAY {
-            sleep(LOOK_EVERY).await;
+    async fn wait_for_space(&self, engine: &Engine, before: Option<DiskSpace>) {
+        let started = Instant::now();
+        while started.elapsed() < RETRY_INTERVAL {
+            sleep(POLL_INTERVAL).await;
             if let (Some(before), Some(now)) = (before, self.disk_space(engine))
-                && now.free >= before.free.saturating_add(MORE_ROOM)
+                && now.free >= before.free.saturating_add(RETRY_THRESHOLD)
             {
                 return;
             }
@@ -134,7 +134,8 @@ mod tests {
     /// Waits until the task reports that it is waiting for disk space.
     async fn waits(runtime: &EngineRuntime, task: TaskId) {
         let mut changes = runtime.changes();
-        let says = |said: String| said.contains("waits for disk space") && said.contains("prune");
+        let says =
+            |message: String| message.contains("waits for disk space") && message.contains("prune");
         while !runtime.progress(task).is_some_and(says) {
             changes.changed().await.unwrap();
         }
@@ -144,7 +145,7 @@ mod tests {
     async fn a_task_waits_while_the_disk_is_full_and_resumes_automatically() {
         let mut engine = FakeEngine::new();
         engine.set_free(0);
-        engine.answer(CREATE, 500, full());
+        engine.respond(CREATE, 500, full());
         engine.start();
         let runtime = Arc::new(engine.runtime());
         let task = task_id(1);
@@ -153,9 +154,9 @@ mod tests {
             tokio::spawn(async move { runtime.prepare(launch(task)).await })
         };
         waits(&runtime, task).await;
-        engine.answer(CREATE, 201, json!({ "Id": "c1", "Warnings": [] }));
-        engine.answer(START, 500, full());
-        engine.set_free(MORE_ROOM);
+        engine.respond(CREATE, 201, json!({ "Id": "c1", "Warnings": [] }));
+        engine.respond(START, 500, full());
+        engine.set_free(RETRY_THRESHOLD);
         prepare.await.unwrap().unwrap();
 
         let start = {
@@ -164,9 +165,9 @@ mod tests {
         };
         waits(&runtime, task).await;
         let running = json!({ "Status": "running", "Pid": 7, "StartedAt": "2026-12-22T00:00:00Z" });
-        engine.answer("GET /containers/c1/json", 200, json!({ "State": running }));
-        engine.answer(START, 204, Value::Null);
-        engine.set_free(2 * MORE_ROOM);
+        engine.respond("GET /containers/c1/json", 200, json!({ "State": running }));
+        engine.respond(START, 204, Value::Null);
+        engine.set_free(2 * RETRY_THRESHOLD);
         let seen = start.await.unwrap().unwrap();
         assert!(matches!(seen, TaskObservation::Running { pid: 7, .. }), "{seen:?}");
         assert_eq!(runtime.progress(task), None);
@@ -175,7 +176,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_task_that_waits_for_disk_space_can_be_stopped() {
         let mut engine = FakeEngine::new();
-        engine.answer(CREATE, 500, full());
+        engine.respond(CREATE, 500, full());
         engine.start();
         let runtime = Arc::new(engine.runtime());
         let task = task_id(1);

@@ -95,10 +95,10 @@ async fn look_at(engine: &Engine) -> Result<Found, EngineError> {
         return Ok(Found { setup: Setup::Complete, in_swarm: false });
     }
     let info = engine.docker.info().await;
-    Ok(judge(&info.map_err(|error| EngineError::of(error, &engine.socket))?))
+    Ok(diagnose(&info.map_err(|error| EngineError::of(error, &engine.socket))?))
 }
 
-fn judge(info: &SystemInfo) -> Found {
+fn diagnose(info: &SystemInfo) -> Found {
     let swarm = info.swarm.as_ref().and_then(|swarm| swarm.local_node_state);
     let knows_runtime = info.runtimes.as_ref().is_some_and(|known| known.contains_key(RUNTIME));
     let in_swarm = !matches!(swarm, Some(LocalNodeState::INACTIVE | LocalNodeState::EMPTY) | None);
@@ -217,12 +217,12 @@ impl Dockerd {
             .chain(std::iter::once_with(written).flatten())
             .find(|pid: &i32| is_dockerd(*pid))
             .ok_or("its process was not found")?;
-        let words = fs::read(format!("/proc/{pid}/cmdline")).map_err(|error| error.to_string())?;
-        let words = String::from_utf8_lossy(&words);
+        let args = fs::read(format!("/proc/{pid}/cmdline")).map_err(|error| error.to_string())?;
+        let args = String::from_utf8_lossy(&args);
         Ok(Self {
             pid: Pid::from_raw(pid),
-            config: config_file(words.split('\0')),
-            flags: words.split('\0').map(str::to_owned).collect(),
+            config: config_file(args.split('\0')),
+            flags: args.split('\0').map(str::to_owned).collect(),
         })
     }
 
@@ -246,13 +246,13 @@ fn is_dockerd(pid: i32) -> bool {
 }
 
 /// Configuration file on the command line of Docker.
-fn config_file<'a>(words: impl Iterator<Item = &'a str>) -> PathBuf {
-    let mut words = words;
-    while let Some(word) = words.next() {
-        match word.trim_start_matches('-').split_once('=') {
+fn config_file<'a>(args: impl Iterator<Item = &'a str>) -> PathBuf {
+    let mut args = args;
+    while let Some(arg) = args.next() {
+        match arg.trim_start_matches('-').split_once('=') {
             Some(("config-file", path)) => return path.into(),
-            None if word == "--config-file" => {
-                return words.next().unwrap_or(DAEMON_JSON).into();
+            None if arg == "--config-file" => {
+                return args.next().unwrap_or(DAEMON_JSON).into();
             }
             Some(_) | None => {}
         }
@@ -299,14 +299,14 @@ mod tests {
 
     #[test]
     fn a_docker_in_a_swarm_runs_tasks_and_gets_no_live_restore() {
-        let swarm = |state| judge(&info(true, false, state)).setup;
+        let swarm = |state| diagnose(&info(true, false, state)).setup;
         assert_eq!(swarm(LocalNodeState::ACTIVE), Setup::InSwarm);
         assert_eq!(swarm(LocalNodeState::LOCKED), Setup::InSwarm);
         assert_eq!(swarm(LocalNodeState::INACTIVE), Setup::WithoutLiveRestore);
         for (state, in_swarm) in [(LocalNodeState::INACTIVE, false), (LocalNodeState::ACTIVE, true)]
         {
             let setup = Setup::WithoutRuntime;
-            assert_eq!(judge(&info(false, false, state)), Found { setup, in_swarm });
+            assert_eq!(diagnose(&info(false, false, state)), Found { setup, in_swarm });
         }
     }
 

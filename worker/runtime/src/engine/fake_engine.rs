@@ -19,13 +19,13 @@ use weft_proto::spec::{ContainerOptions, Image};
 
 /// A call, as `GET /containers/x/json`, without the version and the query.
 type Calls = Arc<Mutex<Vec<String>>>;
-type Answers = Arc<Mutex<BTreeMap<String, (u16, Value)>>>;
+type Responses = Arc<Mutex<BTreeMap<String, (u16, Value)>>>;
 
 /// An engine with one image and no containers, unless configured otherwise.
 #[derive(Debug)]
 pub(super) struct FakeEngine {
     dir: tempfile::TempDir,
-    answers: Answers,
+    responses: Responses,
     calls: Calls,
     server: JoinSet<()>,
 }
@@ -37,36 +37,36 @@ impl FakeEngine {
         let podman = json!([{ "Name": "Podman Engine", "Version": "4.3.1" }]);
         let version = json!({ "ApiVersion": "1.41", "Components": podman });
         let image = json!({ "Id": "sha256:1", "Config": {} });
-        let answers = [
+        let responses = [
             ("GET /version", version),
             ("GET /images/site:1/json", image),
             ("GET /containers/json", json!([])),
             ("GET /info", json!({ "DockerRootDir": dir.path() })),
         ];
-        let answers = answers.map(|(call, answer)| (call.to_owned(), (200, answer)));
+        let responses = responses.map(|(call, response)| (call.to_owned(), (200, response)));
         Self {
             dir,
-            answers: Arc::new(Mutex::new(answers.into())),
+            responses: Arc::new(Mutex::new(responses.into())),
             calls: Calls::default(),
             server: JoinSet::new(),
         }
     }
 
     /// Sets the response to a call. Unknown calls get 404.
-    pub(super) fn answer(&self, call: &str, status: u16, answer: Value) {
-        self.answers.lock().insert(call.to_owned(), (status, answer));
+    pub(super) fn respond(&self, call: &str, status: u16, response: Value) {
+        self.responses.lock().insert(call.to_owned(), (status, response));
     }
 
     /// Starts listening.
     pub(super) fn start(&mut self) {
         let _ = std::fs::remove_file(self.socket());
         let listener = UnixListener::bind(self.socket()).unwrap();
-        let (answers, calls) = (Arc::clone(&self.answers), Arc::clone(&self.calls));
+        let (responses, calls) = (Arc::clone(&self.responses), Arc::clone(&self.calls));
         self.server.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
-                let (answers, calls) = (Arc::clone(&answers), Arc::clone(&calls));
-                connections.spawn(serve(stream, answers, calls));
+                let (responses, calls) = (Arc::clone(&responses), Arc::clone(&calls));
+                connections.spawn(serve(stream, responses, calls));
             }
         });
     }
@@ -122,13 +122,13 @@ impl FakeEngine {
 }
 
 /// Responds to one call and closes the connection. The event stream stays empty.
-async fn serve(mut stream: UnixStream, answers: Answers, calls: Calls) {
+async fn serve(mut stream: UnixStream, responses: Responses, calls: Calls) {
     let mut request = Vec::new();
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
-        let mut piece = [0; 4096];
-        match stream.read(&mut piece).await {
+        let mut chunk = [0; 4096];
+        match stream.read(&mut chunk).await {
             Ok(0) | Err(_) => return,
-            Ok(read) => request.extend_from_slice(&piece[..read]),
+            Ok(read) => request.extend_from_slice(&chunk[..read]),
         }
     }
     let request = String::from_utf8_lossy(&request);
@@ -140,14 +140,14 @@ async fn serve(mut stream: UnixStream, answers: Answers, calls: Calls) {
         None => path,
     };
     let call = format!("{method} {path}");
-    let answer = answers.lock().get(&call).cloned();
+    let response = responses.lock().get(&call).cloned();
     calls.lock().push(call.clone());
     if call == "GET /events" {
         let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n";
         let _ = stream.write_all(head.as_bytes()).await;
         return std::future::pending().await;
     }
-    let (status, body) = answer.unwrap_or((404, json!({ "message": "no such thing" })));
+    let (status, body) = response.unwrap_or((404, json!({ "message": "no such thing" })));
     let body = if status == 204 { String::new() } else { body.to_string() };
     let text = format!(
         "HTTP/1.1 {status} X\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: \

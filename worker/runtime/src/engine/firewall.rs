@@ -27,32 +27,31 @@ const DIRECTIONS: [&str; 2] = ["-i", "-o"];
 /// Accepts packets to and from the mesh that no other rule matches.
 pub(super) async fn accept_mesh(programs: &[&str]) {
     for program in programs {
-        if !is_of_docker(program).await {
+        if !is_managed_by_docker(program).await {
             continue;
         }
         for direction in DIRECTIONS {
             if succeeds(program, &rule("-C", direction)).await {
                 continue;
             }
-            match succeeds(program, &rule("-A", direction)).await {
-                true => {
-                    info!(program, direction, "allowed the routing mesh in Docker's firewall")
-                }
-                false => warn!(
+            if succeeds(program, &rule("-A", direction)).await {
+                info!(program, direction, "allowed the routing mesh in Docker's firewall")
+            } else {
+                warn!(
                     program,
                     "published ports may not be reachable from outside: Docker's firewall cannot be changed; see \
                      \"weft doctor\""
-                ),
+                )
             }
         }
     }
 }
 
 /// Removes the rules.
-pub(super) async fn forget_mesh(programs: &[&str]) {
+pub(super) async fn remove_mesh_rules(programs: &[&str]) {
     for program in programs {
         // Without Docker's chain, the rules must be an administrator's.
-        if !is_of_docker(program).await {
+        if !is_managed_by_docker(program).await {
             continue;
         }
         for direction in DIRECTIONS {
@@ -62,7 +61,7 @@ pub(super) async fn forget_mesh(programs: &[&str]) {
 }
 
 /// Reports whether Docker has set up the firewall that a program changes.
-async fn is_of_docker(program: &str) -> bool {
+async fn is_managed_by_docker(program: &str) -> bool {
     succeeds(program, &["-n", "-L", DOCKER_CHAIN]).await
 }
 

@@ -19,7 +19,7 @@ pub(super) enum CheckError {
     /// It failed or could not be executed; the message has its exit code and last output.
     Failed(String),
     /// The engine is not responding, which implies nothing about the task.
-    Silent,
+    Unresponsive,
 }
 
 impl From<Error> for CheckError {
@@ -33,10 +33,7 @@ impl From<Error> for CheckError {
                 | Error::HyperLegacyError { .. }
                 | Error::RequestTimeoutError
         );
-        match silent {
-            true => Self::Silent,
-            false => Self::Failed(format!("it cannot be run: {error}")),
-        }
+        if silent { Self::Unresponsive } else { Self::Failed(format!("it cannot be run: {error}")) }
     }
 }
 
@@ -60,8 +57,8 @@ pub(super) async fn check(
             return Ok::<_, CheckError>(Vec::new());
         };
         let mut tail = Vec::new();
-        while let Some(Ok(piece)) = output.next().await {
-            tail.extend_from_slice(piece.as_ref());
+        while let Some(Ok(chunk)) = output.next().await {
+            tail.extend_from_slice(chunk.as_ref());
             tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
         }
         Ok(tail)
@@ -90,12 +87,12 @@ fn describe_failure(code: Option<i64>, output: &[u8]) -> String {
         Some(code) => format!("exit code {code}"),
         None => "it has no exit code".to_owned(),
     };
-    let said = String::from_utf8_lossy(output);
-    let said = said.trim();
-    let skip = said.chars().count().saturating_sub(REPORTED_CHARS);
-    match said.chars().skip(skip).collect::<String>() {
-        said if said.is_empty() => how,
-        said => format!("{how}: {said}"),
+    let text = String::from_utf8_lossy(output);
+    let text = text.trim();
+    let skip = text.chars().count().saturating_sub(REPORTED_CHARS);
+    match text.chars().skip(skip).collect::<String>() {
+        text if text.is_empty() => how,
+        text => format!("{how}: {text}"),
     }
 }
 
@@ -112,7 +109,7 @@ mod tests {
             (Error::RequestTimeoutError, true),
         ] {
             let error = CheckError::from(error);
-            assert_eq!(error == CheckError::Silent, silent, "{error:?}");
+            assert_eq!(error == CheckError::Unresponsive, silent, "{error:?}");
         }
     }
 

@@ -21,7 +21,7 @@ const NOT_FOUND: u16 = 404;
 
 /// The properties of an image that affect its containers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct ImageFacts {
+pub(super) struct ImageDetails {
     /// The name under which the engine stores it.
     pub(super) name: String,
     /// Paths that it declares as volumes.
@@ -40,7 +40,7 @@ pub(super) async fn ensure(
     engine: &Engine,
     container: &ImageLaunch,
     progress: impl Fn(String),
-) -> Result<ImageFacts, EngineError> {
+) -> Result<ImageDetails, EngineError> {
     let image = &container.image;
     let name = image.pinned_name();
     let here = match engine.docker.inspect_image(&name).await {
@@ -74,7 +74,7 @@ pub(super) async fn ensure(
             }
             error @ (EngineError::Missing
             | EngineError::NotReady(_)
-            | EngineError::Silent { .. }) => error,
+            | EngineError::Unresponsive { .. }) => error,
         });
     }
     let found = engine
@@ -93,7 +93,7 @@ pub(super) async fn ensure(
 }
 
 /// Queries an image's registry for its digest and architectures.
-pub(super) async fn ask_registry(
+pub(super) async fn query_registry(
     engine: &Engine,
     image: &ImageRef,
     login: Option<&Data>,
@@ -142,7 +142,7 @@ async fn pull(
 #[derive(Debug, Default)]
 struct Layers {
     bytes: BTreeMap<String, (i64, i64)>,
-    told: i64,
+    reported: i64,
 }
 
 impl Layers {
@@ -157,9 +157,9 @@ impl Layers {
         self.bytes.insert(step.id.clone()?, (current, total));
         let sum = |of: fn(&(i64, i64)) -> i64| self.bytes.values().map(of).sum::<i64>();
         let percent = sum(|layer| layer.0).saturating_mul(100) / sum(|layer| layer.1).max(1);
-        let grown = percent >= self.told + 5;
+        let grown = percent >= self.reported + 5;
         if grown {
-            self.told = percent;
+            self.reported = percent;
         }
         grown.then_some(percent)
     }
@@ -169,29 +169,39 @@ impl Layers {
 fn explain(image: &Image, has_login: bool, why: &str) -> EngineError {
     let (name, registry) = (&image.reference, image.reference.registry());
     let lower = why.to_lowercase();
-    let says = |words: &[&str]| words.iter().any(|word| lower.contains(word));
+    let mentions = |words: &[&str]| words.iter().any(|word| lower.contains(word));
     let login = format!("weft registry login {registry}");
-    let meaning = if says(&["no matching manifest", "no match for platform", "no image found in"]) {
-        format!("image {name} {WRONG_PROCESSOR}, {}: {FOR_OTHERS}", image_processor(ARCH))
-    } else if says(&["toomanyrequests", "rate limit"]) {
+    let meaning = if mentions(&[
+        "no matching manifest",
+        "no match for platform",
+        "no image found in",
+    ]) {
+        format!("image {name} {WRONG_PROCESSOR}, {}: {ARCHITECTURE_ADVICE}", image_processor(ARCH))
+    } else if mentions(&["toomanyrequests", "rate limit"]) {
         format!("registry {registry} is rate limiting pulls of {name}: run \"{login}\"")
-    } else if says(&["unauthorized", "no basic auth", "authentication required"]) {
-        match has_login {
-            true => format!(
+    } else if mentions(&["unauthorized", "no basic auth", "authentication required"]) {
+        if has_login {
+            format!(
                 "registry {registry} refuses the cluster's login for image {name}: renew it with \
                  \"{login}\""
-            ),
-            false => {
-                format!("registry {registry} requires a login for image {name}: run \"{login}\"")
-            }
+            )
+        } else {
+            format!("registry {registry} requires a login for image {name}: run \"{login}\"")
         }
-    } else if says(&["denied", "not found", "manifest unknown", "does not exist", "name unknown"]) {
+    } else if mentions(&[
+        "denied",
+        "not found",
+        "manifest unknown",
+        "does not exist",
+        "name unknown",
+    ]) {
         // Docker Hub also reports "denied" for images that do not exist.
         format!(
             "there is no image {name} on this node or in registry {registry}: check its name; push \
              it if it was only built on another node; if it is private, run \"{login}\""
         )
-    } else if says(&["timeout", "refused", "no such host", "unreachable", "deadline exceeded"]) {
+    } else if mentions(&["timeout", "refused", "no such host", "unreachable", "deadline exceeded"])
+    {
         format!("registry {registry} cannot be reached for image {name}")
     } else {
         format!("image {name} cannot be pulled")
@@ -200,7 +210,7 @@ fn explain(image: &Image, has_login: bool, why: &str) -> EngineError {
 }
 
 /// Advice for an image that does not support the node's architecture.
-const FOR_OTHERS: &str = "the service only runs on nodes with another architecture; once there is an image for this \
+const ARCHITECTURE_ADVICE: &str = "the service only runs on nodes with another architecture; once there is an image for this \
      one too, run: weft service update --force";
 
 /// Returns true if the kernel emulates other architectures.
@@ -212,18 +222,18 @@ fn emulates() -> bool {
         .any(|handler| handler.file_name().to_string_lossy().starts_with("qemu-"))
 }
 
-fn facts(name: String, found: ImageInspect, pulled: bool) -> Result<ImageFacts, EngineError> {
+fn facts(name: String, found: ImageInspect, pulled: bool) -> Result<ImageDetails, EngineError> {
     let made_for = found.architecture.unwrap_or_default();
     if !made_for.is_empty() && !runs_images_for(ARCH, &made_for) && !emulates() {
         let own = image_processor(ARCH);
         return Err(EngineError::Refused(format!(
-            "image {name} {WRONG_PROCESSOR}, {own}, but for {made_for}: {FOR_OTHERS}"
+            "image {name} {WRONG_PROCESSOR}, {own}, but for {made_for}: {ARCHITECTURE_ADVICE}"
         )));
     }
     let config = found.config.unwrap_or_default();
     let mut volumes = config.volumes.unwrap_or_default();
     volumes.sort();
-    Ok(ImageFacts {
+    Ok(ImageDetails {
         name,
         volumes,
         health: config.healthcheck.as_ref().and_then(health_check),

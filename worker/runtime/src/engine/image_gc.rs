@@ -15,7 +15,7 @@ use std::time::{Duration, SystemTime};
 use tracing::{debug, info, warn};
 
 /// Interval between collections, as in Kubernetes.
-const EVERY: Duration = Duration::from_secs(5 * 60);
+const GC_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Minimum unused time before an image is evicted for space. A service that is restarting needs its
 /// image again right away.
 const MIN_AGE: Duration = Duration::from_secs(10 * 60);
@@ -76,19 +76,19 @@ fn next(images: &Images, now: SystemTime, limits: ImageLimits, pressure: Pressur
 }
 
 /// Removes unused images periodically, until the future is dropped.
-pub(super) async fn collect_regularly(shared: Arc<Shared>) {
-    shared.pulled.skip_absence((shared.config.now)());
+pub(super) async fn collect_periodically(shared: Arc<Shared>) {
+    shared.pulled.exclude_downtime((shared.config.now)());
     loop {
-        let engine = client::answering(&shared.state).await;
+        let engine = client::wait_until_responsive(&shared.state).await;
         shared.collect_images(&engine, Pressure::None).await;
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(GC_INTERVAL).await;
     }
 }
 
 impl Shared {
     /// Removes all unused images for a task that is waiting for space. Returns how many were
     /// removed.
-    pub(super) async fn make_room(&self, engine: &Engine) -> usize {
+    pub(super) async fn evict_unused_images(&self, engine: &Engine) -> usize {
         self.collect_images(engine, Pressure::Full).await
     }
 
@@ -136,7 +136,7 @@ impl Shared {
                     if status(&error) != Some(CONFLICT) {
                         warn!(image = name, %error, "cannot remove an old image");
                     }
-                    self.pulled.put_back(name, image, now);
+                    self.pulled.restore(name, image, now);
                 }
             }
         }
@@ -202,8 +202,8 @@ mod tests {
         let mut engine = FakeEngine::new();
         let pulled = images(&[("old:1", 0), ("web:1", 0)]);
         std::fs::write(engine.images(), serde_json::to_vec(&pulled).unwrap()).unwrap();
-        engine.answer("GET /images/old:1/json", 200, json!({ "Id": "" }));
-        engine.answer("DELETE /images/old:1", 200, json!([]));
+        engine.respond("GET /images/old:1/json", 200, json!({ "Id": "" }));
+        engine.respond("DELETE /images/old:1", 200, json!([]));
         engine.start();
         let runtime = engine.runtime();
         let link = runtime.image_link();

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// Timeout for the response. Without one, all images are kept.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A query about images that no task on this node uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl ImageLink {
         let number = self.question.borrow().number + 1;
         self.question.send_replace(ImageQuestion { number, images });
         let answered = answers.wait_for(|answer| answer.number == number);
-        let answer = timeout(ANSWER_TIMEOUT, answered).await.ok()?;
+        let answer = timeout(RESPONSE_TIMEOUT, answered).await.ok()?;
         Some(answer.ok()?.needed.clone())
     }
 }
@@ -63,8 +63,9 @@ mod tests {
         let mut questions = link.question.subscribe();
         tokio::spawn(async move {
             questions.changed().await.unwrap();
-            let asked = questions.borrow().clone();
-            answers.send_replace(ImageAnswer { number: asked.number, needed: asked.images });
+            let requested = questions.borrow().clone();
+            answers
+                .send_replace(ImageAnswer { number: requested.number, needed: requested.images });
         });
         assert_eq!(link.needed(images.clone()).await, Some(images));
     }

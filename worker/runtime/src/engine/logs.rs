@@ -26,10 +26,10 @@ pub(super) fn stream(engine: Engine, container: &str, task: TaskId, query: LogQu
             Tail::Last(lines) => lines.to_string(),
         })
         .build();
-    let lines = engine.docker.logs(container, Some(options)).map(move |piece| {
-        let piece =
-            piece.map_err(|error| RuntimeError::Logs { task, source: io::Error::other(error) })?;
-        Ok(line(piece))
+    let lines = engine.docker.logs(container, Some(options)).map(move |chunk| {
+        let chunk =
+            chunk.map_err(|error| RuntimeError::Logs { task, source: io::Error::other(error) })?;
+        Ok(line(chunk))
     });
     // The engine filters by whole seconds only.
     let wanted = move |line: &Result<Option<LogLine>, RuntimeError>| match line {
@@ -44,8 +44,8 @@ pub(super) fn stream(engine: Engine, container: &str, task: TaskId, query: LogQu
 }
 
 /// Parses `<time> <text>`, as the engine sends each line. `None` without a time.
-fn line(piece: LogOutput) -> Option<LogLine> {
-    let (stream, message) = match piece {
+fn line(chunk: LogOutput) -> Option<LogLine> {
+    let (stream, message) = match chunk {
         LogOutput::StdErr { message } => (LogStream::Stderr, message),
         LogOutput::StdOut { message }
         | LogOutput::StdIn { message }

@@ -165,7 +165,7 @@ impl EngineRuntime {
         shared.adopt();
         let mut watcher = JoinSet::new();
         watcher.spawn(watch::follow(Arc::clone(&shared)));
-        watcher.spawn(image_gc::collect_regularly(Arc::clone(&shared)));
+        watcher.spawn(image_gc::collect_periodically(Arc::clone(&shared)));
         Ok(Self { shared, _watcher: watcher })
     }
 
@@ -181,7 +181,7 @@ impl EngineRuntime {
 
     /// Queries an image's registry for its current digest and supported architectures. Returns
     /// `None` if there is no engine to send the query through.
-    pub async fn ask_registry(
+    pub async fn query_registry(
         &self,
         image: &ImageRef,
         login: Option<&Data>,
@@ -189,7 +189,7 @@ impl EngineRuntime {
         let state = self.shared.state.borrow().clone();
         match state {
             EngineState::Ready(engine, _) if engine.kind == EngineKind::Docker => {
-                Some(image::ask_registry(&engine, image, login).await)
+                Some(image::query_registry(&engine, image, login).await)
             }
             EngineState::Ready(..) | EngineState::Unknown | EngineState::Unusable(_) => None,
         }
@@ -197,7 +197,7 @@ impl EngineRuntime {
 
     /// Reports whether images can run here, for `weft doctor`.
     pub fn finding(&self) -> Finding {
-        support::judge(&self.shared.state.borrow())
+        support::diagnose(&self.shared.state.borrow())
     }
 
     /// Removes Weft's entries from the engine's configuration when the node leaves its cluster.
@@ -205,7 +205,7 @@ impl EngineRuntime {
     /// # Errors
     /// The configuration cannot be changed.
     pub async fn undo_setup(&self) -> Result<(), EngineError> {
-        firewall::forget_mesh(self.shared.config.iptables).await;
+        firewall::remove_mesh_rules(self.shared.config.iptables).await;
         docker_setup::undo(&self.shared.record).await
     }
 
@@ -281,9 +281,10 @@ impl Runtime for EngineRuntime {
             return Err(RuntimeError::UnknownTask(task));
         };
         if let Ok(entry) = shared.tasks.get(task) {
-            return match entry.launch.is_some_and(|known| *known == launch.without_files()) {
-                true => Ok(()),
-                false => Err(RuntimeError::Conflict(task)),
+            return if entry.launch.is_some_and(|known| *known == launch.without_files()) {
+                Ok(())
+            } else {
+                Err(RuntimeError::Conflict(task))
             };
         }
         let engine =
@@ -302,7 +303,7 @@ impl Runtime for EngineRuntime {
                     let cancel = CancellationToken::new();
                     let start = || start_container(shared, &engine, task, &container);
                     shared
-                        .with_room(task, &engine, &cancel, start)
+                        .retry_while_disk_full(task, &engine, &cancel, start)
                         .await
                         .map_err(|why| RuntimeError::Engine { task, why })
                 }
@@ -386,12 +387,12 @@ impl Runtime for EngineRuntime {
     ) -> Result<(), String> {
         let container = self.shared.tasks.get(task).map_err(|error| error.to_string())?.container;
         loop {
-            let engine = client::answering(&self.shared.state).await;
+            let engine = client::wait_until_responsive(&self.shared.state).await;
             match health_check::check(&engine, &container, command, timeout).await {
                 Ok(()) => return Ok(()),
                 Err(CheckError::Failed(why)) => return Err(why),
                 // This implies nothing about the task's health.
-                Err(CheckError::Silent) => tokio::time::sleep(watch::RETRY).await,
+                Err(CheckError::Unresponsive) => tokio::time::sleep(watch::RETRY).await,
             }
         }
     }

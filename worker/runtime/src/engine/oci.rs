@@ -120,8 +120,8 @@ mod tests {
         let args = ["--log", log.to_str().unwrap(), "create", "--bundle"];
         let args = args.into_iter().chain(dir.path().to_str());
         main(args.map(OsString::from));
-        let told = fs::read_to_string(log).unwrap();
-        assert!(told.contains("weft: this runtime is only for tasks of a cluster"), "{told}");
+        let logged = fs::read_to_string(log).unwrap();
+        assert!(logged.contains("weft: this runtime is only for tasks of a cluster"), "{logged}");
     }
 
     #[test]

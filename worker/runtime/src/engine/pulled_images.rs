@@ -1,7 +1,7 @@
 //! Records which images were pulled for tasks, and when each was last used. Only these are ever
 //! removed: images that others pulled, built or loaded are not in the record.
 
-use crate::engine::image::ImageFacts;
+use crate::engine::image::ImageDetails;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use tracing::warn;
 use weft_kernel::durable;
 
 /// Interval between writes if only timestamps have changed, since those need not be exact on disk.
-const SAVE_EVERY: Duration = Duration::from_secs(60 * 60);
+const SAVE_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// An image that was pulled for a task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,22 +53,22 @@ impl PulledImages {
 
     /// Excludes the node's downtime from the images' ages: its tasks will return and need their
     /// images.
-    pub(super) fn skip_absence(&self, now: SystemTime) {
+    pub(super) fn exclude_downtime(&self, now: SystemTime) {
         let mut known = self.known.lock();
-        let away = known.saved_at.and_then(|at| now.duration_since(at).ok());
+        let downtime = known.saved_at.and_then(|at| now.duration_since(at).ok());
         // While a daemon runs, the record is at most an hour old.
-        let Some(away) = away.filter(|away| *away >= 2 * SAVE_EVERY) else {
+        let Some(downtime) = downtime.filter(|downtime| *downtime >= 2 * SAVE_INTERVAL) else {
             return;
         };
         for image in known.images.values_mut() {
-            let later = image.used_at.checked_add(away);
+            let later = image.used_at.checked_add(downtime);
             image.used_at = later.map_or(now, |later| later.min(now));
         }
         self.save(&mut known, now);
     }
 
     /// Records that a task uses an image.
-    pub(super) fn note(&self, facts: &ImageFacts, now: SystemTime) {
+    pub(super) fn note(&self, facts: &ImageDetails, now: SystemTime) {
         let mut known = self.known.lock();
         if facts.pulled {
             let image = Pulled { id: facts.id.clone(), used_at: now };
@@ -109,7 +109,7 @@ impl PulledImages {
     }
 
     /// Restores the record of an image that could not be removed.
-    pub(super) fn put_back(&self, name: String, image: Pulled, now: SystemTime) {
+    pub(super) fn restore(&self, name: String, image: Pulled, now: SystemTime) {
         let mut known = self.known.lock();
         known.images.entry(name).or_insert(image);
         self.save(&mut known, now);
@@ -117,7 +117,7 @@ impl PulledImages {
 
     fn save_later(&self, known: &mut Known, now: SystemTime) {
         let age = known.saved_at.and_then(|at| now.duration_since(at).ok());
-        if !known.images.is_empty() && age.is_none_or(|age| age >= SAVE_EVERY) {
+        if !known.images.is_empty() && age.is_none_or(|age| age >= SAVE_INTERVAL) {
             self.save(known, now);
         }
     }
@@ -141,8 +141,8 @@ mod tests {
         UNIX_EPOCH + Duration::from_secs(n * 24 * 60 * 60)
     }
 
-    fn facts(name: &str, id: &str, pulled: bool) -> ImageFacts {
-        ImageFacts { name: name.to_owned(), id: id.to_owned(), pulled, ..ImageFacts::default() }
+    fn facts(name: &str, id: &str, pulled: bool) -> ImageDetails {
+        ImageDetails { name: name.to_owned(), id: id.to_owned(), pulled, ..ImageDetails::default() }
     }
 
     fn record(dir: &tempfile::TempDir) -> PulledImages {
@@ -175,7 +175,7 @@ mod tests {
         let images = record(&dir);
         images.note(&facts("a:1", "1", true), day(1));
         images.known.lock().saved_at = Some(day(3));
-        images.skip_absence(day(30));
+        images.exclude_downtime(day(30));
         assert_eq!(
             last_used(&images, day(30)),
             [("a:1".to_owned(), day(28))],

@@ -47,7 +47,7 @@ impl ImageSupport {
 }
 
 /// Reports whether images can run on this node, and whether containers survive an engine restart.
-pub(super) fn judge(state: &EngineState) -> Finding {
+pub(super) fn diagnose(state: &EngineState) -> Finding {
     match state {
         EngineState::Unknown => Finding::warning(
             ABOUT,

@@ -30,14 +30,14 @@ use weft_proto::spec::HealthCheck;
 /// Delay before retrying an unresponsive engine. A restart takes about a second.
 pub(super) const RETRY: Duration = Duration::from_millis(500);
 /// Delay before a node without a usable engine searches for one again.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
 /// Time after which an unresponsive engine counts as gone. Much longer than a restart.
 const GONE_AFTER: Duration = Duration::from_secs(120);
 /// Interval between pings, needed because a hung engine does not close its connections.
-const PING_EVERY: Duration = Duration::from_secs(30);
+const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// Interval and number of the retries for a container in a transient state.
-const PASSING: Duration = Duration::from_millis(100);
-const PASSING_LOOKS: u32 = 50;
+const TRANSIENT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const TRANSIENT_RETRIES: u32 = 50;
 /// Status code for a container that does not exist.
 const NOT_FOUND: u16 = 404;
 /// Events that change the state of a task; the last two are Podman's: for the end of a container's
@@ -47,21 +47,21 @@ const EVENTS: [&str; 6] = ["start", "die", "oom", "destroy", "cleanup", "remove"
 /// Watches the engine until the future is dropped.
 pub(super) async fn follow(shared: Arc<Shared>) {
     // The engine may start after this daemon.
-    let mut heard = Instant::now();
+    let mut last_seen = Instant::now();
     loop {
-        let pause = match find(&shared, heard).await {
+        let pause = match find(&shared, last_seen).await {
             Ok((engine, setup)) => {
                 let error = follow_engine(&shared, &engine, setup).await;
                 warn!(%error, "the container engine is not responding: its tasks keep their last known state");
                 shared.set_state(EngineState::Unknown);
-                heard = Instant::now();
+                last_seen = Instant::now();
                 RETRY
             }
-            Err(why) => match verdict(&why, shared.record.exists(), heard.elapsed()) {
+            Err(why) => match verdict(&why, shared.record.exists(), last_seen.elapsed()) {
                 Some(why) => {
                     shared.unusable(why);
                     shared.end_lost_tasks();
-                    LOOK_AGAIN
+                    DISCOVERY_INTERVAL
                 }
                 None => RETRY,
             },
@@ -71,10 +71,10 @@ pub(super) async fn follow(shared: Arc<Shared>) {
 }
 
 /// Returns why a node cannot run images; `None` while its engine may only be restarting.
-fn verdict(why: &EngineError, had_engine: bool, silent_for: Duration) -> Option<String> {
-    let silent = matches!(why, EngineError::Missing | EngineError::Silent { .. });
-    match silent && had_engine {
-        true if silent_for < GONE_AFTER => None,
+fn verdict(why: &EngineError, had_engine: bool, unresponsive_for: Duration) -> Option<String> {
+    let unresponsive = matches!(why, EngineError::Missing | EngineError::Unresponsive { .. });
+    match unresponsive && had_engine {
+        true if unresponsive_for < GONE_AFTER => None,
         // Omits the exact time, since managers store this text.
         true => {
             Some(format!("{why} (no response for more than {} minutes)", GONE_AFTER.as_secs() / 60))
@@ -84,8 +84,8 @@ fn verdict(why: &EngineError, had_engine: bool, silent_for: Duration) -> Option<
 }
 
 /// Connects to an engine and sets it up. `last_seen` is when an engine last responded.
-async fn find(shared: &Shared, heard: Instant) -> Result<(Engine, Setup), EngineError> {
-    let waits = heard.elapsed() < GONE_AFTER || shared.tasks.any_running();
+async fn find(shared: &Shared, last_seen: Instant) -> Result<(Engine, Setup), EngineError> {
+    let waits = last_seen.elapsed() < GONE_AFTER || shared.tasks.any_running();
     let tasks_at = shared.record.socket().filter(|_| waits);
     let socket = shared.config.choice.socket(tasks_at);
     let engine = connect(&socket.ok_or(EngineError::Missing)?).await?;
@@ -115,7 +115,7 @@ async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error 
     shared.set_state(EngineState::Ready(engine.clone(), setup));
     info!(socket = %engine.socket.display(), kind = ?engine.kind, "container engine ready");
     loop {
-        let event = match timeout(PING_EVERY, events.next()).await {
+        let event = match timeout(PING_INTERVAL, events.next()).await {
             Ok(Some(Ok(event))) => event,
             Ok(Some(Err(error))) => return error,
             Ok(None) => return closed(),
@@ -131,7 +131,7 @@ async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error 
         let Some(container) = event.actor.and_then(|actor| actor.id) else {
             continue;
         };
-        if let Err(error) = look(shared, engine, &container).await {
+        if let Err(error) = refresh(shared, engine, &container).await {
             return error;
         }
     }
@@ -148,7 +148,7 @@ async fn sync(shared: &Shared, engine: &Engine, label: &str) -> Result<(), Error
     let mut seen = BTreeSet::new();
     for container in engine.docker.list_containers(Some(options)).await? {
         if let Some(id) = container.id {
-            look(shared, engine, &id).await?;
+            refresh(shared, engine, &id).await?;
             seen.insert(id);
         }
     }
@@ -157,7 +157,7 @@ async fn sync(shared: &Shared, engine: &Engine, label: &str) -> Result<(), Error
         if let Ok(entry) = shared.tasks.get(task)
             && !seen.contains(&entry.container)
         {
-            look(shared, engine, &entry.container).await?;
+            refresh(shared, engine, &entry.container).await?;
         }
     }
     Ok(())
@@ -167,8 +167,8 @@ async fn sync(shared: &Shared, engine: &Engine, label: &str) -> Result<(), Error
 ///
 /// # Errors
 /// The engine is not responding.
-async fn look(shared: &Shared, engine: &Engine, container: &str) -> Result<(), Error> {
-    for _ in 0..PASSING_LOOKS {
+async fn refresh(shared: &Shared, engine: &Engine, container: &str) -> Result<(), Error> {
+    for _ in 0..TRANSIENT_RETRIES {
         let looked = match engine.docker.inspect_container(container, None).await {
             Ok(found) => update(shared, engine, found).await,
             Err(error) => Err(error),
@@ -185,7 +185,7 @@ async fn look(shared: &Shared, engine: &Engine, container: &str) -> Result<(), E
         if status(&error).is_none() && !matches!(error, Error::JsonDataError { .. }) {
             return Err(error);
         }
-        tokio::time::sleep(PASSING).await;
+        tokio::time::sleep(TRANSIENT_RETRY_INTERVAL).await;
     }
     warn!(container, "cannot inspect a container");
     Ok(())

@@ -38,8 +38,8 @@ async fn a_node_whose_engine_is_gone_takes_no_tasks_and_keeps_those_that_run() {
     };
     let why = why.to_string();
     assert!(why.contains("no response for more than 2 minutes"), "{why}");
-    let said = support.wait_for(|support| !support.usable).await;
-    assert!(said.unwrap().note.contains("no answer"));
+    let text = support.wait_for(|support| !support.usable).await;
+    assert!(text.unwrap().note.contains("no response"));
 
     let mut changes = runtime.changes();
     let ended = |runtime: &dyn Runtime| runtime.observe()[&dead].exit().is_some();
@@ -58,10 +58,10 @@ async fn a_container_is_tracked_by_id_and_recreated_if_removed_before_its_start(
     let labels = json!({ TASK_LABEL: here });
     let state = json!({ "Status": "running", "Pid": 7, "StartedAt": "2026-12-21T22:00:00Z" });
     let found = json!({ "Id": "c1", "Config": { "Labels": labels }, "State": state });
-    engine.answer("GET /containers/web.1.id/json", 200, found.clone());
+    engine.respond("GET /containers/web.1.id/json", 200, found.clone());
     engine.start();
     let runtime = engine.runtime();
-    client::answering(&runtime.shared.state).await;
+    client::wait_until_responsive(&runtime.shared.state).await;
     let entry = runtime.shared.tasks.get(here).unwrap();
     assert_eq!(entry.container, "c1");
     assert!(matches!(entry.observation, TaskObservation::Running { pid: 7, .. }));
@@ -71,9 +71,9 @@ async fn a_container_is_tracked_by_id_and_recreated_if_removed_before_its_start(
     assert!(runtime.observe()[&here].exit().is_some());
     drop(runtime);
     left_by_earlier_daemon(&engine, gone, None);
-    engine.answer("GET /containers/web.1.id/json", 404, json!({ "message": "" }));
+    engine.respond("GET /containers/web.1.id/json", 404, json!({ "message": "" }));
     let runtime = engine.runtime();
-    client::answering(&runtime.shared.state).await;
+    client::wait_until_responsive(&runtime.shared.state).await;
     assert!(!runtime.observe().contains_key(&gone), "it is prepared again");
 }
 

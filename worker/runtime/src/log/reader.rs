@@ -39,24 +39,24 @@ impl Joiner {
             let (first, last, line) = (at, at, record);
             return self.ready.push_back(Line { first, last, line });
         }
-        let (first, begun, mut bytes) = open.take().unwrap_or((at, time, Vec::new()));
+        let (first, started, mut bytes) = open.take().unwrap_or((at, time, Vec::new()));
         bytes.extend_from_slice(&record.bytes);
         let mut line = |first, time, bytes: Vec<u8>, partial| {
             let line = LogLine { time, stream, bytes: Bytes::from(bytes), partial };
             let last = at;
             self.ready.push_back(Line { first, last, line });
         };
-        let (first, begun, bytes) = if bytes.len() > LINE_BYTES {
+        let (first, started, bytes) = if bytes.len() > LINE_BYTES {
             let rest = bytes.split_off(character_start(&bytes, LINE_BYTES));
-            line(first, begun, bytes, true);
+            line(first, started, bytes, true);
             (at, time, rest)
         } else {
-            (first, begun, bytes)
+            (first, started, bytes)
         };
         if record.partial {
-            *open = Some((first, begun, bytes));
+            *open = Some((first, started, bytes));
         } else {
-            line(first, begun, bytes, false);
+            line(first, started, bytes, false);
         }
     }
 

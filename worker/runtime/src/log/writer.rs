@@ -52,10 +52,10 @@ impl LogWriter {
     ) -> io::Result<()> {
         let mut records = Vec::new();
         let open = &mut self.open_lines[index(stream)];
-        for piece in bytes.split_inclusive(|&byte| byte == b'\n') {
-            let (text, ended) = match piece.strip_suffix(b"\n") {
+        for chunk in bytes.split_inclusive(|&byte| byte == b'\n') {
+            let (text, ended) = match chunk.strip_suffix(b"\n") {
                 Some(text) => (text, true),
-                None => (piece, false),
+                None => (chunk, false),
             };
             open.extend_from_slice(text);
             while open.len() > RECORD_BYTES {

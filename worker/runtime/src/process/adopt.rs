@@ -20,7 +20,7 @@ struct DirState {
     /// True if a supervisor was started.
     supervised: bool,
     /// True if the supervisor is running.
-    supervisor_lives: bool,
+    supervisor_running: bool,
     exit: Option<Exit>,
 }
 
@@ -29,7 +29,7 @@ struct DirState {
 enum LaunchRecordState {
     Known,
     /// Lost in a reboot.
-    Forgotten,
+    LostInReboot,
     Never,
 }
 
@@ -39,7 +39,7 @@ enum Adoption {
     /// Its preparation or removal was interrupted: remove it.
     Discard,
     Prepared,
-    Living,
+    Alive,
     Ended(Exit),
     Lost,
 }
@@ -48,7 +48,7 @@ fn classify(found: DirState) -> Adoption {
     match found {
         DirState { launched: LaunchRecordState::Never, .. } => Adoption::Discard,
         DirState { exit: Some(exit), .. } => Adoption::Ended(exit),
-        DirState { supervisor_lives: true, .. } => Adoption::Living,
+        DirState { supervisor_running: true, .. } => Adoption::Alive,
         DirState { supervised: true, .. } => Adoption::Lost,
         DirState { launched: LaunchRecordState::Known, .. } => Adoption::Prepared,
         DirState { .. } => Adoption::Discard,
@@ -57,7 +57,7 @@ fn classify(found: DirState) -> Adoption {
 
 /// Returns true if a supervisor holds the task's lock. The kernel knows this even before the
 /// supervisor has written its record.
-pub(super) fn supervisor_lives(dir: &TaskDir) -> io::Result<bool> {
+pub(super) fn supervisor_running(dir: &TaskDir) -> io::Result<bool> {
     let Some(lock) = dir.lock()? else {
         return Ok(false);
     };
@@ -98,15 +98,15 @@ impl Shared {
         let dir = self.task_dir(task);
         let record = tolerate_damage(task, dir.launch())?;
         // The lock is checked first: a supervisor that exits in between leaves its exit record.
-        let supervisor_lives = supervisor_lives(&dir)?;
+        let supervisor_running = supervisor_running(&dir)?;
         let verdict = classify(DirState {
             launched: match record {
                 Some(_) => LaunchRecordState::Known,
-                None if dir.launch_record_is_lost() => LaunchRecordState::Forgotten,
+                None if dir.launch_record_is_lost() => LaunchRecordState::LostInReboot,
                 None => LaunchRecordState::Never,
             },
             supervised: tolerate_damage(task, dir.shim())?.is_some(),
-            supervisor_lives,
+            supervisor_running,
             exit: tolerate_damage(task, dir.exit())?,
         });
         info!(%task, ?verdict, "task found");
@@ -130,7 +130,7 @@ impl Shared {
         };
         let observation = match verdict {
             Adoption::Prepared | Adoption::Discard => TaskObservation::Prepared,
-            Adoption::Living => alive()?,
+            Adoption::Alive => alive()?,
             Adoption::Ended(_) | Adoption::Lost => match self.end(&dir, task) {
                 Ok(exit) => TaskObservation::Exited(exit),
                 // One of its processes is stuck: the task is watched until that has exited.
@@ -158,9 +158,9 @@ impl Shared {
         let reason = if dir.launch_record_is_lost() {
             ExitReason::Rebooted
         } else {
-            let complaint = fs::read_to_string(dir.shim_stderr()).unwrap_or_default();
+            let stderr = fs::read_to_string(dir.shim_stderr()).unwrap_or_default();
             let mut message = "the task's supervisor vanished".to_owned();
-            if let Some(last) = complaint.lines().last() {
+            if let Some(last) = stderr.lines().last() {
                 message.push_str(": ");
                 message.push_str(last);
             }
@@ -219,15 +219,15 @@ mod tests {
     const RUNS: DirState = DirState {
         launched: LaunchRecordState::Known,
         supervised: true,
-        supervisor_lives: true,
+        supervisor_running: true,
         exit: None,
     };
 
     #[test]
     fn a_running_supervisor_means_a_running_task() {
-        assert_eq!(classify(RUNS), Adoption::Living);
+        assert_eq!(classify(RUNS), Adoption::Alive);
         let early = DirState { supervised: false, ..RUNS };
-        assert_eq!(classify(early), Adoption::Living);
+        assert_eq!(classify(early), Adoption::Alive);
     }
 
     #[test]
@@ -239,26 +239,29 @@ mod tests {
 
     #[test]
     fn a_task_whose_supervisor_is_gone_without_a_record_is_lost() {
-        assert_eq!(classify(DirState { supervisor_lives: false, ..RUNS }), Adoption::Lost);
+        assert_eq!(classify(DirState { supervisor_running: false, ..RUNS }), Adoption::Lost);
     }
 
     #[test]
     fn a_task_that_never_had_a_supervisor_is_prepared() {
-        let found = DirState { supervisor_lives: false, supervised: false, ..RUNS };
+        let found = DirState { supervisor_running: false, supervised: false, ..RUNS };
         assert_eq!(classify(found), Adoption::Prepared);
     }
 
     #[test]
     fn a_directory_without_a_launch_is_discarded() {
         let found =
-            DirState { launched: LaunchRecordState::Never, supervisor_lives: false, ..RUNS };
+            DirState { launched: LaunchRecordState::Never, supervisor_running: false, ..RUNS };
         assert_eq!(classify(found), Adoption::Discard);
     }
 
     #[test]
     fn the_exit_of_a_task_is_known_although_its_launch_record_was_lost_in_a_reboot() {
-        let found =
-            DirState { launched: LaunchRecordState::Forgotten, supervisor_lives: false, ..RUNS };
+        let found = DirState {
+            launched: LaunchRecordState::LostInReboot,
+            supervisor_running: false,
+            ..RUNS
+        };
         assert_eq!(classify(found.clone()), Adoption::Lost);
         let never_ran = DirState { supervised: false, ..found };
         assert_eq!(classify(never_ran), Adoption::Discard);

@@ -76,12 +76,12 @@ fn describe_failure(output: &Output) -> String {
         None => "it was killed".to_owned(),
     };
     let texts = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
-    let said = texts.join(" ");
-    let said = said.trim();
-    let skip = said.chars().count().saturating_sub(REPORTED_CHARS);
-    match said.chars().skip(skip).collect::<String>() {
-        said if said.is_empty() => how,
-        said => format!("{how}: {said}"),
+    let printed = texts.join(" ");
+    let printed = printed.trim();
+    let skip = printed.chars().count().saturating_sub(REPORTED_CHARS);
+    match printed.chars().skip(skip).collect::<String>() {
+        printed if printed.is_empty() => how,
+        printed => format!("{how}: {printed}"),
     }
 }
 

@@ -22,7 +22,7 @@ use crate::{
 use async_recursion::async_recursion as boxed;
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use start_limiter::StartTurns;
+use start_limiter::StartLimiter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 use task_entry::Entry;
-use teardown_limiter::EndTurns;
+use teardown_limiter::TeardownLimiter;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -69,7 +69,7 @@ impl ProcessRuntimeConfig {
 
 /// Time after which a starting task releases its permit even if it has not started, since a mount
 /// may hang.
-const START_TURN: Duration = Duration::from_secs(2);
+const START_PERMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs tasks as processes. Dropping it leaves them running; opening it again adopts them.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ pub struct ProcessRuntime {
     shared: Arc<Shared>,
     /// One watcher per running task. Watchers stop when the runtime is dropped; tasks do not.
     watchers: Arc<Watchers>,
-    starts: StartTurns,
+    starts: StartLimiter,
 }
 
 /// Watches tasks until they exit.
@@ -97,7 +97,7 @@ struct Shared {
     config: ProcessRuntimeConfig,
     cgroups: Cgroups,
     tasks: TaskTable<Entry>,
-    ends: EndTurns,
+    ends: TeardownLimiter,
 }
 
 impl ProcessRuntime {
@@ -110,12 +110,12 @@ impl ProcessRuntime {
             config,
             cgroups,
             tasks: TaskTable::new(),
-            ends: EndTurns::default(),
+            ends: TeardownLimiter::default(),
         });
         let runtime = Self {
             shared: Arc::clone(&shared),
             watchers: Arc::default(),
-            starts: StartTurns::default(),
+            starts: StartLimiter::default(),
         };
         let living = blocking(move || shared.adopt_all()).await?;
         for task in living {
@@ -141,7 +141,7 @@ impl Runtime for ProcessRuntime {
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
         let tasks = &self.shared.tasks;
         let started = |seen: &TaskObservation| *seen != TaskObservation::Starting;
-        let turn = self.starts.next().await;
+        let permit = self.starts.next().await;
         if tasks.begin_start(task)? {
             let (shared, watchers) = (Arc::clone(&self.shared), Arc::clone(&self.watchers));
             // All of this runs on the blocking thread, which finishes even if this future is
@@ -159,10 +159,10 @@ impl Runtime for ProcessRuntime {
             })
             .await?;
         }
-        if let Ok(seen) = timeout(START_TURN, tasks.wait(task, started)).await {
+        if let Ok(seen) = timeout(START_PERMIT_TIMEOUT, tasks.wait(task, started)).await {
             return seen;
         }
-        drop(turn);
+        drop(permit);
         tasks.wait(task, started).await
     }
 
@@ -243,8 +243,8 @@ impl Shared {
             .and_then(|()| Ok(self.cgroups.create(Group::Task(task), &limits)?))
             // The launch record comes last: a directory without it counts as not prepared.
             .and_then(|()| {
-                let aside = self.config.launch_records_dir.as_deref();
-                dir.write_launch(&record, aside).map_err(failed)
+                let volatile_dir = self.config.launch_records_dir.as_deref();
+                dir.write_launch(&record, volatile_dir).map_err(failed)
             });
         if let Err(error) = prepared {
             // Only the first error matters; leftovers are removed at the next start.

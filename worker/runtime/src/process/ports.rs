@@ -100,7 +100,8 @@ fn tcp(dir: &Path) -> ProcResult<impl Iterator<Item = TcpNetEntry> + use<>> {
     Ok(process.tcp()?.into_iter().chain(if_any(process.tcp6())?))
 }
 
-/// Returns the number of TCP sockets in the network namespace of a process, as the kernel counts them.
+/// Returns the number of TCP sockets in the network namespace of a process, as the kernel counts
+/// them.
 fn sockets(dir: &Path) -> Option<usize> {
     let count = |file: &str, kind: &str| {
         let counts = fs::read_to_string(dir.join("net").join(file)).ok()?;

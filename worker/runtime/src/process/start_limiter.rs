@@ -15,15 +15,15 @@ const STARTS_PER_CPU: usize = 2;
 
 /// Runnable threads per CPU at which a machine counts as busy. Each thread then waits a few
 /// milliseconds for each of the others.
-const BUSY: usize = 4;
+const BUSY_THREADS_PER_CPU: usize = 4;
 
 /// Interval at which a waiting task checks whether the machine is still busy. A start takes longer
 /// than this.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Limits concurrent task starts.
 #[derive(Debug)]
-pub(super) struct StartTurns {
+pub(super) struct StartLimiter {
     cpus: usize,
     /// Returns the number of runnable threads on the machine.
     runnable: fn() -> Option<usize>,
@@ -45,18 +45,18 @@ impl Drop for Waiting<'_> {
 
 /// A permit to start one task, released when dropped.
 #[derive(Debug)]
-pub(super) struct Turn<'a>(&'a StartTurns);
+pub(super) struct Permit<'a>(&'a StartLimiter);
 
-impl Default for StartTurns {
+impl Default for StartLimiter {
     fn default() -> Self {
         let cpus = std::thread::available_parallelism().map_or(1, NonZero::get);
-        StartTurns::new(cpus, runnable_threads)
+        StartLimiter::new(cpus, runnable_threads)
     }
 }
 
-impl StartTurns {
+impl StartLimiter {
     fn new(cpus: usize, runnable: fn() -> Option<usize>) -> Self {
-        StartTurns {
+        StartLimiter {
             cpus,
             runnable,
             starting: Mutex::new(0),
@@ -67,30 +67,30 @@ impl StartTurns {
     }
 
     /// Waits for a permit. Cancel-safe.
-    pub(super) async fn next(&self) -> Turn<'_> {
+    pub(super) async fn next(&self) -> Permit<'_> {
         self.waiting.fetch_add(1, Ordering::Relaxed);
         let _waiting = Waiting(&self.waiting);
         let _first = self.queue.lock().await;
         loop {
-            if let Some(turn) = self.try_next() {
-                return turn;
+            if let Some(permit) = self.try_next() {
+                return permit;
             }
-            drop(timeout(LOOK, self.ended.notified()).await);
+            drop(timeout(POLL_INTERVAL, self.ended.notified()).await);
         }
     }
 
-    fn try_next(&self) -> Option<Turn<'_>> {
+    fn try_next(&self) -> Option<Permit<'_>> {
         let mut starting = self.starting.lock();
         let waiting = self.waiting.load(Ordering::Relaxed);
         let free = may_start(*starting, waiting, self.cpus, self.runnable);
         free.then(|| {
             *starting += 1;
-            Turn(self)
+            Permit(self)
         })
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for Permit<'_> {
     fn drop(&mut self) {
         *self.0.starting.lock() -= 1;
         self.0.ended.notify_one();
@@ -105,9 +105,9 @@ fn may_start(
     cpus: usize,
     runnable: impl Fn() -> Option<usize>,
 ) -> bool {
-    let most = STARTS_PER_CPU * cpus;
-    let busy = || runnable().is_some_and(|threads| threads > BUSY * cpus);
-    starting == 0 || (starting < most && (waiting <= most || !busy()))
+    let limit = STARTS_PER_CPU * cpus;
+    let busy = || runnable().is_some_and(|threads| threads > BUSY_THREADS_PER_CPU * cpus);
+    starting == 0 || (starting < limit && (waiting <= limit || !busy()))
 }
 
 /// Reads the number of runnable threads on the machine; `None` if it is unavailable.
@@ -147,11 +147,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_released_permit_goes_to_the_next_task() {
-        let turns = StartTurns::new(1, || Some(100));
-        let first = turns.next().now_or_never().unwrap();
-        let second = turns.next().now_or_never().unwrap();
-        assert!(turns.next().now_or_never().is_none());
+        let limiter = StartLimiter::new(1, || Some(100));
+        let first = limiter.next().now_or_never().unwrap();
+        let second = limiter.next().now_or_never().unwrap();
+        assert!(limiter.next().now_or_never().is_none());
         drop((first, second));
-        assert!(turns.next().now_or_never().is_some());
+        assert!(limiter.next().now_or_never().is_some());
     }
 }

@@ -15,7 +15,7 @@ use weft_proto::TaskId;
 
 /// Time to wait for the supervisor before the cgroup is killed again: a task that was just being
 /// started may have joined it in between.
-const KILL_ROUND: Duration = Duration::from_millis(200);
+const KILL_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Sampling interval for a task that does not handle its stop signal. Long enough to detect a
 /// working program.
@@ -136,9 +136,9 @@ impl Shared {
             return Ok(true); // already exited; the exit record will follow
         };
         // The default action of signals does not apply to the init process of a PID namespace.
-        let deaf = disposition(pid, signal) == Disposition::Default
+        let ignored = disposition(pid, signal) == Disposition::Default
             && !NON_FATAL_SIGNALS.contains(&signal);
-        if deaf {
+        if ignored {
             return Ok(false);
         }
         process.signal(named).map_err(failed)?;
@@ -147,12 +147,12 @@ impl Shared {
 
     /// Kills all processes of a task, and returns how it exited.
     async fn kill(self: &Arc<Self>, task: TaskId) -> Result<TaskObservation, RuntimeError> {
-        let rounds = KILL_DEADLINE.as_millis() / KILL_ROUND.as_millis();
+        let rounds = KILL_DEADLINE.as_millis() / KILL_RETRY_INTERVAL.as_millis();
         for _ in 0..rounds {
             let shared = Arc::clone(self);
             self.ends.run(move || Ok(shared.cgroups.kill_all(Group::Task(task))?)).await?;
             let exited = self.tasks.wait(task, |seen| seen.exit().is_some());
-            if let Ok(ended) = timeout(KILL_ROUND, exited).await {
+            if let Ok(ended) = timeout(KILL_RETRY_INTERVAL, exited).await {
                 return ended;
             }
         }

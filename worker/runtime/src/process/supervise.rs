@@ -1,7 +1,7 @@
 //! Spawns task supervisors and watches them by pidfd.
 
 use super::Shared;
-use super::adopt::supervisor_lives;
+use super::adopt::supervisor_running;
 use crate::dir_watch::DirWatch;
 use crate::pidfd::Process;
 use crate::shim::SHIM;
@@ -34,10 +34,7 @@ pub(super) fn spawn(shared: &Shared, task: TaskId) -> Result<Process, RuntimeErr
     let spawned = || -> io::Result<Process> {
         let stderr =
             OpenOptions::new().create(true).append(true).mode(0o600).open(dir.shim_stderr())?;
-        let stdin = match files.is_empty() {
-            true => Stdio::null(),
-            false => Stdio::piped(),
-        };
+        let stdin = if files.is_empty() { Stdio::null() } else { Stdio::piped() };
         let mut child = Command::new(program)
             .arg0("weft")
             .arg(SHIM)
@@ -117,7 +114,7 @@ async fn identify(dir: &TaskDir) -> io::Result<Option<Process>> {
         if let Some(record) = dir.shim()? {
             return Process::reopen(record);
         }
-        if !supervisor_lives(dir)? {
+        if !supervisor_running(dir)? {
             return Ok(None);
         }
         sleep(IDENTITY_INTERVAL).await;

@@ -10,24 +10,24 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 /// Number of concurrent teardowns per CPU.
-const ENDS_PER_CPU: usize = 2;
+const TEARDOWNS_PER_CPU: usize = 2;
 /// Maximum wait for a permit, since other teardowns may be stuck on a disk or an unkillable
 /// process.
-const LONGEST_WAIT: Duration = Duration::from_secs(5);
+const MAX_WAIT: Duration = Duration::from_secs(5);
 
 /// Limits concurrent teardowns.
 #[derive(Debug)]
-pub(super) struct EndTurns(Semaphore);
+pub(super) struct TeardownLimiter(Semaphore);
 
-impl Default for EndTurns {
+impl Default for TeardownLimiter {
     fn default() -> Self {
         Self::new(std::thread::available_parallelism().map_or(1, NonZero::get))
     }
 }
 
-impl EndTurns {
+impl TeardownLimiter {
     fn new(cpus: usize) -> Self {
-        Self(Semaphore::new(ENDS_PER_CPU * cpus))
+        Self(Semaphore::new(TEARDOWNS_PER_CPU * cpus))
     }
 
     /// Waits for a permit, and then runs a teardown step on a blocking thread.
@@ -35,13 +35,13 @@ impl EndTurns {
         &self,
         work: impl FnOnce() -> Result<T, RuntimeError> + Send + 'static,
     ) -> Result<T, RuntimeError> {
-        let _turn = self.next().await;
+        let _permit = self.next().await;
         blocking(work).await
     }
 
     /// Waits for a permit; `None` on timeout.
     async fn next(&self) -> Option<SemaphorePermit<'_>> {
-        timeout(LONGEST_WAIT, self.0.acquire()).await.ok()?.ok()
+        timeout(MAX_WAIT, self.0.acquire()).await.ok()?.ok()
     }
 }
 
@@ -52,14 +52,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn concurrency_is_limited_and_no_teardown_waits_forever() {
-        let turns = EndTurns::new(1);
-        let first = turns.next().now_or_never().flatten().unwrap();
-        let second = turns.next().now_or_never().flatten().unwrap();
-        assert!(turns.next().now_or_never().is_none());
+        let limiter = TeardownLimiter::new(1);
+        let first = limiter.next().now_or_never().flatten().unwrap();
+        let second = limiter.next().now_or_never().flatten().unwrap();
+        assert!(limiter.next().now_or_never().is_none());
         drop(first);
-        let third = turns.next().now_or_never().flatten().unwrap();
-        assert!(turns.next().await.is_none(), "both hang");
-        assert_eq!(turns.run(|| Ok(7)).await.unwrap(), 7);
+        let third = limiter.next().now_or_never().flatten().unwrap();
+        assert!(limiter.next().await.is_none(), "both hang");
+        assert_eq!(limiter.run(|| Ok(7)).await.unwrap(), 7);
         drop((second, third));
     }
 }

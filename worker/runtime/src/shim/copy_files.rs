@@ -10,7 +10,7 @@ use crate::cgroup::{Cgroups, Group};
 use crate::pidfd::Process;
 use crate::session_helper::HelperReply;
 use crate::task_dir::ProcessRecord;
-use crate::{FilesOrder, LaunchOptions, fd_socket};
+use crate::{FilesRequest, LaunchOptions, fd_socket};
 use nix::sched::CloneFlags;
 use nix::sys::stat::Mode;
 use std::fs::File;
@@ -29,7 +29,7 @@ pub(super) fn run(
     socket: &UnixStream,
     process: ProcessRecord,
     cgroup: Option<(Cgroups, TaskId)>,
-    order: &FilesOrder,
+    request: &FilesRequest,
     streams: Vec<OwnedFd>,
 ) -> Result<Ending, SetupError> {
     if let Some((cgroups, task)) = cgroup {
@@ -44,8 +44,8 @@ pub(super) fn run(
         fd_socket::send(socket, &HelperReply::Begun(source), &[])
             .map_err(step("the daemon is gone"))
     };
-    let done = match order {
-        FilesOrder::Read { path, prefix } => {
+    let done = match request {
+        FilesRequest::Read { path, prefix } => {
             drop(input);
             let source = weft_archive::describe(Path::new(path)).map_err(step(path))?;
             begin(Some(source.clone()))?;
@@ -53,7 +53,7 @@ pub(super) fn run(
             weft_archive::pack(Path::new(path), &source, prefix, &mut output)
                 .and_then(|()| output.flush())
         }
-        FilesOrder::Write { path, source, owners } => {
+        FilesRequest::Write { path, source, owners } => {
             let placement =
                 weft_archive::place(path, weft_archive::existing(Path::new(path)), source);
             let placement = match placement {

@@ -26,9 +26,9 @@ use std::{fs, io};
 /// Exit code if the command could not be executed, as in `docker exec`.
 pub(super) const NOT_RUN: u8 = 126;
 /// Exit code after a timeout, as in `timeout(1)`.
-pub(super) const TOO_LONG: u8 = 124;
+pub(super) const TIMED_OUT: u8 = 124;
 /// Polling interval while waiting for the command to exit.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Executes `command` in the task of `dir`, with a timeout in milliseconds, and returns its exit
 /// code.
@@ -38,7 +38,7 @@ pub(super) fn run(dir: &TaskDir, millis: &str, command: &[OsString]) -> ExitCode
         Ok(Some(status)) => ExitCode::from(exit_code(status)),
         Ok(None) => {
             log_error(format_args!("it took longer than {timeout:?}"));
-            ExitCode::from(TOO_LONG)
+            ExitCode::from(TIMED_OUT)
         }
         Err(error) => {
             log_error(error.message());
@@ -55,7 +55,7 @@ pub(super) fn exit_code(status: ExitStatus) -> u8 {
 
 /// Overrides of the task's own settings for a process that enters it.
 #[derive(Debug, Default)]
-pub(super) struct Visitor<'a> {
+pub(super) struct Overrides<'a> {
     /// User and group.
     pub(super) user: Option<&'a str>,
     /// Working directory.
@@ -68,7 +68,7 @@ pub(super) struct Visitor<'a> {
 /// directory. Returns the task's environment. Only its children join the PID namespace.
 pub(super) fn enter(
     dir: &TaskDir,
-    visitor: &Visitor<'_>,
+    overrides: &Overrides<'_>,
 ) -> Result<BTreeMap<String, String>, SetupError> {
     let not_running = || io::Error::from(io::ErrorKind::NotFound);
     let record = dir
@@ -101,16 +101,16 @@ pub(super) fn enter(
         | CloneFlags::CLONE_NEWCGROUP;
     nix::sched::setns(process.fd(), all).map_err(step("cannot enter the task"))?;
     rlimits::set(&launch.options)?;
-    let user = visitor.user.or(launch.user.as_deref());
+    let user = overrides.user.or(launch.user.as_deref());
     let account = account::find(user, &launch.options.groups)?;
-    for pipe in visitor.streams {
+    for pipe in overrides.streams {
         // Lets a user other than root open /dev/stdout.
         let (uid, gid) = (Uid::from_raw(account.uid), Gid::from_raw(account.gid));
         nix::unistd::fchown(pipe, Some(uid), Some(gid))
             .map_err(step("cannot change the owner of the output pipes"))?;
     }
     privileges::drop_to(&account, capabilities::of(&launch.options)?)?;
-    let cwd = visitor.working_dir.unwrap_or(&launch.working_dir);
+    let cwd = overrides.working_dir.unwrap_or(&launch.working_dir);
     nix::unistd::chdir(cwd).map_err(step(format!("working directory {}", cwd.display())))?;
     Ok(environment(&launch, &account.home))
 }
@@ -118,10 +118,10 @@ pub(super) fn enter(
 fn execute(
     dir: &TaskDir,
     timeout: Duration,
-    words: &[OsString],
+    argv: &[OsString],
 ) -> Result<Option<ExitStatus>, SetupError> {
-    let env = enter(dir, &Visitor::default())?;
-    let name = words.first().map(|word| word.to_string_lossy().into_owned()).unwrap_or_default();
+    let env = enter(dir, &Overrides::default())?;
+    let name = argv.first().map(|word| word.to_string_lossy().into_owned()).unwrap_or_default();
     let program = command::find(&name, env.get("PATH").map_or("", String::as_str))?;
     let reaper = Reaper::open();
     let mut command = match &reaper {
@@ -138,7 +138,7 @@ fn execute(
         }
     };
     let mut child = command
-        .args(words.iter().skip(1))
+        .args(argv.iter().skip(1))
         .env_clear()
         .envs(env)
         .stdin(Stdio::null())
@@ -166,6 +166,6 @@ fn wait(mut child: Child, timeout: Duration) -> io::Result<Option<ExitStatus>> {
             child.wait()?;
             return Ok(None);
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

@@ -64,8 +64,8 @@ pub const SUBCOMMANDS: [&str; 5] = [SHIM, TASK_INIT, TASK_EXEC, TASK_REAPER, TAS
 pub type Clock = fn() -> SystemTime;
 
 /// Runs `shim <task directory>`, `task-init <task directory>`, `task-exec <task directory>
-/// <milliseconds> <command>...`, `task-session`, or `task-reaper` inside a task. The second returns only if the
-/// task's command could not be executed.
+/// <milliseconds> <command>...`, `task-session`, or `task-reaper` inside a task. The second returns
+/// only if the task's command could not be executed.
 pub fn main(mut args: impl Iterator<Item = OsString>, now: Clock) -> ExitCode {
     let verb = args.next();
     if verb.as_ref().is_some_and(|verb| verb == TASK_REAPER) {

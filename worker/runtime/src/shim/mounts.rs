@@ -33,7 +33,7 @@ fn check_source(bind: &Bind, hidden: &[PathBuf]) -> Result<Bind, SetupError> {
     if let Origin::Volume { .. } = bind.origin {
         // Created later, once the task's own files are visible. The host's symbolic links would
         // resolve differently by then.
-        return Ok(Bind { source: without_links(&bind.source), ..bind.clone() });
+        return Ok(Bind { source: resolve_existing(&bind.source), ..bind.clone() });
     }
     if let Origin::Host { create: true, .. } = bind.origin
         && !bind.source.exists()
@@ -62,7 +62,7 @@ fn check_source(bind: &Bind, hidden: &[PathBuf]) -> Result<Bind, SetupError> {
 }
 
 /// Resolves the part of a path that exists.
-fn without_links(path: &Path) -> PathBuf {
+fn resolve_existing(path: &Path) -> PathBuf {
     let known = path.ancestors().find_map(|known| {
         let rest = path.strip_prefix(known).ok()?;
         Some((known.canonicalize().ok()?, rest))
@@ -120,9 +120,10 @@ fn on_host(path: &Path) -> PathBuf {
 /// volume that points to the host's root, which is still mounted here.
 fn check_target(target: &Path) -> Result<(), SetupError> {
     let known = target.ancestors().find_map(|path| path.canonicalize().ok());
-    match known.is_none_or(|path| path.starts_with(OLD_ROOT)) {
-        true => Err(SetupError::TargetEscapes(target.display().to_string())),
-        false => Ok(()),
+    if known.is_none_or(|path| path.starts_with(OLD_ROOT)) {
+        Err(SetupError::TargetEscapes(target.display().to_string()))
+    } else {
+        Ok(())
     }
 }
 
@@ -138,7 +139,7 @@ fn mount_tmpfs(wanted: &Tmpfs) -> Result<(), SetupError> {
 
 fn mount_bind(wanted: &Bind, hidden: &[PathBuf]) -> Result<(), SetupError> {
     let source = match &wanted.origin {
-        Origin::Volume { subpath, .. } => volume_part(&wanted.source, subpath)?,
+        Origin::Volume { subpath, .. } => resolve_subpath(&wanted.source, subpath)?,
         Origin::Daemon | Origin::Host { .. } => on_host(&wanted.source),
     };
     let target = &wanted.target;
@@ -174,14 +175,15 @@ fn mount_bind(wanted: &Bind, hidden: &[PathBuf]) -> Result<(), SetupError> {
 }
 
 /// Resolves a subpath of a volume. Symbolic links must not escape the volume.
-fn volume_part(volume: &Path, subpath: &Path) -> Result<PathBuf, SetupError> {
+fn resolve_subpath(volume: &Path, subpath: &Path) -> Result<PathBuf, SetupError> {
     let volume = on_host(volume);
     let part = volume.join(subpath);
     let failed = format!("directory {} of the volume", subpath.display());
     let part = part.canonicalize().map_err(step(failed))?;
-    match part.starts_with(&volume) {
-        true => Ok(part),
-        false => Err(SetupError::TargetEscapes(subpath.display().to_string())),
+    if part.starts_with(&volume) {
+        Ok(part)
+    } else {
+        Err(SetupError::TargetEscapes(subpath.display().to_string()))
     }
 }
 
@@ -226,10 +228,7 @@ fn kept_flags(mount: &MountInfo) -> MsFlags {
 }
 
 fn read_only(wanted: bool) -> MsFlags {
-    match wanted {
-        true => MsFlags::MS_RDONLY,
-        false => MsFlags::empty(),
-    }
+    if wanted { MsFlags::MS_RDONLY } else { MsFlags::empty() }
 }
 
 #[cfg(test)]
@@ -243,9 +242,9 @@ mod tests {
         fs::create_dir(home.join("disk")).unwrap();
         std::os::unix::fs::symlink(home.join("disk"), home.join("volumes")).unwrap();
         let volume = home.join("volumes/db/data");
-        assert_eq!(without_links(&volume), home.join("disk/db/data"));
+        assert_eq!(resolve_existing(&volume), home.join("disk/db/data"));
         fs::create_dir_all(&volume).unwrap();
-        assert_eq!(without_links(&volume), home.join("disk/db/data"));
+        assert_eq!(resolve_existing(&volume), home.join("disk/db/data"));
     }
 
     #[test]

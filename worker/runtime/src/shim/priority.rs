@@ -4,7 +4,8 @@
 use rustix::process::setpriority_process;
 use rustix::thread::CapabilitySet;
 
-/// The nice value of a task's processes until its command is executed: a third of the daemon's share.
+/// The nice value of a task's processes until its command is executed: a third of the daemon's
+/// share.
 const WHILE_STARTING: i32 = 5;
 
 /// Lowers the priority of this process, if it can be raised again. Best effort.

@@ -48,8 +48,8 @@ pub(super) fn drop_to(account: &Account, capabilities: Capabilities) -> Result<(
     Ok(())
 }
 
-/// Returns the capabilities that this process may have: an older kernel knows fewer, and a container
-/// may have been denied some.
+/// Returns the capabilities that this process may have: an older kernel knows fewer, and a
+/// container may have been denied some.
 fn known_capabilities() -> CapabilitySet {
     let held = rustix::thread::capabilities(None);
     held.map_or(CapabilitySet::all(), |held| held.permitted)

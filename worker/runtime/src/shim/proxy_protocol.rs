@@ -37,10 +37,10 @@ const TABLE: &str = "weft_relay";
 const BUFFER_BYTES: usize = 16 << 10;
 
 /// Delay after a failed accept, such as when file descriptors ran out.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Grace period for clients to receive the last output of a program that has exited.
-const LAST_WORDS: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A running relay for one task.
 #[derive(Debug)]
@@ -126,7 +126,7 @@ fn serve(listeners: Vec<(u16, StdListener)>, finished: oneshot::Receiver<()>) ->
         acceptors.shutdown().await;
         callers.close();
         // Clients that take longer are disconnected.
-        let _ = timeout(LAST_WORDS, callers.wait()).await;
+        let _ = timeout(DRAIN_TIMEOUT, callers.wait()).await;
         Ok(())
     })
 }
@@ -136,7 +136,7 @@ async fn accept_clients(listener: TcpListener, port: u16, callers: TaskTracker) 
         match listener.accept().await {
             Ok((caller, from)) => _ = callers.spawn(relay(caller, from, port)),
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
-            Err(_) => sleep(PAUSE).await,
+            Err(_) => sleep(ACCEPT_BACKOFF).await,
         }
     }
 }

@@ -8,7 +8,7 @@
 //! It runs from a read-only mount of the daemon's binary. Otherwise a task could open the binary
 //! through `/proc/<pid>/exe` and overwrite it on the host.
 
-use super::exec::{NOT_RUN, TOO_LONG};
+use super::exec::{NOT_RUN, TIMED_OUT};
 use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
 use super::{TASK_REAPER, command};
@@ -74,18 +74,18 @@ impl Reaper {
     }
 }
 
-/// Runs `role program name args...`. The role is [`INIT`], [`TERMINAL`], or the timeout of a check in
-/// milliseconds.
+/// Runs `role program name args...`. The role is [`INIT`], [`TERMINAL`], or the timeout of a check
+/// in milliseconds.
 pub(super) fn run(args: &[OsString]) -> ExitCode {
-    let [role, program, words @ ..] = args else {
+    let [role, program, argv @ ..] = args else {
         log_error("usage: task-reaper ROLE PROGRAM NAME [ARGS...]");
         return ExitCode::from(NOT_RUN);
     };
     let done = match role.to_str() {
-        Some(TERMINAL) => Err(lead_session(program, words)),
+        Some(TERMINAL) => Err(lead_session(program, argv)),
         role => match role.and_then(|role| role.parse().ok()) {
-            Some(millis) => check(program, words, Duration::from_millis(millis)),
-            None => be_first(program, words),
+            Some(millis) => check(program, argv, Duration::from_millis(millis)),
+            None => run_as_init(program, argv),
         },
     };
     match done {
@@ -98,28 +98,28 @@ pub(super) fn run(args: &[OsString]) -> ExitCode {
 }
 
 /// Executes a command as the session leader of a user's terminal. Returns only on failure.
-fn lead_session(program: &OsStr, words: &[OsString]) -> SetupError {
+fn lead_session(program: &OsStr, argv: &[OsString]) -> SetupError {
     let led = rustix::process::setsid()
         .and_then(|_| rustix::process::ioctl_tiocsctty(io::stdin()))
         .map_err(step("cannot start a session in the terminal"));
     if let Err(error) = led {
         return error;
     }
-    let name = words.first().map_or(program, OsString::as_os_str);
+    let name = argv.first().map_or(program, OsString::as_os_str);
     let mut command = Command::new(program);
-    let error = command.arg0(name).args(words.iter().skip(1)).exec();
+    let error = command.arg0(name).args(argv.iter().skip(1)).exec();
     command::cannot_execute(name, program)(error)
 }
 
 /// Runs a task's command as the child of its init process. Stdin is the supervisor's status socket:
 /// it carries any error message, and closing it signals that the command is running.
-fn be_first(program: &OsStr, words: &[OsString]) -> Result<u8, SetupError> {
+fn run_as_init(program: &OsStr, argv: &[OsString]) -> Result<u8, SetupError> {
     let failed = "cannot use the supervisor's socket";
     let status = io::stdin().as_fd().try_clone_to_owned();
     let mut status = File::from(status.map_err(step(failed))?);
     let (nothing, _) = io::pipe().map_err(step(failed))?;
     nix::unistd::dup2_stdin(nothing).map_err(step(failed))?;
-    let started = start(program, words).and_then(|child| Ok((child, catch_signals()?)));
+    let started = start(program, argv).and_then(|child| Ok((child, catch_signals()?)));
     let (child, signals) = match started {
         Ok(started) => started,
         Err(error) => {
@@ -140,33 +140,33 @@ fn be_first(program: &OsStr, words: &[OsString]) -> Result<u8, SetupError> {
 }
 
 /// Runs a health check, and leaves none of its processes behind.
-fn check(program: &OsStr, words: &[OsString], timeout: Duration) -> Result<u8, SetupError> {
+fn check(program: &OsStr, argv: &[OsString], timeout: Duration) -> Result<u8, SetupError> {
     // The parent is outside the task. When the daemon kills it, the check stops too.
     nix::sys::prctl::set_pdeathsig(Signal::SIGTERM)
         .and_then(|()| nix::sys::prctl::set_child_subreaper(true))
         .map_err(step("cannot become the parent of the command"))?;
     let until = Instant::now() + timeout;
-    let child = start(program, words)?;
+    let child = start(program, argv)?;
     let signals = catch_signals()?;
     let code = loop {
         match next(child, &signals, Some(until)).map_err(step("cannot wait for the command"))? {
             Event::Ended(code) => break code,
             Event::Signal(Signal::SIGTERM) | Event::TimedOut => {
                 log_error(format_args!("it took longer than {timeout:?}"));
-                break TOO_LONG;
+                break TIMED_OUT;
             }
             Event::Signal(_) => {}
         }
     };
-    end_children();
+    kill_children();
     Ok(code)
 }
 
-fn start(program: &OsStr, words: &[OsString]) -> Result<Pid, SetupError> {
-    let name = words.first().map_or(program, OsString::as_os_str);
+fn start(program: &OsStr, argv: &[OsString]) -> Result<Pid, SetupError> {
+    let name = argv.first().map_or(program, OsString::as_os_str);
     let child = Command::new(program)
         .arg0(name)
-        .args(words.iter().skip(1))
+        .args(argv.iter().skip(1))
         .stdin(Stdio::null())
         .spawn()
         .map_err(command::cannot_execute(name, program))?;
@@ -233,7 +233,7 @@ fn reap(child: Pid) -> Option<u8> {
 }
 
 /// Kills and reaps all children. Their own children are then reparented to this process.
-fn end_children() {
+fn kill_children() {
     let until = Instant::now() + KILL_DEADLINE;
     while Instant::now() < until {
         match rustix::process::wait(WaitOptions::NOHANG) {

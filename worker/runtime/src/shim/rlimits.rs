@@ -47,8 +47,8 @@ pub(super) fn set(options: &LaunchOptions) -> Result<(), SetupError> {
             .find(|(known, _)| known == name)
             .ok_or_else(|| SetupError::NoSuchLimit(name.clone()))?;
         let Ulimit { soft, hard } = limit;
-        let most = unlimited(*resource);
-        setrlimit(*resource, soft.unwrap_or(most), hard.unwrap_or(most))
+        let max = unlimited(*resource);
+        setrlimit(*resource, soft.unwrap_or(max), hard.unwrap_or(max))
             .map_err(step(format!("cannot set the limit {name}")))?;
     }
     Ok(())
@@ -56,9 +56,6 @@ pub(super) fn set(options: &LaunchOptions) -> Result<(), SetupError> {
 
 /// Returns the value for "unlimited". For open files the kernel has a limit of its own.
 fn unlimited(resource: Resource) -> u64 {
-    let most = || fs::read_to_string("/proc/sys/fs/nr_open").ok()?.trim().parse().ok();
-    match resource == Resource::RLIMIT_NOFILE {
-        true => most().unwrap_or(RLIM_INFINITY),
-        false => RLIM_INFINITY,
-    }
+    let max = || fs::read_to_string("/proc/sys/fs/nr_open").ok()?.trim().parse().ok();
+    if resource == Resource::RLIMIT_NOFILE { max().unwrap_or(RLIM_INFINITY) } else { RLIM_INFINITY }
 }

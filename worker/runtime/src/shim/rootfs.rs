@@ -58,7 +58,7 @@ pub(super) fn enter_root(dir: &TaskDir, launch: &TaskLaunch) -> Result<Root, Set
     let reaper = own_program.and_then(|program| mount_reaper(&program));
     etc_files(launch)?;
     let run = fs::File::open("/run").map_err(step("cannot open /run"))?;
-    fill_run()?;
+    populate_run()?;
     // The task's user may be defined only in a file that is mounted later. Anything created here is
     // then owned by root.
     let account = account::find(launch.user.as_deref(), &launch.options.groups)
@@ -94,7 +94,7 @@ pub(super) fn make_read_only() -> Result<(), SetupError> {
 }
 
 /// Creates the directories that programs expect under `/run`.
-fn fill_run() -> Result<(), SetupError> {
+fn populate_run() -> Result<(), SetupError> {
     let failed = "cannot populate /run";
     let Ok(accounts) = Accounts::read() else {
         return Ok(()); // a node without users has no such packages

@@ -97,12 +97,12 @@ fn of_unit(text: &str) -> Vec<RunDir> {
     let named = value("RuntimeDirectory");
     let named = named.iter().flat_map(|names| names.split_whitespace());
     let named = named.filter_map(|name| below_run(&format!("/run/{}", name.split(':').next()?)));
-    let made = value("ExecStartPre");
-    let made = made.iter().filter_map(|line| line.split_once("mkdir -p "));
-    let made = made.filter_map(|(_, path)| below_run(path.trim()));
+    let created = value("ExecStartPre");
+    let created = created.iter().filter_map(|line| line.split_once("mkdir -p "));
+    let created = created.filter_map(|(_, path)| below_run(path.trim()));
     named
         .map(|path| dir(path, &user, &group))
-        .chain(made.map(|path| dir(path, "root", "root")))
+        .chain(created.map(|path| dir(path, "root", "root")))
         .collect()
 }
 

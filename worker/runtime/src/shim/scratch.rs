@@ -57,8 +57,8 @@ fn run(command: &mut Command, what: &str) -> Result<(), SetupError> {
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    let said = said.lines().find(|line| !line.trim().is_empty());
-    let error = io::Error::other(said.unwrap_or("it printed no error message").to_owned());
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let stderr = stderr.lines().find(|line| !line.trim().is_empty());
+    let error = io::Error::other(stderr.unwrap_or("it printed no error message").to_owned());
     Err(step(format!("cannot {what}"))(error))
 }

@@ -4,13 +4,13 @@
 //! Stdin is a socket to the daemon. It carries the request with the command's streams, and then
 //! signals for the command, one byte each. EOF means that the client has disconnected.
 
-use super::exec::{Visitor, enter, exit_code};
+use super::exec::{Overrides, enter, exit_code};
 use super::reaper::{Reaper, TERMINAL};
 use super::setup_error::{SetupError, step};
 use crate::access::{Ending, NOT_EXECUTABLE, NOT_FOUND};
 use crate::fd_socket;
 use crate::pidfd::Process;
-use crate::session_helper::{HelperOrder, HelperReply, window};
+use crate::session_helper::{HelperReply, HelperRequest, window};
 use crate::shim::copy_files;
 use crate::task_dir::TaskDir;
 use nix::sys::signal::{Signal, kill, killpg};
@@ -28,7 +28,7 @@ use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use weft_proto::access::{ExecOrder, TerminalSize};
 
 /// Grace period for a command after its terminal or connection was hung up.
-const HANG_UP: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };
+const HANGUP_GRACE: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };
 
 /// Runs one session. All results are sent to the daemon over the socket.
 pub(super) fn run() -> ExitCode {
@@ -36,9 +36,11 @@ pub(super) fn run() -> ExitCode {
         return ExitCode::FAILURE;
     };
     let ending = match fd_socket::receive(&socket) {
-        Ok((HelperOrder::Exec { dir, order }, fds)) => exec(&socket, dir.as_path(), &order, fds),
-        Ok((HelperOrder::Files { process, cgroup, order }, fds)) => {
-            copy_files::run(&socket, process, cgroup, &order, fds)
+        Ok((HelperRequest::Exec { dir, order: request }, fds)) => {
+            exec(&socket, dir.as_path(), &request, fds)
+        }
+        Ok((HelperRequest::Files { process, cgroup, order: request }, fds)) => {
+            copy_files::run(&socket, process, cgroup, &request, fds)
         }
         Err(error) => Err(step("cannot receive the request")(error)),
     };
@@ -57,34 +59,35 @@ fn code_of(error: &SetupError) -> i32 {
     if missing { NOT_FOUND } else { NOT_EXECUTABLE }
 }
 
-/// Runs a command in the task of `dir`. Without a terminal, `streams` are its input, output and error.
+/// Runs a command in the task of `dir`. Without a terminal, `streams` are its input, output and
+/// error.
 fn exec(
     socket: &UnixStream,
     dir: &Path,
-    order: &ExecOrder,
+    request: &ExecOrder,
     streams: Vec<OwnedFd>,
 ) -> Result<Ending, SetupError> {
-    let visitor = Visitor {
-        user: order.user.as_deref(),
-        working_dir: order.working_dir.as_deref().map(Path::new),
+    let overrides = Overrides {
+        user: request.user.as_deref(),
+        working_dir: request.working_dir.as_deref().map(Path::new),
         streams: &streams,
     };
-    let mut env = enter(&TaskDir::at(dir.to_owned()), &visitor)?;
-    if order.terminal.is_some() {
+    let mut env = enter(&TaskDir::at(dir.to_owned()), &overrides)?;
+    if request.terminal.is_some() {
         env.insert("TERM".to_owned(), "xterm".to_owned());
     }
-    let given = order.environment.iter().filter_map(|variable| variable.split_once('='));
+    let given = request.environment.iter().filter_map(|variable| variable.split_once('='));
     env.extend(given.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    let name = order.command.first().map_or("", String::as_str);
+    let name = request.command.first().map_or("", String::as_str);
     let path = env.get("PATH").map_or("", String::as_str);
     let program = super::command::find(name, path)?;
 
-    let terminal = order.terminal.map(Terminal::open).transpose()?;
+    let terminal = request.terminal.map(Terminal::open).transpose()?;
     let mut command = match &terminal {
         Some(terminal) => terminal.command(&program, name)?,
         None => with_streams(&program, name, streams)?,
     };
-    command.args(order.command.iter().skip(1)).env_clear().envs(&env);
+    command.args(request.command.iter().skip(1)).env_clear().envs(&env);
     let child =
         command.spawn().map_err(super::command::cannot_execute(name.as_ref(), program.as_ref()))?;
     // Close this process's copies, so that the streams close when the command closes them.
@@ -193,7 +196,7 @@ fn hang_up(pid: Pid, process: &Process) {
     }
     let ended = process.fd();
     // On error, it is killed immediately.
-    let _ = rustix::event::poll(&mut [PollFd::new(&ended, PollFlags::IN)], Some(&HANG_UP));
+    let _ = rustix::event::poll(&mut [PollFd::new(&ended, PollFlags::IN)], Some(&HANGUP_GRACE));
     let _ = killpg(pid, Signal::SIGKILL);
     let _ = kill(pid, Signal::SIGKILL);
 }

@@ -2,6 +2,7 @@
 
 use crate::cgroup::CgroupError;
 use std::io;
+use weft_proto::error_chain::error_chain;
 
 /// Errors of setting up a task, one variant per kind of advice to the user.
 #[derive(Debug, thiserror::Error)]
@@ -53,7 +54,7 @@ pub(super) enum SetupError {
 impl SetupError {
     /// Formats the error with its causes in one line.
     pub(super) fn message(&self) -> String {
-        weft_proto::error_chain(self)
+        error_chain(self)
     }
 }
 

@@ -6,6 +6,6 @@ use std::io::Write;
 
 /// Writes a message to stderr, and ignores errors. `eprintln!` would panic: a supervisor's stderr
 /// is a file on a disk that may be full.
-pub(super) fn log_error(words: impl Display) {
-    let _ = writeln!(io::stderr(), "{words}");
+pub(super) fn log_error(message: impl Display) {
+    let _ = writeln!(io::stderr(), "{message}");
 }

@@ -23,10 +23,7 @@ pub(super) fn set(wanted: &BTreeMap<String, String>, own_network: bool) -> Resul
 fn path(name: &str, own_network: bool) -> Option<String> {
     // As in `sysctl`: if the name has slashes, dots are literal, as in the names of VLAN
     // interfaces.
-    let path = match name.contains('/') {
-        true => name.to_owned(),
-        false => name.replace('.', "/"),
-    };
+    let path = if name.contains('/') { name.to_owned() } else { name.replace('.', "/") };
     let plain = path.split('/').all(|part| !part.is_empty() && part != ".." && part != ".");
     let dotted = path.replace('/', ".");
     let network = own_network && dotted.starts_with("net.");

@@ -8,9 +8,9 @@ use std::path::Path;
 use std::process::Command;
 use std::{fs, io};
 
-/// Creates the volume at `path` if it does not exist. It gets the owner and permissions that `target`
-/// has in the task, and with `copy` also its files; the task's user owns it where there is no such
-/// directory.
+/// Creates the volume at `path` if it does not exist. It gets the owner and permissions that
+/// `target` has in the task, and with `copy` also its files; the task's user owns it where there is
+/// no such directory.
 ///
 /// Must be called before anything of the task's is mounted: `cp` runs with all privileges.
 pub(super) fn create(
@@ -59,11 +59,10 @@ fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
     let mut cp = Command::new("/bin/cp");
     cp.args(["-a", "--reflink=auto", "--"]).arg(from.join("."));
     let output = cp.arg(to).env_clear().output()?;
-    match output.status.success() {
-        true => Ok(()),
-        false => {
-            let said = String::from_utf8_lossy(&output.stderr);
-            Err(io::Error::other(said.trim().to_owned()))
-        }
+    if output.status.success() {
+        Ok(())
+    } else {
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        Err(io::Error::other(stderr.trim().to_owned()))
     }
 }

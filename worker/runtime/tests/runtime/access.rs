@@ -9,7 +9,7 @@ use weft_proto::access::{CHUNK, CopySource, ExecOrder, SourceKind, TerminalSize}
 
 use weft_runtime::access::Ending;
 use weft_runtime::{
-    AccessError, FilesOrder, OpenProgram, ProcessRuntime, ProgramEvent, TaskAccess, TaskLaunch,
+    AccessError, FilesRequest, OpenProgram, ProcessRuntime, ProgramEvent, TaskAccess, TaskLaunch,
     connect_to_port,
 };
 
@@ -23,39 +23,39 @@ fn sh(script: &str) -> ExecOrder {
 
 /// The output of a program up to its exit.
 #[derive(Debug, Default)]
-struct Told {
+struct Captured {
     output: Vec<u8>,
     errors: Vec<u8>,
     ending: Ending,
 }
 
-impl Told {
+impl Captured {
     fn output(&self) -> String {
         String::from_utf8_lossy(&self.output).into_owned()
     }
 }
 
-async fn hear(mut open: OpenProgram) -> Told {
+async fn hear(mut open: OpenProgram) -> Captured {
     drop(open.input.take());
-    let mut told = Told::default();
+    let mut captured = Captured::default();
     loop {
-        let event = timeout(CEILING, open.program.next()).await;
+        let event = timeout(TIMEOUT, open.program.next()).await;
         match event.expect("the program does something") {
-            ProgramEvent::Output(data) => told.output.extend_from_slice(&data),
-            ProgramEvent::Errors(data) => told.errors.extend_from_slice(&data),
-            ProgramEvent::OutputEnd => return told,
+            ProgramEvent::Output(data) => captured.output.extend_from_slice(&data),
+            ProgramEvent::Errors(data) => captured.errors.extend_from_slice(&data),
+            ProgramEvent::OutputEnd => return captured,
             ProgramEvent::Ended(ending) => {
-                told.ending = ending;
-                return told;
+                captured.ending = ending;
+                return captured;
             }
         }
     }
 }
 
-async fn ended(runtime: &ProcessRuntime, task: &TaskLaunch, order: &ExecOrder) -> Told {
-    match runtime.exec(task.id, order).await {
+async fn ended(runtime: &ProcessRuntime, task: &TaskLaunch, request: &ExecOrder) -> Captured {
+    match runtime.exec(task.id, request).await {
         Ok(open) => hear(open).await,
-        Err(AccessError(ending)) => Told { ending, ..Told::default() },
+        Err(AccessError(ending)) => Captured { ending, ..Captured::default() },
     }
 }
 
@@ -73,18 +73,18 @@ async fn a_command_inherits_the_tasks_settings_unless_overridden() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
-    let told = ended(&runtime, &task, &sh("echo $COLOUR $SIZE; echo sad >&2; exit 7")).await;
-    assert_eq!((told.output().as_str(), told.ending.code), ("red large\n", 7));
-    assert_eq!(told.errors, b"sad\n");
-    let order = ExecOrder {
+    let captured = ended(&runtime, &task, &sh("echo $COLOUR $SIZE; echo sad >&2; exit 7")).await;
+    assert_eq!((captured.output().as_str(), captured.ending.code), ("red large\n", 7));
+    assert_eq!(captured.errors, b"sad\n");
+    let request = ExecOrder {
         environment: vec!["COLOUR=blue".to_owned()],
         user: Some("nobody".to_owned()),
         working_dir: Some("/etc".to_owned()),
         ..sh("echo $COLOUR $SIZE; pwd; id -un; echo also >/dev/stderr; cat /proc/1/comm")
     };
-    let told = ended(&runtime, &task, &order).await;
-    assert_eq!(told.output(), "blue large\n/etc\nnobody\nsleep\n");
-    assert_eq!(told.errors, b"also\n");
+    let captured = ended(&runtime, &task, &request).await;
+    assert_eq!(captured.output(), "blue large\n/etc\nnobody\nsleep\n");
+    assert_eq!(captured.errors, b"also\n");
     let killed = ended(&runtime, &task, &sh("kill -9 $$")).await;
     assert_eq!(killed.ending.code, 137);
 }
@@ -95,15 +95,15 @@ async fn a_command_that_cannot_run_has_dockers_exit_code_and_a_reason() {
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
     let program = |name: &str| ExecOrder { command: vec![name.to_owned()], ..ExecOrder::default() };
-    for (order, code, reason) in [
+    for (request, code, reason) in [
         (program("ngnix"), 127, "not found in PATH"),
         (program("/etc/passwd"), 126, "not an executable file"),
         (ExecOrder { user: Some("nemo".to_owned()), ..sh("true") }, 126, "\"nemo\""),
         (ExecOrder { working_dir: Some("/no/such".to_owned()), ..sh("true") }, 126, "/no/such"),
     ] {
-        let told = ended(&runtime, &task, &order).await;
-        assert_eq!(told.ending.code, code, "{told:?}");
-        assert!(told.ending.message.contains(reason), "{told:?}");
+        let captured = ended(&runtime, &task, &request).await;
+        assert_eq!(captured.ending.code, code, "{captured:?}");
+        assert!(captured.ending.message.contains(reason), "{captured:?}");
     }
 }
 
@@ -116,13 +116,13 @@ async fn input_passes_unchanged_and_background_processes_are_not_awaited() {
     let mut open = runtime.exec(task.id, &sh("cat")).await.unwrap();
     let (mut input, sent) = (open.input.take().unwrap(), data.clone());
     let writing = tokio::spawn(async move { input.write_all(&sent).await });
-    let told = hear(open).await;
+    let captured = hear(open).await;
     writing.await.unwrap().unwrap();
-    assert_eq!(told.ending, Ending::default());
-    assert!(told.output == data, "{} bytes", told.output.len());
+    assert_eq!(captured.ending, Ending::default());
+    assert!(captured.output == data, "{} bytes", captured.output.len());
     // The one in the background holds the output open.
-    let told = ended(&runtime, &task, &sh("sleep 1000 & seq 10000 | tail -1; echo end")).await;
-    assert_eq!(told.output(), "10000\nend\n");
+    let captured = ended(&runtime, &task, &sh("sleep 1000 & seq 10000 | tail -1; echo end")).await;
+    assert_eq!(captured.output(), "10000\nend\n");
 }
 
 #[tokio::test]
@@ -132,7 +132,7 @@ async fn a_command_and_its_children_stop_when_the_client_disconnects() {
     let task = sleeping(&bench, &runtime).await;
     let script = "trap '' HUP; sleep 1000 & echo begun; wait; sleep 1000";
     let mut open = runtime.exec(task.id, &sh(script)).await.unwrap();
-    let begun = timeout(CEILING, open.program.next()).await.unwrap();
+    let begun = timeout(TIMEOUT, open.program.next()).await.unwrap();
     assert_eq!(begun, ProgramEvent::Output("begun\n".into()));
     assert!(processes(&bench, task.id).len() > 2);
     drop(open);
@@ -147,11 +147,11 @@ async fn signals_reach_the_command() {
     let task = sleeping(&bench, &runtime).await;
     let script = "trap 'echo caught; exit 5' INT; echo ready; while :; do sleep 0.05; done";
     let mut open = runtime.exec(task.id, &sh(script)).await.unwrap();
-    let ready = timeout(CEILING, open.program.next()).await.unwrap();
+    let ready = timeout(TIMEOUT, open.program.next()).await.unwrap();
     assert_eq!(ready, ProgramEvent::Output("ready\n".into()));
     open.program.signal(2).await;
-    let told = hear(open).await;
-    assert_eq!((told.output().as_str(), told.ending.code), ("caught\n", 5));
+    let captured = hear(open).await;
+    assert_eq!((captured.output().as_str(), captured.ending.code), ("caught\n", 5));
 }
 
 #[tokio::test]
@@ -160,16 +160,16 @@ async fn a_terminal_supports_resizing_and_control_keys() {
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
     let size = |rows, columns| TerminalSize { rows, columns };
-    let order = ExecOrder {
+    let request = ExecOrder {
         terminal: Some(size(40, 100)),
         ..sh(
             "tty; stty size; trap 'stty size; exit 3' WINCH; echo ready; while :; do sleep 0.05; done",
         )
     };
-    let mut open = runtime.exec(task.id, &order).await.unwrap();
+    let mut open = runtime.exec(task.id, &request).await.unwrap();
     let mut shown = String::new();
     while !shown.contains("ready") {
-        let event = timeout(CEILING, open.program.next()).await.unwrap();
+        let event = timeout(TIMEOUT, open.program.next()).await.unwrap();
         let ProgramEvent::Output(data) = event else {
             panic!("{event:?} after {shown:?}");
         };
@@ -177,12 +177,12 @@ async fn a_terminal_supports_resizing_and_control_keys() {
     }
     assert!(shown.starts_with("/dev/pts/0\r\n40 100\r\n"), "{shown:?}");
     open.program.resize(size(50, 120)).await;
-    let told = hear(open).await;
-    assert_eq!((told.output().as_str(), told.ending.code), ("50 120\r\n", 3));
+    let captured = hear(open).await;
+    assert_eq!((captured.output().as_str(), captured.ending.code), ("50 120\r\n", 3));
 
-    let order = ExecOrder { terminal: Some(size(40, 100)), ..sh("echo ready; exec sleep 1000") };
-    let mut open = runtime.exec(task.id, &order).await.unwrap();
-    let ready = timeout(CEILING, open.program.next()).await.unwrap();
+    let request = ExecOrder { terminal: Some(size(40, 100)), ..sh("echo ready; exec sleep 1000") };
+    let mut open = runtime.exec(task.id, &request).await.unwrap();
+    let ready = timeout(TIMEOUT, open.program.next()).await.unwrap();
     assert_eq!(ready, ProgramEvent::Output("ready\r\n".into()));
     let mut keys = open.input.take().unwrap();
     keys.write_all(b"\x03").await.unwrap();
@@ -200,20 +200,21 @@ async fn files_are_copied_within_the_tasks_own_root() {
     let source = weft_archive::describe(here.path()).unwrap();
     let mut packed = Vec::new();
     weft_archive::pack(here.path(), &source, "", &mut packed).unwrap();
-    let order = FilesOrder::Write { path: "/etc/weft-copied".to_owned(), source, owners: false };
-    let mut open = runtime.files(task.id, &order).await.unwrap();
+    let request =
+        FilesRequest::Write { path: "/etc/weft-copied".to_owned(), source, owners: false };
+    let mut open = runtime.files(task.id, &request).await.unwrap();
     let mut input = open.input.take().unwrap();
     input.write_all(&packed).await.unwrap();
     drop(input);
     assert_eq!(hear(open).await.ending, Ending::default());
     let show = sh("cat /etc/weft-copied/file; readlink /etc/weft-copied/link");
-    let told = ended(&runtime, &task, &show).await;
-    assert_eq!(told.output(), "text/etc/weft-target\n");
+    let captured = ended(&runtime, &task, &show).await;
+    assert_eq!(captured.output(), "text/etc/weft-target\n");
     assert!(!std::path::Path::new("/etc/weft-copied").exists());
 
-    let order =
-        FilesOrder::Read { path: "/etc/weft-copied/file".to_owned(), prefix: String::new() };
-    let open = runtime.files(task.id, &order).await.unwrap();
+    let request =
+        FilesRequest::Read { path: "/etc/weft-copied/file".to_owned(), prefix: String::new() };
+    let open = runtime.files(task.id, &request).await.unwrap();
     let expected = CopySource { kind: SourceKind::File, name: "file".to_owned() };
     assert_eq!(open.source, Some(expected));
     let read = hear(open).await.output;
@@ -223,8 +224,8 @@ async fn files_are_copied_within_the_tasks_own_root() {
     entry.read_to_string(&mut text).unwrap();
     assert_eq!(text, "text");
 
-    let order = FilesOrder::Read { path: "/no/such".to_owned(), prefix: String::new() };
-    let refused = runtime.files(task.id, &order).await.unwrap_err();
+    let request = FilesRequest::Read { path: "/no/such".to_owned(), prefix: String::new() };
+    let refused = runtime.files(task.id, &request).await.unwrap_err();
     assert!(refused.to_string().contains("/no/such"), "{refused}");
 }
 
@@ -244,7 +245,7 @@ async fn a_port_of_the_tasks_own_loopback_is_reached() {
     assert!(refused.to_string().ends_with("it listens on 7000"), "{refused}");
     let mut open = connect_to_port(&runtime, task, 7000).await.unwrap();
     open.input.as_mut().unwrap().write_all(b"hello").await.unwrap();
-    let answer = timeout(CEILING, open.program.next()).await.unwrap();
+    let answer = timeout(TIMEOUT, open.program.next()).await.unwrap();
     assert_eq!(answer, ProgramEvent::Output("HELLO".into()));
     assert_eq!(hear(open).await.ending, Ending::default());
 }

@@ -14,7 +14,7 @@ async fn a_restarted_daemon_adopts_a_running_task_and_sees_its_exit() {
     let runtime = bench.open().await;
     assert_eq!(runtime.observe()[&task], before, "same process, same start");
     wait_for_output(&runtime, task, "ready").await;
-    let ended = runtime.stop(task, term(CEILING)).await.unwrap();
+    let ended = runtime.stop(task, term(TIMEOUT)).await.unwrap();
     assert_eq!(ended.exit().unwrap().reason, ExitReason::Code(5));
 }
 

@@ -20,12 +20,12 @@ fn file(target: &str, data: &str) -> TaskFile {
 }
 
 /// The files below a directory that hold the canary.
-fn spilt(dir: &Path) -> Vec<std::path::PathBuf> {
+fn leaked_files(dir: &Path) -> Vec<std::path::PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap().flatten() {
         let path = entry.path();
         if path.is_dir() {
-            found.extend(spilt(&path));
+            found.extend(leaked_files(&path));
         } else if fs::read(&path).is_ok_and(|bytes| {
             let canary = CANARY.as_bytes();
             bytes.windows(canary.len()).any(|part| part == canary)
@@ -83,7 +83,7 @@ async fn secrets_are_never_on_disk_and_survive_daemon_restarts() {
     };
     let task = launch.id;
     let running = start(&runtime, launch.clone()).await;
-    assert_eq!(spilt(bench.state.path()), Vec::<std::path::PathBuf>::new());
+    assert_eq!(leaked_files(bench.state.path()), Vec::<std::path::PathBuf>::new());
     let pid = pid(&running);
     for what in ["cmdline", "environ"] {
         let text = fs::read(format!("/proc/{pid}/{what}")).unwrap();

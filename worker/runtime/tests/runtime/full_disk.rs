@@ -5,9 +5,13 @@ use weft_runtime::{Bind, Exit, ExitReason, ProcessRuntime, Runtime, TaskLaunch};
 
 /// Starts a task on a full disk, lets it print much more than a pipe holds, and returns how it
 /// exited.
-async fn talks(bench: &Bench, runtime: &ProcessRuntime, full_before_start: bool) -> (TaskId, Exit) {
+async fn run_noisy_task(
+    bench: &Bench,
+    runtime: &ProcessRuntime,
+    full_before_start: bool,
+) -> (TaskId, Exit) {
     let shared = tempfile::tempdir_in("/var/tmp").unwrap();
-    let said = |name: &str| shared.path().join(name);
+    let output = |name: &str| shared.path().join(name);
     let launch = TaskLaunch {
         mounts: vec![Bind {
             source: shared.path().to_owned(),
@@ -27,9 +31,9 @@ async fn talks(bench: &Bench, runtime: &ProcessRuntime, full_before_start: bool)
     }
     pid(&runtime.start(task).await.unwrap());
     bench.fill();
-    fs::write(said("talk"), "").unwrap();
-    wait("it has printed", || said("told").exists().then_some(())).await;
-    fs::write(said("end"), "").unwrap();
+    fs::write(output("talk"), "").unwrap();
+    wait("it has printed", || output("told").exists().then_some(())).await;
+    fs::write(output("end"), "").unwrap();
     (task, exit(runtime, task).await)
 }
 
@@ -39,7 +43,7 @@ async fn a_task_runs_on_a_full_disk_and_its_exit_is_known() {
     let mut bench = Bench::on_small_disk();
     bench.launch_records_dir = Some(orders.path().to_owned());
     let runtime = bench.open().await;
-    let (task, exit) = talks(&bench, &runtime, true).await;
+    let (task, exit) = run_noisy_task(&bench, &runtime, true).await;
     assert_eq!(exit.reason, ExitReason::Code(7));
     drop(runtime);
     let runtime = bench.open().await;
@@ -52,7 +56,7 @@ async fn a_task_runs_on_a_full_disk_and_its_exit_is_known() {
 async fn an_exit_that_cannot_be_recorded_is_still_reported_also_by_the_next_daemon() {
     let bench = Bench::on_small_disk();
     let runtime = bench.open().await;
-    let (task, exit) = talks(&bench, &runtime, false).await;
+    let (task, exit) = run_noisy_task(&bench, &runtime, false).await;
     assert!(matches!(exit.reason, ExitReason::Lost(_)), "{exit:?}");
     drop(runtime);
     let runtime = bench.open().await;

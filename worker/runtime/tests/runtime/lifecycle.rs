@@ -75,7 +75,7 @@ async fn a_task_that_handles_the_signal_exits_with_its_own_code() {
     let task = launch.id;
     start(&runtime, launch).await;
     wait_for_output(&runtime, task, "ready").await;
-    let ended = runtime.stop(task, term(CEILING)).await.unwrap();
+    let ended = runtime.stop(task, term(TIMEOUT)).await.unwrap();
     assert_eq!(ended.exit().unwrap().reason, ExitReason::Code(3));
     assert_eq!(output(&runtime, task).await, "ready\nbye\n");
 }
@@ -102,9 +102,9 @@ async fn an_idle_task_without_a_signal_handler_is_not_waited_for() {
     let task = launch.id;
     start(&runtime, launch).await;
     let before = Instant::now();
-    let ended = runtime.stop(task, term(CEILING * 2)).await.unwrap();
+    let ended = runtime.stop(task, term(TIMEOUT * 2)).await.unwrap();
     assert_eq!(ended.exit().unwrap().reason, ExitReason::Signal(9));
-    assert!(before.elapsed() < CEILING);
+    assert!(before.elapsed() < TIMEOUT);
 }
 
 #[tokio::test]
@@ -114,7 +114,7 @@ async fn a_server_behind_a_shell_that_ignores_the_signal_gets_its_grace_period()
     let launch = bench.shell("(sleep 1; echo served); echo bye");
     let task = launch.id;
     start(&runtime, launch).await;
-    let ended = runtime.stop(task, term(CEILING)).await.unwrap();
+    let ended = runtime.stop(task, term(TIMEOUT)).await.unwrap();
     assert_eq!(ended.exit().unwrap().reason, ExitReason::Code(0));
     assert_eq!(output(&runtime, task).await, "served\nbye\n");
 }
@@ -136,7 +136,7 @@ async fn a_server_without_a_handler_finishes_the_current_request() {
     wait("it listens", || (!runtime.open_ports(task).is_empty()).then_some(())).await;
     let answer = std::thread::spawn(move || (netns.curl("http://127.0.0.1:8000/"), netns));
     wait_for_output(&runtime, task, "asked").await;
-    let ended = runtime.stop(task, term(CEILING * 2)).await.unwrap();
+    let ended = runtime.stop(task, term(TIMEOUT * 2)).await.unwrap();
     assert_eq!(ended.exit().unwrap().reason, ExitReason::Signal(9));
     let (answer, _netns) = answer.join().unwrap();
     assert_eq!(answer.as_deref(), Some("whole"));
@@ -174,7 +174,7 @@ async fn an_init_process_forwards_signals_and_reaps_orphans() {
     let init = pid(&start(&runtime, launch).await);
     wait_for_output(&runtime, task, "ready").await;
     wait("all orphans are reaped", || (children(init).len() == 1).then_some(())).await;
-    let ended = runtime.stop(task, term(CEILING)).await.unwrap();
+    let ended = runtime.stop(task, term(TIMEOUT)).await.unwrap();
     assert_eq!(ended.exit().unwrap().reason, ExitReason::Code(3));
 
     let (exit, _) = run(&runtime, with_init(&["sh", "-c", "kill -9 $$"])).await;
@@ -209,7 +209,7 @@ async fn stopping_before_the_start_keeps_the_task_from_starting() {
     let task = launch.id;
     runtime.prepare(launch).await.unwrap();
     assert_eq!(runtime.observe()[&task], TaskObservation::Prepared);
-    runtime.stop(task, term(CEILING)).await.unwrap();
+    runtime.stop(task, term(TIMEOUT)).await.unwrap();
     let seen = runtime.start(task).await.unwrap();
     assert!(matches!(seen.exit().unwrap().reason, ExitReason::NotStarted(_)), "{seen:?}");
 }

@@ -33,7 +33,7 @@ async fn followed_lines_come_as_they_are_written_and_end_with_the_task() {
         seen.push(lines.next().await.unwrap().unwrap().bytes);
     }
     assert_eq!(seen, ["b", "c"]);
-    runtime.stop(task, term(CEILING)).await.unwrap();
+    runtime.stop(task, term(TIMEOUT)).await.unwrap();
     let rest: Vec<_> = lines.map(|line| line.unwrap().bytes).collect().await;
     assert_eq!(rest, ["d"]);
 }

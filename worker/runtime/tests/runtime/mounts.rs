@@ -237,7 +237,8 @@ async fn groups_capabilities_limits_and_sysctls_are_applied() {
 
 #[tokio::test]
 async fn a_task_has_its_own_limit_of_open_files_whatever_the_daemons_is() {
-    // Only the soft limit can be raised again, and in a container root may be unable to raise the hard one.
+    // Only the soft limit can be raised again, and in a container root may be unable to raise the
+    // hard one.
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     let hard =
         setrlimit(Resource::RLIMIT_NOFILE, 1024, 524_288).map_or(hard.min(524_288), |()| 524_288);

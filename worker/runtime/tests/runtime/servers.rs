@@ -45,6 +45,6 @@ async fn unmodified_redis_serves_and_stops_gracefully() {
         .output()
         .unwrap();
     assert_eq!(String::from_utf8_lossy(&pong.stdout), "PONG\n");
-    let ended = runtime.stop(task, term(CEILING)).await.unwrap();
+    let ended = runtime.stop(task, term(TIMEOUT)).await.unwrap();
     assert!(ended.exit().unwrap().is_success(), "{ended:?}");
 }

@@ -18,7 +18,7 @@ use weft_runtime::{
 };
 
 /// Nothing here takes this long unless it is broken.
-pub(crate) const CEILING: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 static COUNTER: AtomicU32 = AtomicU32::new(0);
 
@@ -163,7 +163,7 @@ pub(crate) async fn script(bench: &Bench, runtime: &ProcessRuntime, script: &str
 
 pub(crate) async fn exit(runtime: &ProcessRuntime, task: TaskId) -> Exit {
     let mut changes = runtime.changes();
-    let waited = tokio::time::timeout(CEILING, async {
+    let waited = tokio::time::timeout(TIMEOUT, async {
         loop {
             changes.borrow_and_update();
             if let Some(exit) = runtime.observe().get(&task).and_then(TaskObservation::exit) {
@@ -193,14 +193,14 @@ pub(crate) async fn wait<T>(what: &str, mut condition: impl FnMut() -> Option<T>
         if let Some(value) = condition() {
             return value;
         }
-        assert!(start.elapsed() < CEILING, "timed out waiting until {what}");
+        assert!(start.elapsed() < TIMEOUT, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 fn wait_sync<T>(mut condition: impl FnMut() -> Option<T>) -> Option<T> {
     let start = Instant::now();
-    while start.elapsed() < CEILING {
+    while start.elapsed() < TIMEOUT {
         if let Some(value) = condition() {
             return Some(value);
         }
@@ -216,7 +216,7 @@ pub(crate) async fn wait_for_output(runtime: &ProcessRuntime, task: TaskId, text
         if output.contains(text) {
             return;
         }
-        assert!(start.elapsed() < CEILING, "{text:?} never came: {output}");
+        assert!(start.elapsed() < TIMEOUT, "{text:?} never came: {output}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

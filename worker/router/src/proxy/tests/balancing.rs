@@ -12,8 +12,8 @@ use weft_routes::{Balance, Forward, StickyCookie};
 async fn numbered(count: u8) -> u16 {
     let mut port = 0;
     for number in 1..=count {
-        let answer = move |_| async move { text(number.to_string()) };
-        port = start(number, port, false, answer).await;
+        let response = move |_| async move { text(number.to_string()) };
+        port = start(number, port, false, response).await;
     }
     port
 }
@@ -91,7 +91,7 @@ fn an_application_session_stays_on_the_task_that_started_it() {
     run(async {
         let mut port = 0;
         for number in 1..=3 {
-            let answer = move |request: Request<_>| async move {
+            let handler = move |request: Request<_>| async move {
                 let mut reply = text(number.to_string());
                 if request.uri() == "/login" {
                     let cookie = "session=42; Path=/".parse().unwrap();
@@ -99,7 +99,7 @@ fn an_application_session_stays_on_the_task_that_started_it() {
                 }
                 reply
             };
-            port = start(number, port, false, answer).await;
+            port = start(number, port, false, handler).await;
         }
         let mut forward = Forward::to(port);
         forward.balance = Balance::ApplicationCookie("session".into());
@@ -147,38 +147,38 @@ fn requests_count_as_active_until_their_last_byte() {
     run(async {
         let gate = Arc::new(Semaphore::new(0));
         let waiting = gate.clone();
-        let answer = move |_| {
+        let response = move |_| {
             let gate = waiting.clone();
             async move {
                 gate.acquire().await.unwrap().forget();
                 text("done")
             }
         };
-        let port = start(1, 0, false, answer).await;
+        let port = start(1, 0, false, response).await;
         let task = task(1);
         let route = route("a.io", Forward::to(port));
         let rig = Rig::new(vec![service(route, std::slice::from_ref(&task))]).await;
         let open = || task.open.load(Ordering::SeqCst);
         let mut client = rig.http1().await;
         let request = get("a.io", "/").body(empty()).unwrap();
-        let answer = tokio::task::spawn_local(client.send_request(request));
+        let response = tokio::task::spawn_local(client.send_request(request));
         while open() == 0 {
             tokio::task::yield_now().await;
         }
         assert_eq!(open(), 1);
         gate.add_permits(1);
-        let answer = answer.await.unwrap().unwrap();
-        assert_eq!(body(answer).await, "done");
+        let response = response.await.unwrap().unwrap();
+        assert_eq!(body(response).await, "done");
         assert_eq!(rig.records(1).await, ["200 web web.1 4 GET a.io/"]);
         assert_eq!(open(), 0);
         // The client disconnects early.
         let mut client = rig.http1().await;
         let request = get("a.io", "/").body(empty()).unwrap();
-        let answer = tokio::task::spawn_local(client.send_request(request));
+        let response = tokio::task::spawn_local(client.send_request(request));
         while open() == 0 {
             tokio::task::yield_now().await;
         }
-        answer.abort();
+        response.abort();
         drop(client);
         let records = rig.records(2).await;
         assert_eq!(records[1], "499 web web.1 0 GET a.io/ client-gone");
@@ -196,7 +196,7 @@ fn a_route_change_applies_to_the_next_request() {
         };
         let rig = Rig::with(with(&[task(1)]), Default::default(), None).await;
         let mut client = rig.http1().await;
-        for (tasks, answer, status) in [
+        for (tasks, expected, status) in [
             (vec![task(1)], "1", StatusCode::OK),
             (vec![task(2)], "2", StatusCode::OK),
             (vec![], "503", StatusCode::SERVICE_UNAVAILABLE),
@@ -207,7 +207,7 @@ fn a_route_change_applies_to_the_next_request() {
             let request = get("a.io", "/").body(empty()).unwrap();
             let response = client.send_request(request).await.unwrap();
             assert_eq!(response.status(), status);
-            assert!(body(response).await.starts_with(answer));
+            assert!(body(response).await.starts_with(expected));
         }
     });
 }

@@ -97,12 +97,13 @@ fn bodies_are_streamed_in_both_directions() {
             let request = if http2 { request } else { request.header("host", "a.io") };
             let request = request.body(StreamBody::new(Box::pin(stream))).unwrap();
             sender.send("one".into()).await.unwrap();
-            let response = match http2 {
-                true => rig.http2().await.send_request(request).await.unwrap(),
-                false => rig.send(request).await,
+            let response = if http2 {
+                rig.http2().await.send_request(request).await.unwrap()
+            } else {
+                rig.send(request).await
             };
-            let mut answer = response.into_body();
-            let mut next = async || answer.frame().await?.ok()?.into_data().ok();
+            let mut reply = response.into_body();
+            let mut next = async || reply.frame().await?.ok()?.into_data().ok();
             assert_eq!(next().await.unwrap(), "one");
             sender.send("two".into()).await.unwrap();
             assert_eq!(next().await.unwrap(), "two");
@@ -121,8 +122,8 @@ fn a_body_without_a_length_is_forwarded_for_every_method() {
                 "{method} / HTTP/1.1\r\nhost: a.io\r\ntransfer-encoding: chunked\r\n\
                  connection: close\r\n\r\n5\r\nhello\r\n0\r\n\r\n"
             );
-            let answer = rig.raw(request.as_bytes()).await;
-            assert!(answer.contains("\n\nhello\n"), "{answer}");
+            let response = rig.raw(request.as_bytes()).await;
+            assert!(response.contains("\n\nhello\n"), "{response}");
         }
     });
 }
@@ -141,8 +142,8 @@ fn upstream_connections_are_reused() {
                 tokio::task::spawn_local(async move {
                     let mut buffer = [0; 4096];
                     while io.read(&mut buffer).await.unwrap() > 0 {
-                        let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
-                        io.write_all(answer).await.unwrap();
+                        let reply = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
+                        io.write_all(reply).await.unwrap();
                     }
                 });
             }
@@ -203,8 +204,8 @@ fn grpc_is_forwarded_with_its_trailers() {
             assert_eq!(request.uri().authority().unwrap(), "a.io");
             let mut trailers = http::HeaderMap::new();
             trailers.insert("grpc-status", "0".parse().unwrap());
-            let answer = Full::new(Bytes::from("message"));
-            Response::new(answer.with_trailers(async { Some(Ok(trailers)) }).boxed())
+            let reply = Full::new(Bytes::from("message"));
+            Response::new(reply.with_trailers(async { Some(Ok(trailers)) }).boxed())
         });
         let mut forward = Forward::to(port.await);
         forward.protocol = Protocol::Http2;
@@ -216,9 +217,9 @@ fn grpc_is_forwarded_with_its_trailers() {
                 .body(Full::new(Bytes::from("question")))
                 .unwrap();
             let response = client.send_request(request).await.unwrap();
-            let answer = response.into_body().collect().await.unwrap();
-            assert_eq!(answer.trailers().unwrap()["grpc-status"], "0");
-            assert_eq!(answer.to_bytes(), "message");
+            let reply = response.into_body().collect().await.unwrap();
+            assert_eq!(reply.trailers().unwrap()["grpc-status"], "0");
+            assert_eq!(reply.to_bytes(), "message");
         }
     });
 }
@@ -231,16 +232,16 @@ fn continue_is_sent_only_when_a_task_reads_the_body() {
         let head =
             "POST / HTTP/1.1\r\nhost: a.io\r\nexpect: 100-continue\r\ncontent-length: 5\r\n\r\n";
         io.write_all(head.as_bytes()).await.unwrap();
-        let mut asked = [0; 25];
-        io.read_exact(&mut asked).await.unwrap();
-        assert_eq!(&asked, b"HTTP/1.1 100 Continue\r\n\r\n");
+        let mut request = [0; 25];
+        io.read_exact(&mut request).await.unwrap();
+        assert_eq!(&request, b"HTTP/1.1 100 Continue\r\n\r\n");
         io.write_all(b"hello").await.unwrap();
-        let mut answer = vec![0; 4096];
-        let read = io.read(&mut answer).await.unwrap();
-        let answer = String::from_utf8_lossy(&answer[..read]).into_owned();
-        assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
+        let mut response = vec![0; 4096];
+        let read = io.read(&mut response).await.unwrap();
+        let response = String::from_utf8_lossy(&response[..read]).into_owned();
+        assert!(response.starts_with("HTTP/1.1 200 OK"), "{response}");
         let unknown = head.replace("a.io", "b.io");
-        let answer = rig.raw(unknown.as_bytes()).await;
-        assert!(answer.starts_with("HTTP/1.1 404"), "{answer}");
+        let response = rig.raw(unknown.as_bytes()).await;
+        assert!(response.starts_with("HTTP/1.1 404"), "{response}");
     });
 }

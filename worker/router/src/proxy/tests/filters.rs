@@ -137,17 +137,17 @@ fn an_oversized_body_is_rejected_and_the_client_can_read_the_error() {
         let head = format!("POST / HTTP/1.1\r\nhost: a.io\r\ncontent-length: {size}\r\n\r\n");
         io.write_all(head.as_bytes()).await.unwrap();
         io.write_all(&vec![b'x'; size]).await.unwrap();
-        let mut answer = [0; 12];
-        io.read_exact(&mut answer).await.unwrap();
-        assert_eq!(&answer, b"HTTP/1.1 413");
+        let mut response = [0; 12];
+        io.read_exact(&mut response).await.unwrap();
+        assert_eq!(&response, b"HTTP/1.1 413");
         // No `Content-Length`.
         let part = format!("3e8\r\n{}\r\n", "x".repeat(1_000));
         let request = format!(
             "POST / HTTP/1.1\r\nhost: a.io\r\nconnection: close\r\n\
              transfer-encoding: chunked\r\n\r\n{part}{part}0\r\n\r\n"
         );
-        let answer = rig.raw(request.as_bytes()).await;
-        assert!(answer.starts_with("HTTP/1.1 413"), "{answer}");
+        let response = rig.raw(request.as_bytes()).await;
+        assert!(response.starts_with("HTTP/1.1 413"), "{response}");
     });
 }
 
@@ -155,13 +155,13 @@ fn an_oversized_body_is_rejected_and_the_client_can_read_the_error() {
 fn responses_are_compressed_while_streaming() {
     run(async {
         let line = "Weft routes requests.\n";
-        let answer = move |_| async move {
+        let handler = move |_| async move {
             let mut reply = text(line.repeat(1_000));
             let kind = "text/plain".parse().unwrap();
             reply.headers_mut().insert("content-type", kind);
             reply
         };
-        let mut forward = Forward::to(start(1, 0, false, answer).await);
+        let mut forward = Forward::to(start(1, 0, false, handler).await);
         forward.compress = true;
         let rig = Rig::new(vec![service(route("a.io", forward), &[task(1)])]).await;
         let request = get("a.io", "/").header("accept-encoding", "gzip, br");

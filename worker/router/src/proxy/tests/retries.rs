@@ -9,7 +9,7 @@ use weft_routes::Forward;
 
 /// Starts a task whose first connection responds once and closes on the second request. Returns all
 /// requests that it receives.
-async fn forgetful() -> (Rig, Rc<RefCell<Vec<String>>>) {
+async fn flaky_task() -> (Rig, Rc<RefCell<Vec<String>>>) {
     let seen = Rc::new(RefCell::new(Vec::new()));
     let requests = seen.clone();
     let port = start_raw(1, 0, move |mut io, number| {
@@ -24,7 +24,7 @@ async fn forgetful() -> (Rig, Rc<RefCell<Vec<String>>>) {
                 if number == 0 && answered == 1 {
                     return;
                 }
-                say(&mut io, "ok").await;
+                respond_text(&mut io, "ok").await;
             }
         }
     });
@@ -35,7 +35,7 @@ async fn forgetful() -> (Rig, Rc<RefCell<Vec<String>>>) {
 #[test]
 fn an_idempotent_request_is_retried() {
     run(async {
-        let (rig, seen) = forgetful().await;
+        let (rig, seen) = flaky_task().await;
         for _ in 0..2 {
             let response = rig.send(get("a.io", "/").body(empty()).unwrap()).await;
             assert_eq!(body(response).await, "ok");
@@ -48,7 +48,7 @@ fn an_idempotent_request_is_retried() {
 #[test]
 fn a_non_idempotent_request_is_never_sent_twice() {
     run(async {
-        let (rig, seen) = forgetful().await;
+        let (rig, seen) = flaky_task().await;
         let post = || Request::post("/").header("host", "a.io").body(empty()).unwrap();
         assert_eq!(rig.send(post()).await.status(), StatusCode::OK);
         let lost = rig.send(post()).await;
@@ -62,15 +62,15 @@ fn a_non_idempotent_request_is_never_sent_twice() {
 #[test]
 fn a_request_that_crashes_its_task_does_not_crash_them_all() {
     run(async {
-        let asked = Rc::new(RefCell::new(Vec::new()));
+        let request = Rc::new(RefCell::new(Vec::new()));
         let mut port = 0;
         for number in 1..=4 {
-            let asked = asked.clone();
+            let request = request.clone();
             port = start_raw(number, port, move |mut io, _| {
-                let asked = asked.clone();
+                let request = request.clone();
                 async move {
                     read_head(&mut io).await;
-                    asked.borrow_mut().push(number);
+                    request.borrow_mut().push(number);
                 }
             })
             .await;
@@ -79,8 +79,8 @@ fn a_request_that_crashes_its_task_does_not_crash_them_all() {
         let rig = Rig::new(vec![service(route("a.io", Forward::to(port)), &tasks)]).await;
         let lost = rig.send(get("a.io", "/").body(empty()).unwrap()).await;
         assert_eq!(lost.status(), StatusCode::BAD_GATEWAY);
-        assert_eq!(asked.borrow().len(), 2);
-        assert_ne!(asked.borrow()[0], asked.borrow()[1]);
+        assert_eq!(request.borrow().len(), 2);
+        assert_ne!(request.borrow()[0], request.borrow()[1]);
     });
 }
 
@@ -98,8 +98,8 @@ fn a_request_is_not_retried_once_its_response_has_started() {
             });
             let route = route("a.io", Forward::to(port.await));
             let rig = Rig::new(vec![service(route, &[task(1)])]).await;
-            let answer = rig.raw(b"GET / HTTP/1.1\r\nhost: a.io\r\n\r\n").await;
-            assert!(answer.trim_end().ends_with("half"), "{answer}");
+            let response = rig.raw(b"GET / HTTP/1.1\r\nhost: a.io\r\n\r\n").await;
+            assert!(response.trim_end().ends_with("half"), "{response}");
             let records = rig.records(1).await;
             assert_eq!(records, ["200 web web.1 4 GET a.io/ broke-off"]);
         }

@@ -5,7 +5,7 @@ use crate::filter::Clients;
 use crate::proxy::limits::Limits;
 use crate::proxy::{Connection, Spawn, Worker, serve};
 use crate::state::{Backend, RoutedService, State};
-use crate::write_batcher::Outbox;
+use crate::write_batcher::WriteBatcher;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use http::{Request, Response};
@@ -38,11 +38,11 @@ pub(super) fn run<F: Future>(test: F) -> F::Output {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build_local(LocalOptions::default());
-    let within = async {
+    let timeout = async {
         let limit = std::time::Duration::from_secs(30);
         tokio::time::timeout(limit, test).await.unwrap()
     };
-    runtime.unwrap().block_on(within)
+    runtime.unwrap().block_on(timeout)
 }
 
 /// The recorded requests: status, service, task, error and request line.
@@ -143,7 +143,7 @@ impl Rig {
             state.clone(),
             Arc::<Clients>::default(),
             recorder,
-            Outbox::default(),
+            WriteBatcher::default(),
             shutdown,
         );
         worker.limits = limits;
@@ -160,7 +160,7 @@ impl Rig {
                     server_name: server_name.map(String::from),
                     http2: false,
                 };
-                let io = worker.outbox.attach(io);
+                let io = worker.batcher.attach(io);
                 tokio::task::spawn_local(serve(io, connection, worker.clone()));
             }
         });
@@ -206,10 +206,10 @@ impl Rig {
     pub(super) async fn raw(&self, bytes: &[u8]) -> String {
         let mut io = TcpStream::connect(self.addr).await.unwrap();
         io.write_all(bytes).await.unwrap();
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         // A reset also counts as a close.
-        let _end = io.read_to_end(&mut answer).await;
-        String::from_utf8_lossy(&answer).into_owned()
+        let _end = io.read_to_end(&mut response).await;
+        String::from_utf8_lossy(&response).into_owned()
     }
 
     /// Waits for `count` recorded requests and returns them.
@@ -222,7 +222,7 @@ impl Rig {
 }
 
 /// Starts a task with a request handler, and returns its port. Port 0 picks a free one.
-pub(super) async fn start<F, R>(number: u8, port: u16, http2: bool, answer: F) -> u16
+pub(super) async fn start<F, R>(number: u8, port: u16, http2: bool, response: F) -> u16
 where
     F: Fn(Request<Incoming>) -> R + Clone + 'static,
     R: Future<Output = Reply> + 'static,
@@ -232,10 +232,10 @@ where
     tokio::task::spawn_local(async move {
         loop {
             let (io, _) = listener.accept().await.unwrap();
-            let answer = answer.clone();
+            let response = response.clone();
             let service = service_fn(move |request| {
-                let answer = answer(request);
-                async move { Ok::<_, Infallible>(answer.await) }
+                let response = response(request);
+                async move { Ok::<_, Infallible>(response.await) }
             });
             let io = TokioIo::new(io);
             tokio::task::spawn_local(async move {
@@ -315,8 +315,8 @@ pub(super) async fn read_head(io: &mut TcpStream) -> String {
 }
 
 /// Responds with a short text, and keeps the connection open.
-pub(super) async fn say(io: &mut TcpStream, text: &str) {
+pub(super) async fn respond_text(io: &mut TcpStream, text: &str) {
     let length = text.len();
-    let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n{text}");
-    io.write_all(answer.as_bytes()).await.unwrap();
+    let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n{text}");
+    io.write_all(response.as_bytes()).await.unwrap();
 }

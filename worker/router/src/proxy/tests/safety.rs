@@ -46,10 +46,13 @@ fn ambiguous_requests_are_rejected() {
             ("CONNECT b.io:443 HTTP/1.1\r\nhost: b.io:443\r\n\r\n", 405),
         ] {
             let closing = request.replacen("\r\n", "\r\nconnection: close\r\n", 1);
-            let answer = rig.raw(closing.as_bytes()).await;
+            let response = rig.raw(closing.as_bytes()).await;
             let expected = format!("HTTP/1.1 {status} ");
             let old = format!("HTTP/1.0 {status} ");
-            assert!(answer.starts_with(&expected) || answer.starts_with(&old), "{request}{answer}");
+            assert!(
+                response.starts_with(&expected) || response.starts_with(&old),
+                "{request}{response}"
+            );
         }
     });
 }
@@ -67,9 +70,12 @@ fn a_second_request_cannot_be_smuggled_in_a_body() {
                 format!("POST / HTTP/1.1\r\nhost: a.io\r\n{lengths}\r\n\r\n0\r\n\r\n{hidden}");
             // The connection closes without `Connection: close`, because the remaining bytes cannot
             // be trusted.
-            let answer = rig.raw(request.as_bytes()).await;
-            assert!(answer.contains("POST / HTTP/1.1") && !answer.contains("hidden"), "{answer}");
-            assert!(!answer.contains("content-length: 4"), "{answer}");
+            let response = rig.raw(request.as_bytes()).await;
+            assert!(
+                response.contains("POST / HTTP/1.1") && !response.contains("hidden"),
+                "{response}"
+            );
+            assert!(!response.contains("content-length: 4"), "{response}");
         }
         assert_eq!(rig.records(2).await.len(), 2);
     });
@@ -85,9 +91,9 @@ fn header_limits_are_far_above_normal_use() {
             format!("GET / HTTP/1.1\r\nhost: a.io\r\nconnection: close\r\n{headers}\r\n")
         };
         for (count, size, status) in [(90, 500, 200), (101, 1, 431), (70, 1_000, 431)] {
-            let answer = rig.raw(with(count, size).as_bytes()).await;
+            let response = rig.raw(with(count, size).as_bytes()).await;
             let expected = format!("HTTP/1.1 {status} ");
-            assert!(answer.starts_with(&expected), "{count} {size} {answer:.80}");
+            assert!(response.starts_with(&expected), "{count} {size} {response:.80}");
         }
     });
 }
@@ -98,7 +104,7 @@ fn slow_clients_time_out() {
         let port = start(1, 0, false, echo).await;
         let services = vec![service(route("a.io", Forward::to(port)), &[task(1)])];
         let short = Duration::from_millis(200);
-        let limits = Limits { head: short, silence: short, stall: short, body: short };
+        let limits = Limits { head: short, keep_alive: short, stall: short, body: short };
         let rig = Rig::with(state(services, &[]), limits, None).await;
         for begin in ["", "GET / HTTP/1.1\r\nhost: a", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"] {
             rig.raw(begin.as_bytes()).await;
@@ -108,9 +114,9 @@ fn slow_clients_time_out() {
         let half = b"POST / HTTP/1.1\r\nhost: a.io\r\ncontent-length: 9\r\n\r\nhalf";
         let mut io = TcpStream::connect(rig.addr).await.unwrap();
         io.write_all(half).await.unwrap();
-        let mut answer = [0; 12];
-        io.read_exact(&mut answer).await.unwrap();
-        assert_eq!(&answer, b"HTTP/1.1 408");
+        let mut response = [0; 12];
+        io.read_exact(&mut response).await.unwrap();
+        assert_eq!(&response, b"HTTP/1.1 408");
     });
 }
 
@@ -163,8 +169,8 @@ fn http2_cannot_inject_a_line_into_http1() {
 #[test]
 fn an_http2_client_that_stops_reading_times_out() {
     run(async {
-        let answer = |_| async { text(vec![b'x'; 10_000_000]) };
-        let port = start(1, 0, false, answer).await;
+        let response = |_| async { text(vec![b'x'; 10_000_000]) };
+        let port = start(1, 0, false, response).await;
         let services = vec![service(route("a.io", Forward::to(port)), &[task(1)])];
         let limits = Limits { stall: Duration::from_millis(200), ..Limits::default() };
         let rig = Rig::with(state(services, &[]), limits, None).await;

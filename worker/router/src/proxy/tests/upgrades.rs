@@ -46,10 +46,10 @@ async fn says_twice(response: Response<Incoming>) {
     let mut io = TokioIo::new(hyper::upgrade::on(response).await.unwrap());
     for word in ["ab", "cd"] {
         io.write_all(word.as_bytes()).await.unwrap();
-        let mut answer = [0; 4];
-        io.read_exact(&mut answer).await.unwrap();
+        let mut reply = [0; 4];
+        io.read_exact(&mut reply).await.unwrap();
         let expected: Vec<u8> = word.bytes().flat_map(|byte| [byte, byte]).collect();
-        assert_eq!(answer[..], expected[..]);
+        assert_eq!(reply[..], expected[..]);
     }
     io.shutdown().await.unwrap();
 }
@@ -81,13 +81,13 @@ fn a_websocket_works_over_both_protocols_and_is_not_an_active_request() {
 #[test]
 fn an_http2_websocket_closes_after_the_tasks_last_bytes() {
     // More than the client's window.
-    const WORDS: usize = 3_000_000;
+    const BYTES: usize = 3_000_000;
     run(async {
         let port = start_raw(1, 0, |mut io, _| async move {
             read_head(&mut io).await;
             let head = b"HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n";
             io.write_all(head).await.unwrap();
-            io.write_all(&vec![1; WORDS]).await.unwrap();
+            io.write_all(&vec![1; BYTES]).await.unwrap();
         });
         let route = route("a.io", Forward::to(port.await));
         let rig = Rig::new(vec![service(route, &[task(1)])]).await;
@@ -96,9 +96,9 @@ fn an_http2_websocket_closes_after_the_tasks_last_bytes() {
             .extension(hyper::ext::Protocol::from_static("websocket"));
         let response = client.send_request(request.body(empty()).unwrap()).await;
         let mut io = TokioIo::new(hyper::upgrade::on(response.unwrap()).await.unwrap());
-        assert_eq!(io.read_to_end(&mut Vec::new()).await.unwrap(), WORDS);
+        assert_eq!(io.read_to_end(&mut Vec::new()).await.unwrap(), BYTES);
         // The client has not closed its side.
-        let ended = format!("200 web web.1 {WORDS} CONNECT a.io/");
+        let ended = format!("200 web web.1 {BYTES} CONNECT a.io/");
         assert_eq!(rig.records(1).await, [ended]);
     });
 }
@@ -174,12 +174,12 @@ fn upstream_tls_works_with_and_without_certificate_verification() {
             ])
             .await;
             for _ in 0..2 {
-                let answer = rig.send(get("a.io", "/").body(empty()).unwrap()).await;
-                let answer = body(answer).await;
-                assert!(answer.lines().next().unwrap().ends_with(version), "{answer}");
+                let response = rig.send(get("a.io", "/").body(empty()).unwrap()).await;
+                let response = body(response).await;
+                assert!(response.lines().next().unwrap().ends_with(version), "{response}");
             }
-            let answer = rig.send(get("strict.io", "/").body(empty()).unwrap()).await;
-            assert_eq!(answer.status(), StatusCode::BAD_GATEWAY);
+            let response = rig.send(get("strict.io", "/").body(empty()).unwrap()).await;
+            assert_eq!(response.status(), StatusCode::BAD_GATEWAY);
         }
     });
 }
@@ -194,7 +194,7 @@ fn an_upstream_connection_can_start_with_a_proxy_header() {
                     return;
                 }
                 let line = head.lines().next().unwrap_or_default();
-                say(&mut io, line).await;
+                respond_text(&mut io, line).await;
             }
         });
         let mut forward = Forward::to(port.await);
