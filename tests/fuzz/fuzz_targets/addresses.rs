@@ -1,4 +1,4 @@
-//! Normalizes host names and paths. What was normalized stays as it is, and has no way out of its path.
+//! Fuzzes host and path normalization: it must be idempotent, and leave no dot segments.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,11 +1,11 @@
-//! Reads lists and cookies in headers. Nothing that frames a message on one connection reaches the next one.
+//! Fuzzes header list and cookie parsing: no hop-by-hop or framing header may be forwarded.
 #![no_main]
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use libfuzzer_sys::fuzz_target;
 
-// By their files: the router around them needs minutes to build.
-#[expect(dead_code, reason = "only what reads is tried")]
+// Included by path, because the whole router takes minutes to build.
+#[expect(dead_code, reason = "only the parsers are fuzzed")]
 #[path = "../../../worker/router/src/balance/cookie.rs"]
 mod cookie;
 #[path = "../../../worker/router/src/filter/hop_by_hop.rs"]
@@ -34,7 +34,7 @@ fuzz_target!(|bytes: &[u8]| {
     cookie::pin(&head.headers, "a");
     cookie::sets_cookie(&response, "a");
     let mut request = HeaderMap::new();
-    hop_by_hop::for_task(&head.headers, |name, value| {
+    hop_by_hop::end_to_end_headers(&head.headers, |name, value| {
         request.append(name, value.clone());
     });
     hop_by_hop::strip_response(&mut response);

@@ -1,5 +1,5 @@
-//! Reads labels of services, and asks the routes that they give about requests. First come labels, one a line,
-//! then an empty line, then addresses.
+//! Fuzzes label parsing and route matching. The input is labels, one per line, then an empty line,
+//! then URLs.
 #![no_main]
 
 use http::HeaderMap;
@@ -24,13 +24,13 @@ fuzz_target!(|text: &str| {
         if !table.find_passthrough(&target.host).is_empty() {
             continue;
         }
-        // People are told who really takes a request.
-        let told = explain(&entries, &request).takes;
+        // `explain` must agree with the routing table.
+        let explained = explain(&entries, &request).takes;
         let same =
-            |one: &Entry<usize>| told.iter().any(|other| Arc::ptr_eq(&one.route, &other.route));
+            |one: &Entry<usize>| explained.iter().any(|other| Arc::ptr_eq(&one.route, &other.route));
         assert!(
-            found.iter().all(same) && found.is_empty() == told.is_empty(),
-            "{target:?}: {told:?}"
+            found.iter().all(same) && found.is_empty() == explained.is_empty(),
+            "{target:?}: {explained:?}"
         );
     }
 });

@@ -1,4 +1,4 @@
-//! Reads answers of tasks. What they say, and where they end, does not depend on the pieces that they arrive in.
+//! Fuzzes the HTTP/1 response parser: the result must not depend on how the input is segmented.
 #![no_main]
 
 use bytes::Bytes;
@@ -6,13 +6,13 @@ use chunked::Part;
 use libfuzzer_sys::fuzz_target;
 use response::Head;
 
-// By their files: the router around them needs minutes to build.
+// Included by path, because the whole router takes minutes to build.
 #[path = "../../../worker/router/src/upstream/chunked.rs"]
 mod chunked;
 #[path = "../../../worker/router/src/upstream/response.rs"]
 mod response;
 
-/// Returns all that is known of an answer. `None`: it has no good head, or its body is damaged.
+/// Parses a response in segments of `size` bytes; `None` if its headers or body are invalid.
 fn read(bytes: &[u8], size: usize) -> Option<impl PartialEq + std::fmt::Debug> {
     let mut pieces = bytes.chunks(size);
     let mut received = Bytes::new();
