@@ -1,5 +1,5 @@
-# The opening of the scripts that make something big and keep it: most of them once per machine, in a cache,
-# and they print where it lies. They source this file. What they make depends on their own text, not on this one.
+# Helpers for the scripts that build a large artifact. Most of them cache it once per machine, and print its path.
+# They source this file. Their cache keys depend on their own text, not on this file.
 # shellcheck shell=sh
 
 script=$(basename "$0" .sh)
@@ -14,7 +14,7 @@ fail() {
     exit 1
 }
 
-# done_if_there PATH: prints the path and ends the script, if something is there.
+# done_if_there PATH: prints the path and exits, if it exists.
 done_if_there() {
     if [ -n "$1" ] && [ -e "$1" ]; then
         echo "$1"
@@ -29,7 +29,7 @@ missing_packages() {
     done
 }
 
-# install_packages PACKAGE...: the lists of packages are fetched only if the ones that are there are old.
+# install_packages PACKAGE...: updates the package lists only if the first attempt fails.
 install_packages() {
     [ $# -gt 0 ] || return 0
     [ "$(id -u)" = 0 ] || fail "these packages are missing: $*"
@@ -40,14 +40,14 @@ install_packages() {
     }
 }
 
-# lock_cache: waits for another run, which may make the same, and keeps others waiting.
+# lock_cache: takes an exclusive lock, since a concurrent run may be building the same artifact.
 lock_cache() {
     mkdir -p "$cache"
     exec 9>"$cache/.lock"
     flock 9
 }
 
-# make_work_dir: makes $work in the cache, which is removed when the script ends.
+# make_work_dir: creates $work in the cache, and removes it when the script exits.
 make_work_dir() {
     work=$(mktemp -d "$cache/make.XXXXXX")
     trap 'rm -rf "$work"' EXIT

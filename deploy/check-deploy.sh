@@ -15,7 +15,7 @@ vagrant vagrant
 PROGRAMS
 )
 
-# Installed, cloud-init would configure this machine at its next boot. So only its checker is taken out.
+# If installed, cloud-init would configure this machine at its next boot, so the package is only unpacked.
 cloud_init=$cache/cloud-init
 if [ ! -e "$cloud_init" ]; then
     install_packages python3-yaml python3-jsonschema python3-jinja2 python3-configobj python3-jsonpatch \

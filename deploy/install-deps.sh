@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs what building, the demo and the tests need and this machine lacks, from Debian's
-# packages. Does nothing, quickly, when everything is there.
+# Installs the Debian packages that the build, the demo and the tests need. Returns quickly if
+# none is missing.
 set -eu
 
 fail() {
@@ -8,7 +8,7 @@ fail() {
     exit 1
 }
 
-# program-or-file package: whether it is there tells whether the package is needed.
+# Each line has a program or file, and the package to install if it is missing.
 needs="
 cc            gcc
 /usr/include/stdio.h libc6-dev
@@ -17,7 +17,7 @@ pkg-config    pkg-config
 dpkg-shlibdeps dpkg-dev
 "
 
-# A package needs no more; the demo runs these.
+# Building the Debian package needs nothing more. The demo runs these.
 [ "${1:-all}" = package ] || needs="$needs
 nginx         nginx-light
 haproxy       haproxy
@@ -35,7 +35,7 @@ ipvsadm       ipvsadm
 iperf3        iperf3
 "
 
-# Tests start engines and a registry of their own, and use Docker's clients on Weft; the demo needs none.
+# Tests start their own engines and registry, and use Docker's clients on Weft. The demo needs none of these.
 case ${1:-all} in
 demo | package) ;;
 *) needs="$needs
@@ -59,7 +59,7 @@ esac
 chromium      chromium
 "
 
-# What the benches compare with. Nothing of it is started here, and tests need none of it.
+# The systems that the benchmarks compare with. They are not started here, and tests do not need them.
 [ "${1:-all}" != bench ] || needs="$needs
 etcd          etcd-server
 wireguard-go  wireguard-go
@@ -83,7 +83,7 @@ Run it as root, or: apt-get install $missing"
     command -v apt-get >/dev/null 2>&1 || fail "these Debian packages are missing and there is no apt-get: $missing"
 
     # Installing nginx or redis starts them as system services, unless policy-rc.d forbids it.
-    # It is put back as it was, also when the installation fails.
+    # The original file is restored, even if the installation fails.
     policy=/usr/sbin/policy-rc.d
     saved=
     if [ -e "$policy" ]; then
@@ -111,7 +111,7 @@ Run it as root, or: apt-get install $missing"
         # shellcheck disable=SC2086
         apt-get install -y -qq --no-install-recommends $missing </dev/null
     }
-    # What policy-rc.d kept from starting now would start at the next boot.
+    # Services that policy-rc.d blocked would otherwise start at the next boot.
     if [ -d /run/systemd/system ]; then
         for service in $missing; do
             case $service in
@@ -132,13 +132,13 @@ Run it as root, or: apt-get install $missing"
     trap - EXIT INT TERM HUP
 fi
 
-# unpack PACKAGE FILES: takes files out of a package, into $unpacked. For packages that would bring services with
-# them, or hundreds of MB.
+# unpack PACKAGE FILES: extracts files from a package into $unpacked. For packages that would install services,
+# or hundreds of MB.
 unpack() {
     package=$1
     shift
     [ "$(id -u)" = 0 ] || fail "$* is missing: run it as root, or install Debian's package $package"
-    echo "install-deps: taking $* out of the package $package"
+    echo "install-deps: extracting $* from the package $package"
     unpacked=$(mktemp -d)
     trap 'rm -rf "$unpacked"' EXIT
     trap 'exit 1' INT TERM HUP
@@ -155,13 +155,13 @@ unpacked_done() {
 }
 
 if [ "${1:-all}" = all ]; then
-    # Tests check metrics and alert rules with Prometheus' own tool, and let Prometheus itself find tasks.
+    # Tests check metrics and alert rules with Prometheus' own tool, and run Prometheus to discover tasks.
     if ! { command -v promtool && command -v prometheus; } >/dev/null 2>&1; then
         unpack prometheus ./usr/bin/promtool ./usr/bin/prometheus
         install -m 755 "$unpacked/usr/bin/promtool" "$unpacked/usr/bin/prometheus" /usr/local/bin
         unpacked_done
     fi
-    # And Ansible's modules for Docker change services.
+    # Tests also manage services with Ansible's Docker modules.
     community=/usr/share/ansible/collections/ansible_collections/community
     if ! [ -d "$community/docker" ]; then
         modules=./usr/lib/python3/dist-packages/ansible_collections/community/docker
@@ -174,7 +174,7 @@ if [ "${1:-all}" = all ]; then
 fi
 
 command -v cargo >/dev/null 2>&1 ||
-    fail "there is no Rust: install it with https://rustup.rs, then open a new shell"
+    fail "Rust is not installed: install it with https://rustup.rs, then open a new shell"
 
 # Only the tests need nextest: `install-deps.sh demo`, `package` and `bench` leave it out.
 if [ "${1:-all}" = all ] && ! cargo nextest --version >/dev/null 2>&1; then

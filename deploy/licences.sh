@@ -1,6 +1,6 @@
 #!/bin/sh
-# Prints the licence texts of all libraries that `weft` contains, each text once. They are in the libraries'
-# sources, which Cargo has fetched to build the program. Called by package.sh.
+# Prints the license texts of all libraries that `weft` contains, each text once. They are in the libraries'
+# sources, which Cargo has fetched to build the binary. Called by package.sh.
 set -eu
 
 cd "$(dirname "$0")/.."
@@ -10,20 +10,20 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM HUP
 
-# Name, version and licence; "(*)" marks repetitions, and a path the crates of Weft.
+# Name, version and license. "(*)" marks duplicates, and a path marks Weft's own crates.
 $CARGO tree --quiet --locked --offline --package weft --edges normal,no-proc-macro --prefix none \
     --format '{p}|{l}' >"$work/tree"
 sed -e 's/ (\*)$//' -e '/ (\//d' -e 's/ v\([^ |]*\)[^|]*|/-\1|/' "$work/tree" | sort -u >"$work/libraries"
 [ -s "$work/libraries" ] || {
-    echo "licences: cargo names no library" >&2
+    echo "licences: cargo lists no libraries" >&2
     exit 1
 }
 
-echo "The program weft contains these libraries:"
+echo "The weft binary contains these libraries:"
 echo
 sed 's/|/: /' "$work/libraries"
 while IFS='|' read -r library _; do
-    # Some contain the sources of a C library, with a licence of its own.
+    # Some contain the sources of a C library, with its own license.
     find "$CARGO_HOME"/registry/src/*/"$library" -maxdepth 2 -type f ! -name '*.rs' \
         \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'copyright*' -o -iname 'notice*' -o -iname 'unlicense*' \) \
         -exec sha256sum {} + | sed "s/\$/|$library/" >"$work/found"
@@ -33,7 +33,7 @@ done <"$work/libraries"
 sort "$work/all" >"$work/texts"
 
 if [ -e "$work/bare" ]; then
-    printf '\n%s\n\n' "These come without a text. What they say of their authors, if anything, follows:"
+    printf '\n%s\n\n' "These include no license text. Their copyright notices, if any, follow:"
     while read -r library; do
         echo "$library"
         grep -rhoi 'copyright (c).*' "$CARGO_HOME"/registry/src/*/"$library" | sort -u | sed 's/^/    /'

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds the Debian package of a binary, and prints its path: package.sh BINARY DIRECTORY. Called by
-# `make package`. The binary must run here: it writes its own completions and man pages.
+# `make package`. The binary must run on this machine: it generates its own completions and man pages.
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
@@ -11,7 +11,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 binary=$(realpath "$1")
 mkdir -p "$2"
 target=$(realpath "$2")
-# The same binary gives the same package.
+# The build is reproducible: the same binary gives the same package.
 : "${SOURCE_DATE_EPOCH:=$(stat -c %Y "$binary")}"
 export SOURCE_DATE_EPOCH
 umask 022
@@ -39,7 +39,7 @@ complete fish fish/vendor_completions.d/weft.fish
 "$binary" man "$share/man/man1"
 gzip -9n "$share"/man/man1/*
 
-# 1.0.0-rc.1 comes before 1.0.0, for Debian by its tilde.
+# Debian needs a tilde to sort 1.0.0-rc.1 before 1.0.0.
 version=$("$binary" --version | cut -d' ' -f2 | tr - '~')
 install -m 644 "$here/debian/copyright" "$doc/copyright"
 "$here/licences.sh" >"$doc/licences"
@@ -52,7 +52,7 @@ weft ($version) stable; urgency=medium
  -- $(sed -n 's/^Maintainer: //p' "$here/debian/control")  $(LC_ALL=C date -u -R -d "@$SOURCE_DATE_EPOCH")
 CHANGES
 
-# It wants to see a source package.
+# dpkg-shlibdeps requires a source package.
 mkdir "$work/debian"
 printf 'Source: weft\n\nPackage: weft\nArchitecture: any\n' >"$work/debian/control"
 libraries=$(cd "$work" && dpkg-shlibdeps -O --ignore-missing-info root/usr/bin/weft | sed -n 's/^shlibs:Depends=//p')

@@ -1,4 +1,4 @@
-# Installs Weft and makes the machines of the inventory one cluster. A second run changes nothing:
+# Installs Weft and forms a cluster from the machines in the inventory. A second run changes nothing:
 #   ansible-playbook -i inventory.yml cluster.yml
 - name: Form the cluster
   hosts: weft_managers:weft_workers

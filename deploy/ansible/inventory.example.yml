@@ -1,7 +1,7 @@
 # Copy it, and replace the names and addresses. The first manager creates the cluster.
 all:
   vars:
-    # What `make package` printed, or see weft_apt_repository in roles/weft/defaults/main.yml.
+    # The path that `make package` printed, or see weft_apt_repository in roles/weft/defaults/main.yml.
     weft_package: ../../target/package/weft_0.3.0_amd64.deb
     ansible_user: admin
     ansible_become: true

@@ -1,4 +1,4 @@
-# Takes a machine out of the cluster in order, and removes Weft from it. Then delete it from the inventory:
+# Gracefully removes a machine from the cluster, and uninstalls Weft. Then delete it from the inventory:
 #   ansible-playbook -i inventory.yml remove.yml -e weft_node=n5
 - name: Remove a machine
   hosts: "{{ weft_node | default('weft_node') }}"

@@ -1,4 +1,4 @@
-# Upgrades a cluster that is in use, one machine after the other. Tasks go on running. The leader is the last
+# Upgrades a cluster that is in use, one machine at a time. Tasks keep running. The leader is the last
 # manager, so that leadership moves once. With -e weft_reboot=true each machine is also drained and rebooted:
 #   ansible-playbook -i inventory.yml upgrade.yml -e weft_package=weft_0.3.0_amd64.deb
 - name: Find the leader
@@ -7,12 +7,12 @@
   become: true
   any_errors_fatal: true
   tasks:
-    - name: Ask each manager who leads
+    - name: Query each manager for the leader
       ansible.builtin.command: weft cluster info --format json
       register: weft_info
       changed_when: false
       check_mode: false
-    - name: Tell the leader from its followers
+    - name: Group the managers into leader and followers
       ansible.builtin.group_by:
         key: "weft_{{ 'leader' if info.node_id == info.leader_node_id else 'followers' }}"
       vars:

@@ -1,5 +1,5 @@
 #cloud-config
-# User data of the first machine: it creates the cluster. Replace PACKAGE_URL with the address of weft_*.deb.
+# User data of the first machine: it creates the cluster. Replace PACKAGE_URL with the URL of weft_*.deb.
 # Then "weft cluster join-token worker --ttl 1h --uses 5" on it gives a token for worker.yaml.
 packages:
   - curl

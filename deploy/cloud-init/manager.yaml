@@ -1,8 +1,8 @@
 #cloud-config
-# User data of a manager: it joins by itself. Replace PACKAGE_URL with the address of weft_*.deb, MANAGER
+# User data of a manager: it joins automatically. Replace PACKAGE_URL with the URL of weft_*.deb, MANAGER
 # with the address of a manager, and JOIN_TOKEN with what this prints there:
 #   weft cluster join-token manager --ttl 1h --uses 5 --quiet
-# Programs on the machine can often read its user data later. So use a token that ends soon.
+# Programs on the machine can often read its user data later, so use a token that expires soon.
 packages:
   - curl
   - ca-certificates

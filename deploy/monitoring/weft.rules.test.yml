@@ -36,22 +36,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: The cluster tolerates no further failure of a manager
-              description: 2 managers with a vote answer. "weft node ls" shows the others.
+              summary: The cluster cannot tolerate another manager failure
+              description: 2 voting managers are reachable. "weft node ls" shows the others.
       - eval_time: 4m
         alertname: WeftManagerDown
         exp_alerts:
           - exp_labels: {severity: warning, manager: n3, manager_id: c}
-            exp_annotations: {summary: Manager n3 does not answer}
+            exp_annotations: {summary: Manager n3 is unreachable}
       - eval_time: 10m
         alertname: WeftNoLeader
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: No manager leads the cluster
+              summary: The cluster has no leader
               description: >-
-                Tasks and networks go on, and nothing can be changed. Bring managers back until most of
-                them run; "weft doctor" on one of them says which are missing.
+                Tasks and networks keep working, but nothing can be changed. Restore managers until a
+                majority is running; "weft doctor" on one of them shows which are missing.
 
   - name: a node whose networks are stuck, and a service without tasks
     interval: 30s
@@ -74,13 +74,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, service: db}
             exp_annotations:
-              summary: No task of service db runs
-              description: '"weft service ps db" says why.'
+              summary: Service db has no running task
+              description: '"weft service ps db" shows why.'
       - eval_time: 20m
         alertname: WeftTasksFail
         exp_alerts:
           - exp_labels: {severity: warning, service: db}
-            exp_annotations: {summary: Tasks of service db fail again and again}
+            exp_annotations: {summary: Tasks of service db fail repeatedly}
 
   - name: routes without tasks, and routes that fail
     interval: 30s
@@ -102,7 +102,7 @@ tests:
           - exp_labels: {severity: critical, service: shop}
             exp_annotations:
               summary: The HTTP routes of service shop have no ready task
-              description: 'Requests get status 503. "weft service ps shop" says why.'
+              description: 'Requests get status 503. "weft service ps shop" shows why.'
       - eval_time: 15m
         alertname: WeftRouteErrors
         exp_alerts:
@@ -110,10 +110,10 @@ tests:
             exp_annotations:
               summary: 10% of the HTTP requests to service web fail
               description: >-
-                In the access log of the nodes, "error" says why the router answered itself; without it the
-                task did.
+                In the access log of the nodes, "error" shows why the router generated the response; without
+                that field, the response came from the task.
 
-  - name: a certificate that ends today, and one that was not there a week ago
+  - name: a certificate that expires today, and one that did not exist a week ago
     interval: 1m
     input_series:
       - {series: 'weft_http_certificate_expiry_timestamp_seconds{instance="n1",host="old.test"}', values: '50400x130'}
@@ -125,4 +125,4 @@ tests:
           - exp_labels: {severity: warning, host: old.test}
             exp_annotations:
               summary: The certificate for old.test expires in 12h 0m 0s
-              description: '"weft route ls" says why it was not renewed, if the cluster orders it.'
+              description: '"weft route ls" shows why it was not renewed, if the cluster orders it.'

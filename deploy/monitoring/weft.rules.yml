@@ -8,35 +8,35 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: No manager leads the cluster
+          summary: The cluster has no leader
           description: >-
-            Tasks and networks go on, and nothing can be changed. Bring managers back until most of
-            them run; "weft doctor" on one of them says which are missing.
+            Tasks and networks keep working, but nothing can be changed. Restore managers until a
+            majority is running; "weft doctor" on one of them shows which are missing.
       - alert: WeftNoSpareManager
         expr: max(weft_raft_voters_reachable) <= floor(max(weft_raft_voters) / 2) + 1 and max(weft_raft_voters) > 2
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: The cluster tolerates no further failure of a manager
-          description: '{{ $value }} managers with a vote answer. "weft node ls" shows the others.'
+          summary: The cluster cannot tolerate another manager failure
+          description: '{{ $value }} voting managers are reachable. "weft node ls" shows the others.'
       - alert: WeftManagerDown
         expr: max by (manager, manager_id) (weft_manager_up) == 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Manager {{ $labels.manager }} does not answer
+          summary: Manager {{ $labels.manager }} is unreachable
       - alert: WeftManagerLocked
         expr: weft_node_locked == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The manager on {{ $labels.instance }} waits for its unlock key
+          summary: The manager on {{ $labels.instance }} is waiting for its unlock key
           description: Run "weft cluster unlock" there.
       - alert: WeftFrequentElections
         expr: max(increase(weft_raft_leader_changes_total[15m])) > 3
         labels: {severity: warning}
         annotations:
-          summary: The cluster changes its leader again and again
+          summary: The cluster changes its leader frequently
           description: Look for slow disks, overloaded managers and lossy links between them.
       - alert: WeftSlowLog
         expr: >-
@@ -46,7 +46,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of manager {{ $labels.instance }} is slow
-          description: One write to the log in a hundred takes longer than {{ $value | humanizeDuration }}.
+          description: The 99th percentile of Raft log writes is {{ $value | humanizeDuration }}.
 
   - name: weft-nodes
     rules:
@@ -61,8 +61,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} reaches no manager'
-          description: Its tasks go on, and get no changes. Run "weft doctor" there.
+          summary: '{{ $labels.instance }} cannot reach any manager'
+          description: Its tasks keep running, but receive no updates. Run "weft doctor" there.
       - alert: WeftNetworksBehind
         expr: >-
           weft_agent_applied_revision < weft_agent_desired_revision
@@ -77,7 +77,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} does not reach node {{ $labels.peer }}'
+          summary: '{{ $labels.instance }} cannot reach node {{ $labels.peer }}'
           description: UDP between the two nodes may be blocked (port 51840 by default).
       - alert: WeftCertificateExpires
         expr: weft_certificate_expiry_timestamp_seconds - time() < 4 * 3600
@@ -86,7 +86,7 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.instance }} was not renewed
           description: >-
-            It expires in {{ $value | humanizeDuration }}. Certificates live for 24 hours and are renewed
+            It expires in {{ $value | humanizeDuration }}. Certificates are valid for 24 hours and are renewed
             much earlier, unless "weft cluster update --cert-ttl" has set less than half a day.
 
   - name: weft-services
@@ -99,7 +99,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Service {{ $labels.service }} has only {{ $value }} tasks
-          description: '"weft service ps {{ $labels.service }}" says why.'
+          description: '"weft service ps {{ $labels.service }}" shows why.'
       - alert: WeftServiceGone
         expr: >-
           max by (service, stack) (weft_service_tasks_running{mode!~".*-job"}) == 0
@@ -107,20 +107,20 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No task of service {{ $labels.service }} runs
-          description: '"weft service ps {{ $labels.service }}" says why.'
+          summary: Service {{ $labels.service }} has no running task
+          description: '"weft service ps {{ $labels.service }}" shows why.'
       - alert: WeftUpdatePaused
         expr: max by (service, stack) (weft_service_update_paused) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The update of service {{ $labels.service }} has stopped
-          description: New tasks failed. "weft service ps {{ $labels.service }}" says why.
+          summary: The update of service {{ $labels.service }} is paused
+          description: New tasks failed. "weft service ps {{ $labels.service }}" shows why.
       - alert: WeftTasksFail
         expr: sum by (service) (increase(weft_task_ends_total{state="failed"}[15m])) > 5
         labels: {severity: warning}
         annotations:
-          summary: Tasks of service {{ $labels.service }} fail again and again
+          summary: Tasks of service {{ $labels.service }} fail repeatedly
       - alert: WeftTaskNearMemoryLimit
         expr: weft_task_memory_bytes / weft_task_memory_limit_bytes > 0.9
         for: 10m
@@ -131,7 +131,7 @@ groups:
   - name: weft-http
     rules:
       - alert: WeftRouteWithoutTasks
-        # A service that was scaled to none is meant to have none.
+        # A service that was scaled to zero is expected to have no tasks.
         expr: >-
           max by (service) (weft_http_ready_tasks) == 0
           and on (service) max by (service) (weft_service_tasks_desired) > 0
@@ -139,7 +139,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The HTTP routes of service {{ $labels.service }} have no ready task
-          description: 'Requests get status 503. "weft service ps {{ $labels.service }}" says why.'
+          description: 'Requests get status 503. "weft service ps {{ $labels.service }}" shows why.'
       - alert: WeftRouteErrors
         expr: >-
           sum by (service) (rate(weft_http_requests_total{service!="",status="5xx"}[5m]))
@@ -149,10 +149,10 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the HTTP requests to service {{ $labels.service }} fail'
           description: >-
-            In the access log of the nodes, "error" says why the router answered itself; without it the
-            task did.
+            In the access log of the nodes, "error" shows why the router generated the response; without
+            that field, the response came from the task.
       - alert: WeftRouteCertificateExpires
-        # Two weeks before the end, unless it was renewed within the last one, as those that live for days are.
+        # Two weeks before expiry, unless it was renewed in the last week, as short-lived certificates are.
         expr: >-
           (min by (host) (weft_http_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
           and min by (host) (weft_http_certificate_expiry_timestamp_seconds)
@@ -162,4 +162,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The certificate for {{ $labels.host }} expires in {{ $value | humanizeDuration }}
-          description: '"weft route ls" says why it was not renewed, if the cluster orders it.'
+          description: '"weft route ls" shows why it was not renewed, if the cluster orders it.'

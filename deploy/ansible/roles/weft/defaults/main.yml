@@ -3,11 +3,11 @@
 weft_package: ""
 weft_apt_repository: ""
 
-# Address that the others reach a machine at. Needed only for a machine with several: IP[:PORT], on the first
+# Address that a machine advertises to other nodes. Needed only for a machine with several: IP[:PORT], on the first
 # manager also INTERFACE[:PORT].
 weft_advertise_addr: ""
 
-# Further options for the cluster, see "weft cluster init --help".
+# Additional options for the cluster, see "weft cluster init --help".
 weft_init_options: []
 
 # Drains and reboots each machine during an upgrade.

@@ -1,7 +1,7 @@
 galaxy_info:
   role_name: weft
   author: The Weft maintainers
-  description: Installs Weft, and makes machines a cluster
+  description: Installs Weft and forms a cluster
   license: Apache-2.0
   min_ansible_version: "2.14"
   platforms:

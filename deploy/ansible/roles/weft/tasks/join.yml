@@ -1,4 +1,4 @@
-- name: Ask what this machine is
+- name: Get the state of the node
   ansible.builtin.command: weft cluster info --format json
   register: weft_info
   changed_when: false
@@ -11,7 +11,7 @@
     weft_state: "{{ (weft_info.stdout | from_json).state if weft_info.rc == 0 else 'none' }}"
     weft_role: "{{ 'manager' if inventory_hostname in groups['weft_managers'] else 'worker' }}"
 
-- name: Say what a run would do
+- name: Report what a run would do
   ansible.builtin.debug:
     msg: "This machine would join the cluster as a {{ weft_role }}"
   when:
@@ -24,13 +24,13 @@
     - not ansible_check_mode
     - weft_state == 'none'
   block:
-    - name: Ask where others join
+    - name: Get the address to join through
       ansible.builtin.command: weft cluster info --format json
       delegate_to: "{{ weft_member }}"
       register: weft_entry
       changed_when: false
 
-    - name: Get a token for this machine alone
+    - name: Create a single-use join token
       ansible.builtin.command: weft cluster join-token {{ weft_role }} --ttl 10m --uses 1 --quiet
       delegate_to: "{{ weft_member }}"
       register: weft_token
@@ -53,7 +53,7 @@
         entry: "{{ weft_entry.stdout | from_json }}"
         through: "{{ entry.cluster.members | selectattr('node_id', '==', entry.node_id) | map(attribute='address') | first }}"
       changed_when: true
-      # Each new manager gets the log before the next one comes.
+      # Each new manager gets the log before the next one joins.
       throttle: "{{ 1 if weft_role == 'manager' else 0 }}"
   always:
     - name: Remove the token

@@ -7,7 +7,7 @@
   delay: 2
   changed_when: false
 
-- name: Wait until the node is ready, and all managers answer each other
+- name: Wait until the node is ready, and all managers are reachable
   ansible.builtin.command: weft node ls --format json
   delegate_to: "{{ weft_member }}"
   register: weft_nodes

@@ -1,13 +1,13 @@
-- name: Ask what this machine is
+- name: Get the state of the node
   ansible.builtin.command: weft cluster info --format json
   register: weft_info
   changed_when: false
   check_mode: false
 
-- name: Take it out of the cluster
+- name: Remove the node from the cluster
   when: (weft_info.stdout | from_json).state in ['manager', 'worker']
   block:
-    - name: Move the tasks away
+    - name: Drain the node
       ansible.builtin.command: weft node drain {{ (weft_info.stdout | from_json).node_id }} --wait
       delegate_to: "{{ (groups['weft_managers'] | difference([inventory_hostname]) + [inventory_hostname]) | first }}"
       changed_when: true

@@ -1,12 +1,12 @@
-- name: Choose another manager to ask about this machine
+- name: Choose another manager to query about this machine
   ansible.builtin.set_fact:
     weft_member: "{{ (groups['weft_managers'] | difference([inventory_hostname]) + [inventory_hostname]) | first }}"
 
-- name: Check that the cluster is whole
+- name: Check that the cluster is healthy
   ansible.builtin.import_tasks: ready.yml
   when: not ansible_check_mode
 
-- name: Move the tasks away
+- name: Drain the node
   ansible.builtin.command: weft node drain {{ (weft_info.stdout | from_json).node_id }} --wait
   delegate_to: "{{ weft_member }}"
   when:
@@ -30,9 +30,9 @@
   ansible.builtin.import_tasks: ready.yml
   when: not ansible_check_mode
 
-- name: Let tasks come back
+- name: Make the node active again
   ansible.builtin.command: weft node update {{ (weft_info.stdout | from_json).node_id }} --availability active
   delegate_to: "{{ weft_member }}"
-  # Only what was drained here, not by somebody before.
+  # Only if this run drained it, and not if it was already drained.
   when: weft_drained.rc is defined
   changed_when: true
