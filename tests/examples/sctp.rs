@@ -1,6 +1,8 @@
-//! A server and a client of SCTP, for guests: their kernel speaks it, and few programs do.
+//! An SCTP server and client for tests in guests, whose kernel supports SCTP. Few standard tools
+//! do.
 //!
-//! `sctp serve PORT` tells each caller from which address it was called, and `sctp ask ADDRESS` prints that.
+//! `sctp serve PORT` responds with the address of each client, and `sctp ask ADDRESS` prints that
+//! response.
 #![forbid(unsafe_code)]
 
 use anyhow::bail;
@@ -9,16 +11,16 @@ use std::io::Write;
 use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream};
 
 fn main() -> anyhow::Result<()> {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    match words[..] {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    match args[..] {
         ["serve", port] => serve(port.parse()?),
         ["ask", to] => ask(to.parse()?),
-        _ => bail!("write: sctp serve PORT, or sctp ask ADDRESS:PORT"),
+        _ => bail!("usage: sctp serve PORT, or sctp ask ADDRESS:PORT"),
     }
 }
 
-/// To the library one with one association at a time is like a socket of TCP.
+/// The standard library can use a one-to-one SCTP socket like a TCP socket.
 fn socket(at: SocketAddr) -> std::io::Result<Socket> {
     Socket::new(Domain::for_address(at), Type::STREAM, Some(Protocol::SCTP))
 }
@@ -38,7 +40,7 @@ fn serve(port: u16) -> anyhow::Result<()> {
 fn ask(to: SocketAddr) -> anyhow::Result<()> {
     let socket = socket(to)?;
     socket.connect(&to.into())?;
-    let said = std::io::read_to_string(TcpStream::from(socket))?;
-    println!("{}", said.trim());
+    let output = std::io::read_to_string(TcpStream::from(socket))?;
+    println!("{}", output.trim());
     Ok(())
 }

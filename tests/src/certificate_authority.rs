@@ -1,4 +1,4 @@
-//! Runs a certificate authority of a test's own, and the name server that it asks (Debian's `pebble`).
+//! Runs a private ACME CA for a test, and the DNS server that it queries (Debian's `pebble`).
 
 use anyhow::{Context, ensure};
 use std::fs;
@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use weft_rig::{Host, Rig};
 
-/// Lifetime of its certificates in seconds: renewals come within a test.
+/// Lifetime of its certificates in seconds: short, so that renewals happen within a test.
 const LIFETIME: u32 = 24;
-/// Ports of the name server, and of the page that changes its answers.
-const NAMES: u16 = 8053;
-const NAMES_MANAGEMENT: u16 = 8055;
+/// Ports of the DNS server, and of its management API.
+const DNS_PORT: u16 = 8053;
+const DNS_MANAGEMENT_PORT: u16 = 8055;
 
-/// A certificate authority. The rig ends it with its host.
+/// An ACME CA. The rig kills it together with its host.
 #[derive(Debug)]
 pub struct CertificateAuthority {
     host: Host,
@@ -24,8 +24,9 @@ pub struct CertificateAuthority {
 }
 
 impl CertificateAuthority {
-    /// Starts one on this port and the next, and waits until it answers. It looks for proofs over plain HTTP
-    /// at `http_port`, and over TLS at 443, at the addresses that `names` gives.
+    /// Starts a CA on this port and the next, and waits until it responds. It validates HTTP-01
+    /// challenges on `http_port` and TLS-ALPN-01 challenges on 443, at the addresses that `names`
+    /// resolves.
     ///
     /// # Errors
     /// It is not installed, or does not start.
@@ -38,7 +39,7 @@ impl CertificateAuthority {
     ) -> anyhow::Result<CertificateAuthority> {
         let dir = host.dir().join(format!("authority-{port}"));
         fs::create_dir_all(&dir)?;
-        make_certificate(&dir, host.addr())?;
+        create_certificate(&dir, host.addr())?;
         let (addr, next) = (host.addr(), port + 1);
         let config = serde_json::json!({ "pebble": {
             "listenAddress": format!("{addr}:{port}"),
@@ -52,7 +53,7 @@ impl CertificateAuthority {
         let path = dir.join("config.json");
         fs::write(&path, config.to_string())?;
         let mut command = Command::new("pebble");
-        // It would wait, refuse and remember by chance.
+        // By default it randomly delays validations, rejects nonces and reuses authorizations.
         command
             .env("PEBBLE_VA_NOSLEEP", "1")
             .env("PEBBLE_WFE_NONCEREJECT", "0")
@@ -65,19 +66,19 @@ impl CertificateAuthority {
             port,
             dir,
         };
-        rig.wait_for("an answer of the certificate authority", crate::CEILING, || {
+        rig.wait_for("a response from the CA", crate::TIMEOUT, || {
             authority.fetch(port, "dir").ok()
         })
         .with_context(|| authority.log())?;
         Ok(authority)
     }
 
-    /// Address of its directory.
+    /// URL of its ACME directory.
     pub fn directory(&self) -> String {
         format!("https://{}:{}/dir", self.host.addr(), self.port)
     }
 
-    /// Path of the certificate of its own server.
+    /// Path of the certificate of its HTTPS server.
     pub fn server_root(&self) -> String {
         self.dir.join("cert.pem").display().to_string()
     }
@@ -85,14 +86,14 @@ impl CertificateAuthority {
     /// Path of the root of the certificates that it issues.
     ///
     /// # Errors
-    /// It does not answer.
+    /// It does not respond.
     pub fn issuing_root(&self) -> anyhow::Result<String> {
         let path = self.dir.join("root.pem");
         fs::write(&path, self.fetch(self.port + 1, "roots/0")?)?;
         Ok(path.display().to_string())
     }
 
-    /// What it wrote.
+    /// Its log output.
     pub fn log(&self) -> String {
         fs::read_to_string(self.dir.join("log")).unwrap_or_default()
     }
@@ -100,8 +101,8 @@ impl CertificateAuthority {
     fn fetch(&self, port: u16, page: &str) -> anyhow::Result<String> {
         let url = format!("https://{}:{port}/{page}", self.host.addr());
         let root = self.server_root();
-        let words = ["curl", "-sS", "--fail", "--max-time", "5", "--cacert"];
-        let output = self.host.sh(&[&words[..], &[root.as_str(), url.as_str()]].concat())?;
+        let args = ["curl", "-sS", "--fail", "--max-time", "5", "--cacert"];
+        let output = self.host.sh(&[&args[..], &[root.as_str(), url.as_str()]].concat())?;
         ensure!(output.success(), "{url}: {}", output.stderr);
         Ok(output.stdout)
     }
@@ -109,11 +110,11 @@ impl CertificateAuthority {
 
 impl Drop for CertificateAuthority {
     fn drop(&mut self) {
-        end(&mut self.daemon);
+        reap(&mut self.daemon);
     }
 }
 
-/// A name server that knows all names. The rig ends it with its host.
+/// A DNS server that resolves every name. The rig kills it together with its host.
 #[derive(Debug)]
 pub struct NameServer {
     host: Host,
@@ -121,7 +122,7 @@ pub struct NameServer {
 }
 
 impl NameServer {
-    /// Starts one whose names lead to `addr`, and waits until it answers.
+    /// Starts a server that resolves all names to `addr`, and waits until it responds.
     ///
     /// # Errors
     /// It is not installed, or does not start.
@@ -131,43 +132,43 @@ impl NameServer {
         let at = |port: u16| format!("{}:{port}", host.addr());
         let mut command = Command::new("pebble-challtestsrv");
         command
-            .args(["-dns01", &at(NAMES), "-management", &at(NAMES_MANAGEMENT)])
+            .args(["-dns01", &at(DNS_PORT), "-management", &at(DNS_MANAGEMENT_PORT)])
             .args(["-http01", "", "-https01", "", "-tlsalpn01", ""])
             .args(["-defaultIPv4", &addr.to_string(), "-defaultIPv6", ""]);
         let names = NameServer { daemon: spawn(host, &dir, command)?, host: host.clone() };
-        rig.wait_for("an answer of the name server", crate::CEILING, || {
-            names.lead("ready.test", addr).ok()
+        rig.wait_for("a response from the DNS server", crate::TIMEOUT, || {
+            names.set_address("ready.test", addr).ok()
         })
         .with_context(|| fs::read_to_string(dir.join("log")).unwrap_or_default())?;
         Ok(names)
     }
 
-    /// Lets a name lead elsewhere.
+    /// Resolves one name to another address.
     ///
     /// # Errors
-    /// It does not answer.
-    pub fn lead(&self, name: &str, addr: Ipv4Addr) -> anyhow::Result<()> {
+    /// The server does not respond.
+    pub fn set_address(&self, name: &str, addr: Ipv4Addr) -> anyhow::Result<()> {
         let record = serde_json::json!({ "host": name, "addresses": [addr] }).to_string();
-        let url = format!("http://{}:{NAMES_MANAGEMENT}/add-a", self.host.addr());
-        let words = ["curl", "-sS", "--fail", "--max-time", "5", "-d", &record, &url];
-        let output = self.host.sh(&words)?;
+        let url = format!("http://{}:{DNS_MANAGEMENT_PORT}/add-a", self.host.addr());
+        let args = ["curl", "-sS", "--fail", "--max-time", "5", "-d", &record, &url];
+        let output = self.host.sh(&args)?;
         ensure!(output.success(), "{url}: {}", output.stderr);
         Ok(())
     }
 
     fn addr(&self) -> String {
-        format!("{}:{NAMES}", self.host.addr())
+        format!("{}:{DNS_PORT}", self.host.addr())
     }
 }
 
 impl Drop for NameServer {
     fn drop(&mut self) {
-        end(&mut self.daemon);
+        reap(&mut self.daemon);
     }
 }
 
-/// The rig ends what is left; this only reaps the child.
-fn end(daemon: &mut Child) {
+/// The rig kills any remaining processes; this only reaps the child.
+fn reap(daemon: &mut Child) {
     let _ = daemon.kill();
     let _ = daemon.wait();
 }
@@ -178,20 +179,20 @@ fn spawn(host: &Host, dir: &Path, mut command: Command) -> anyhow::Result<Child>
     host.spawn(&mut command)?.context("pebble is missing: run deploy/install-deps.sh")
 }
 
-/// Makes the certificate of the authority's own server, which is its own root.
-fn make_certificate(dir: &Path, addr: Ipv4Addr) -> anyhow::Result<()> {
+/// Creates the self-signed certificate of the CA's HTTPS server.
+fn create_certificate(dir: &Path, addr: Ipv4Addr) -> anyhow::Result<()> {
     let config = format!(
         "[req]\nprompt = no\ndistinguished_name = name\nx509_extensions = extensions\n\
          [name]\nCN = authority\n\
          [extensions]\nsubjectAltName = IP:{addr}\nbasicConstraints = critical, CA:FALSE\n"
     );
     fs::write(dir.join("openssl.cnf"), config)?;
-    let made = Command::new("openssl")
+    let created = Command::new("openssl")
         .current_dir(dir)
         .args(["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2"])
         .args(["-config", "openssl.cnf", "-keyout", "key.pem", "-out", "cert.pem"])
         .output()?;
-    let said = String::from_utf8_lossy(&made.stderr);
-    ensure!(made.status.success(), "{said}");
+    let output = String::from_utf8_lossy(&created.stderr);
+    ensure!(created.status.success(), "{output}");
     Ok(())
 }

@@ -17,26 +17,26 @@ use weft_rig::guest::GuestConfig;
 use weft_rig::{Host, Output, Rig, contract, guest};
 
 /// Timeout of every condition in a test, generous enough for a busy machine.
-pub const CEILING: Duration = Duration::from_secs(90);
+pub const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Timeout with guests, where starting a program takes many times as long.
-pub const GUEST_CEILING: Duration = Duration::from_secs(400);
+pub const GUEST_TIMEOUT: Duration = Duration::from_secs(400);
 
-/// Kind of machines that the nodes run on.
+/// The kind of machine that the nodes run on.
 #[derive(Debug, Clone)]
 pub enum Machines {
-    /// Network namespaces of this machine's kernel.
+    /// Network namespaces on this machine's kernel.
     Namespaces,
-    /// Virtual machines with kernels of their own.
+    /// Virtual machines with their own kernels.
     Guests(GuestConfig),
 }
 
 impl Machines {
-    /// The default kind: namespaces, or guests if `WEFT_MACHINES` is `guests` or the test program is
-    /// named `..._in_guests`, so that one suite tests both. With `distribution`, guests run Debian's
-    /// kernel, or the one that `WEFT_DEBIAN_KERNEL` names, which is slow.
+    /// The default kind: namespaces, or guests if `WEFT_MACHINES` is `guests` or the test binary is
+    /// named `..._in_guests`, so that one suite tests both. With `distribution`, guests run
+    /// Debian's kernel, or the one in `WEFT_DEBIAN_KERNEL`, which is slow.
     #[expect(clippy::disallowed_methods, reason = "tests have no command line of their own")]
-    pub fn usual() -> anyhow::Result<Machines> {
+    pub fn from_env() -> anyhow::Result<Machines> {
         match std::env::var("WEFT_MACHINES").as_deref() {
             Err(_) | Ok("") if program_is_named("_in_guests")? => Machines::guests(),
             Err(_) | Ok("" | "namespaces") => Ok(Machines::Namespaces),
@@ -45,7 +45,9 @@ impl Machines {
                 let init = weft_binary()?.with_file_name(guest::INIT);
                 Ok(Machines::Guests(GuestConfig::of_distribution(&init)?))
             }
-            Ok(other) => bail!("WEFT_MACHINES is {other:?}: namespaces, guests or distribution"),
+            Ok(other) => {
+                bail!("WEFT_MACHINES is {other:?}: expected namespaces, guests or distribution")
+            }
         }
     }
 
@@ -55,7 +57,7 @@ impl Machines {
         Ok(Machines::Guests(GuestConfig::built(&init)?))
     }
 
-    /// One of them.
+    /// Creates a host of this kind.
     fn host(&self, rig: &Rig, name: &str) -> anyhow::Result<Host> {
         Ok(match self {
             Machines::Namespaces => rig.host(name)?,
@@ -63,15 +65,15 @@ impl Machines {
         })
     }
 
-    fn ceiling(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         match self {
-            Machines::Namespaces => CEILING,
-            Machines::Guests(_) => GUEST_CEILING,
+            Machines::Namespaces => TIMEOUT,
+            Machines::Guests(_) => GUEST_TIMEOUT,
         }
     }
 
-    /// Pause of a client between two requests, so that the cluster has CPU time left.
-    fn rest(&self) -> Duration {
+    /// Pause between two requests of a client, which leaves CPU time for the cluster.
+    fn pause(&self) -> Duration {
         Duration::from_millis(match self {
             Machines::Namespaces => 20,
             Machines::Guests(_) => 100,
@@ -85,7 +87,7 @@ impl Machines {
 pub struct Cluster {
     /// The rig with its hosts.
     pub rig: Rig,
-    /// Managers, the first one being that of `cluster init`.
+    /// Managers. The first one ran `cluster init`.
     pub managers: Vec<Host>,
     /// Workers.
     pub workers: Vec<Host>,
@@ -93,13 +95,13 @@ pub struct Cluster {
     pub client: Host,
     /// Kind of machines.
     pub machines: Machines,
-    /// Container engine of all tasks, if they are no programs.
+    /// Container engine of all tasks; `None` if tasks run as processes.
     pub engine: Option<Docker>,
 }
 
-/// The program under test: built beside the tests.
+/// Returns the binary under test, which is built next to the tests.
 pub fn weft_binary() -> anyhow::Result<PathBuf> {
-    let me = std::env::current_exe().context("where am I")?;
+    let me = std::env::current_exe().context("cannot find the test binary")?;
     let dir = me.parent().and_then(|deps| deps.parent()).context("no target directory")?;
     let weft = dir.join("weft");
     ensure!(weft.exists(), "{} is not built: run cargo build --bin weft", weft.display());
@@ -107,20 +109,20 @@ pub fn weft_binary() -> anyhow::Result<PathBuf> {
 }
 
 impl Cluster {
-    /// Creates a cluster by the commands that a user would type, and waits until all nodes are
+    /// Creates a cluster with the commands that a user would type, and waits until all nodes are
     /// ready and all managers are voters.
     pub fn start(name: &str, managers: usize, workers: usize) -> anyhow::Result<Cluster> {
         Self::start_with(name, managers, workers, &[])
     }
 
-    /// Like [`Cluster::start`], with further options for `cluster init`.
+    /// Like [`Cluster::start`], with additional options for `cluster init`.
     pub fn start_with(
         name: &str,
         managers: usize,
         workers: usize,
         options: &[&str],
     ) -> anyhow::Result<Cluster> {
-        Self::start_on(&Machines::usual()?, name, managers, workers, options)
+        Self::start_on(&Machines::from_env()?, name, managers, workers, options)
     }
 
     /// Like [`Cluster::start`], on machines of any kind.
@@ -131,11 +133,11 @@ impl Cluster {
         workers: usize,
         options: &[&str],
     ) -> anyhow::Result<Cluster> {
-        Self::found(Rig::new(name, &weft_binary()?)?, machines, managers, workers, options)
+        Self::start_on_rig(Rig::new(name, &weft_binary()?)?, machines, managers, workers, options)
     }
 
     /// Like [`Cluster::start`], on an empty rig.
-    pub fn found(
+    pub fn start_on_rig(
         rig: Rig,
         machines: &Machines,
         managers: usize,
@@ -154,21 +156,21 @@ impl Cluster {
             hosts.push(host);
         }
         for host in &hosts {
-            host.wait_ready(machines.ceiling())?;
+            host.wait_ready(machines.timeout())?;
         }
         let workers = hosts.split_off(managers);
         let cluster =
             Cluster { rig, managers: hosts, workers, client, machines: machines.clone(), engine };
-        let founder = cluster.founder();
-        let mut init = contract::init(&founder.addr().to_string());
+        let first_manager = cluster.first_manager();
+        let mut init = contract::init(&first_manager.addr().to_string());
         init.extend(options.iter().map(|option| (*option).to_owned()));
-        founder.weft_ok(&init)?;
+        first_manager.weft_ok(&init)?;
         for (role, hosts) in
             [("manager", cluster.managers.get(1..)), ("worker", Some(cluster.workers.as_slice()))]
         {
-            let token = founder.weft_ok(&contract::join_token(role))?;
+            let token = first_manager.weft_ok(&contract::join_token(role))?;
             for host in hosts.unwrap_or_default() {
-                let (manager, own) = (founder.addr().to_string(), host.addr().to_string());
+                let (manager, own) = (first_manager.addr().to_string(), host.addr().to_string());
                 host.weft_ok(&contract::join(token.trim(), &manager, &own))?;
             }
         }
@@ -179,8 +181,8 @@ impl Cluster {
     }
 
     /// Timeout of every condition on these machines.
-    pub fn ceiling(&self) -> Duration {
-        self.machines.ceiling()
+    pub fn timeout(&self) -> Duration {
+        self.machines.timeout()
     }
 
     /// Starts to send requests to these addresses from outside, at a rate that leaves the cluster
@@ -189,12 +191,12 @@ impl Cluster {
     /// # Errors
     /// A thread cannot be started.
     pub fn load(&self, targets: &[SocketAddr]) -> anyhow::Result<Load> {
-        let options = LoadOptions { rest: self.machines.rest(), ..LoadOptions::default() };
+        let options = LoadOptions { pause: self.machines.pause(), ..LoadOptions::default() };
         Load::start(self.client.netns(), targets, options)
     }
 
-    /// The first manager (of `cluster init`).
-    pub fn founder(&self) -> &Host {
+    /// The manager that ran `cluster init`.
+    pub fn first_manager(&self) -> &Host {
         &self.managers[0]
     }
 
@@ -208,13 +210,13 @@ impl Cluster {
         self.nodes().find(|host| host.name() == name).with_context(|| format!("no node {name}"))
     }
 
-    /// Waits until `look` returns a value.
-    pub fn wait<T>(&self, what: &str, look: impl FnMut() -> Option<T>) -> anyhow::Result<T> {
-        Ok(self.rig.wait_for(what, self.ceiling(), look)?)
+    /// Waits until `check` returns a value.
+    pub fn wait<T>(&self, what: &str, check: impl FnMut() -> Option<T>) -> anyhow::Result<T> {
+        Ok(self.rig.wait_for(what, self.timeout(), check)?)
     }
 
-    /// Runs a command on any manager that answers, and parses its JSON.
-    pub fn ask(&self, args: &[&str]) -> anyhow::Result<Value> {
+    /// Runs a command on any manager that responds, and parses its JSON output.
+    pub fn query_json(&self, args: &[&str]) -> anyhow::Result<Value> {
         let mut last = anyhow::anyhow!("no manager");
         for manager in &self.managers {
             match manager.weft_json(args) {
@@ -228,7 +230,7 @@ impl Cluster {
     /// Waits until this many nodes are ready.
     pub fn wait_for_nodes(&self, count: usize) -> anyhow::Result<()> {
         self.wait(&format!("{count} ready nodes"), || {
-            let nodes = self.ask(&["node", "ls", "--format", "json"]).ok()?;
+            let nodes = self.query_json(&["node", "ls", "--format", "json"]).ok()?;
             (contract::ready_nodes(&nodes) == count).then_some(())
         })
     }
@@ -236,7 +238,7 @@ impl Cluster {
     /// Waits until this many managers are voters.
     pub fn wait_for_voters(&self, count: usize) -> anyhow::Result<()> {
         self.wait(&format!("{count} voting managers"), || {
-            // A demoted manager answers too, but without the cluster's state.
+            // A demoted manager responds too, but without the cluster's state.
             let voters = |manager: &Host| {
                 let info = manager.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
                 let members = info.pointer("/cluster/members")?.as_array()?;
@@ -254,7 +256,7 @@ impl Cluster {
         }
         self.wait("all nodes to use the container engine", || {
             let uses = |node: &Host| {
-                let shown = self.ask(&["node", "inspect", node.name()]).ok()?;
+                let shown = self.query_json(&["node", "inspect", node.name()]).ok()?;
                 let runtimes = shown[0]["description"]["runtimes"].as_array()?;
                 runtimes.iter().any(|one| one == "container").then_some(())
             };
@@ -279,7 +281,7 @@ impl Cluster {
             container_tasks::use_engine(&host, engine)?;
         }
         host.start_daemon()?;
-        host.wait_ready(self.ceiling())?;
+        host.wait_ready(self.timeout())?;
         let token = through.weft_ok(&contract::join_token(role))?;
         let (manager, own) = (through.addr().to_string(), host.addr().to_string());
         host.weft_ok(&contract::join(token.trim(), &manager, &own))?;
@@ -301,7 +303,7 @@ impl Cluster {
     /// The leader.
     pub fn leader(&self) -> anyhow::Result<&Host> {
         let name = self.wait("a leader", || {
-            let nodes = self.ask(&["node", "ls", "--format", "json"]).ok()?;
+            let nodes = self.query_json(&["node", "ls", "--format", "json"]).ok()?;
             contract::rows(&nodes)
                 .iter()
                 .find(|node| node["manager"] == "leader")
@@ -312,7 +314,7 @@ impl Cluster {
 
     /// Names and nodes of the running tasks of a service.
     pub fn running(&self, service: &str) -> anyhow::Result<Vec<(String, String)>> {
-        let tasks = self.ask(&["service", "ps", service, "--format", "json"])?;
+        let tasks = self.query_json(&["service", "ps", service, "--format", "json"])?;
         Ok(contract::rows(&tasks)
             .iter()
             .filter(|task| task["state"] == "running" && task["desired_state"] == "running")
@@ -334,13 +336,13 @@ impl Cluster {
     /// Runs a program inside a task's namespaces: `web.1`.
     pub fn in_task(&self, task: &str, words: &[&str]) -> anyhow::Result<Output> {
         let (service, _) = task.split_once('.').context("a task is called SERVICE.SLOT")?;
-        let tasks = self.ask(&["service", "ps", service, "--format", "json"])?;
+        let tasks = self.query_json(&["service", "ps", service, "--format", "json"])?;
         let id = contract::task_id(&tasks, task).with_context(|| format!("{task} does not run"))?;
-        let (program, args) = words.split_first().context("no program")?;
+        let (program, args) = words.split_first().context("empty command")?;
         for host in self.nodes() {
             let mut command = Command::new(program);
             command.args(args);
-            // A node that is off has no tasks.
+            // A node that is powered off has no tasks.
             if let Ok(Some(output)) = host.run_in_task(&id, command) {
                 return Ok(output);
             }
@@ -348,16 +350,16 @@ impl Cluster {
         bail!("no process of {task}")
     }
 
-    /// Like [`Cluster::in_task`], and returns the output; a failure exit is an error.
-    pub fn in_task_ok(&self, task: &str, words: &[&str]) -> anyhow::Result<String> {
-        let output = self.in_task(task, words)?;
+    /// Like [`Cluster::in_task`], but returns the output; a non-zero exit status is an error.
+    pub fn in_task_ok(&self, task: &str, args: &[&str]) -> anyhow::Result<String> {
+        let output = self.in_task(task, args)?;
         if !output.status.success() {
-            bail!("{words:?} in {task}: {}", output.stderr);
+            bail!("{args:?} in {task}: {}", output.stderr);
         }
         Ok(output.stdout)
     }
 
-    /// Kills a task's first process, as the kernel does when memory is short.
+    /// Kills a task's first process, as the OOM killer would.
     pub fn kill_task(&self, task: &str) -> anyhow::Result<()> {
         let inside = self.in_task_ok(task, &["readlink", "/proc/self/ns/pid"])?;
         for entry in fs::read_dir("/proc")? {
@@ -372,18 +374,18 @@ impl Cluster {
                 let pid = dir
                     .file_name()
                     .and_then(|name| name.to_str()?.parse().ok())
-                    .context("a process without a number")?;
+                    .context("a process without a PID")?;
                 return Ok(kill(Pid::from_raw(pid), Signal::SIGKILL)?);
             }
         }
         bail!("{task} has no process")
     }
 
-    /// Kills a node's daemon and starts it again. Its router and its tasks go on.
+    /// Kills a node's daemon and restarts it. Its router and its tasks keep running.
     pub fn restart(&self, node: &Host) -> anyhow::Result<()> {
         node.kill_daemon()?;
         node.start_daemon()?;
-        Ok(node.wait_ready(self.ceiling())?)
+        Ok(node.wait_ready(self.timeout())?)
     }
 
     /// Sends an HTTP request from outside of the cluster.
@@ -391,14 +393,14 @@ impl Cluster {
         get_from(&self.client, &format!("http://{}:{port}/", host.addr()))
     }
 
-    /// Waits until every one of the nodes answers on a port.
-    pub fn wait_answers<'a>(
+    /// Waits until each of the nodes responds on a port.
+    pub fn wait_for_responses<'a>(
         &self,
         nodes: impl Iterator<Item = &'a Host>,
         port: u16,
     ) -> anyhow::Result<()> {
         for node in nodes {
-            self.wait(&format!("an answer of {} on port {port}", node.name()), || {
+            self.wait(&format!("a response from {} on port {port}", node.name()), || {
                 self.get(node, port).ok()
             })?;
         }

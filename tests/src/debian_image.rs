@@ -1,4 +1,4 @@
-//! Makes container images of programs that Debian's packages installed on this machine.
+//! Builds container images from Debian packages that are installed on this machine.
 
 use anyhow::{Context, ensure};
 use std::collections::BTreeSet;
@@ -6,27 +6,28 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Directory with a folder for each version of PostgreSQL.
+/// Directory with a subdirectory for each version of PostgreSQL.
 const POSTGRES: &str = "/usr/lib/postgresql";
 
-/// Parts of packages that are large and of no use here.
-const LEFT_OUT: [&str; 2] = ["*/bitcode", "*/llvmjit*"];
+/// Large parts of packages that the tests do not need.
+const EXCLUDED: [&str; 2] = ["*/bitcode", "*/llvmjit*"];
 
-/// An image of programs with the libraries that they load.
+/// An image of binaries and their shared libraries.
 #[derive(Clone, Copy, Debug)]
 pub struct DebianImage<'a> {
-    /// Programs of this machine.
+    /// Binaries to copy from this machine.
     pub programs: &'a [&'a str],
-    /// Directories of this machine.
+    /// Directories to copy from this machine.
     pub dirs: &'a [&'a str],
-    /// Further files, and what is in them: the owner may execute them.
+    /// Additional executable files, with their content.
     pub files: &'a [(&'a str, &'a str)],
-    /// Settings as in a Dockerfile.
+    /// Dockerfile instructions.
     pub changes: &'a [&'a str],
 }
 
 impl DebianImage<'_> {
-    /// Writes the archive from which engines import the image. `dir` is for what is not on this machine.
+    /// Writes the archive from which engines import the image. Additional files are staged in
+    /// `dir`.
     pub(crate) fn pack(&self, dir: &Path, archive: &Path) -> anyhow::Result<()> {
         let mut paths: BTreeSet<String> = BTreeSet::new();
         for program in self.programs {
@@ -37,8 +38,8 @@ impl DebianImage<'_> {
         for (path, text) in self.files {
             crate::docker::write_program(&dir.join(path), text)?;
         }
-        let excluded = LEFT_OUT.map(|what| format!("--exclude={what}"));
-        // Libraries are links to the version that is installed.
+        let excluded = EXCLUDED.map(|what| format!("--exclude={what}"));
+        // Libraries are symlinks to the installed version.
         let packed = Command::new("tar")
             .args(["--dereference", "-C", "/", "-cf"])
             .arg(archive)
@@ -48,16 +49,16 @@ impl DebianImage<'_> {
             .arg(dir)
             .arg(".")
             .output()?;
-        let said = String::from_utf8_lossy(&packed.stderr);
-        ensure!(packed.status.success(), "{said}");
+        let output = String::from_utf8_lossy(&packed.stderr);
+        ensure!(packed.status.success(), "{output}");
         Ok(())
     }
 }
 
-/// Directory of the newest PostgreSQL on this machine, and that of its data files.
+/// Returns the directories of the newest PostgreSQL on this machine and of its data files.
 ///
 /// # Errors
-/// There is none.
+/// PostgreSQL is not installed.
 pub fn postgres_dirs() -> anyhow::Result<(PathBuf, PathBuf)> {
     let missing = "postgresql is missing: run deploy/install-deps.sh";
     let newest = fs::read_dir(POSTGRES)
@@ -69,7 +70,7 @@ pub fn postgres_dirs() -> anyhow::Result<(PathBuf, PathBuf)> {
     Ok((Path::new(POSTGRES).join(newest), shared))
 }
 
-/// Shared libraries of a program, and its loader. None for one that needs none.
+/// Returns the shared libraries and the loader of a binary; empty for a static one.
 fn libraries(program: &str) -> anyhow::Result<Vec<String>> {
     let output = Command::new("ldd").arg(program).output()?;
     let text = String::from_utf8(output.stdout)?;

@@ -1,4 +1,5 @@
-//! Runs a Docker or Podman of a test's own: in the namespace of a host, with folders below the rig's.
+//! Runs a private Docker or Podman for a test, in the namespace of a host and with directories
+//! below the rig's.
 
 use crate::debian_image::DebianImage;
 use anyhow::{Context, ensure};
@@ -10,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use weft_rig::{Host, Rig};
 
-/// Programs of the image, all of them BusyBox.
+/// BusyBox applets in the image.
 const PROGRAMS: [&str; 7] = ["sh", "httpd", "cat", "sleep", "id", "wget", "env"];
 
 /// Which engine a [`Docker`] is.
@@ -21,7 +22,7 @@ enum Kind {
 }
 
 impl Kind {
-    /// Name of its directory. Podman refuses a long path for what is in [`RUNNING`].
+    /// Name of its directory. Podman rejects a long path for [`RUN_DIR`].
     fn dir(self) -> &'static str {
         match self {
             Kind::Docker => "docker",
@@ -30,10 +31,10 @@ impl Kind {
     }
 }
 
-/// Directory of what engines know of running containers.
-const RUNNING: &str = "x";
+/// Directory of the engine's runtime state.
+const RUN_DIR: &str = "x";
 
-/// A Docker daemon, or a Podman that answers as one. The rig ends it with its host.
+/// A Docker daemon, or Podman's Docker-compatible service. The rig kills it together with its host.
 #[derive(Debug)]
 pub struct Docker {
     kind: Kind,
@@ -44,7 +45,7 @@ pub struct Docker {
 }
 
 impl Docker {
-    /// Starts Docker on a host, and waits until it answers.
+    /// Starts Docker on a host, and waits until it responds.
     ///
     /// # Errors
     /// It is not installed, or does not start.
@@ -52,7 +53,7 @@ impl Docker {
         Self::start_kind(Kind::Docker, rig, host)
     }
 
-    /// Starts the service of Podman on a host, and waits until it answers.
+    /// Starts the Podman service on a host, and waits until it responds.
     ///
     /// # Errors
     /// It is not installed, or does not start.
@@ -68,7 +69,8 @@ impl Docker {
         fs::write(dir.join("containers.conf"), podman_config(&marker, &dir))?;
         fs::create_dir_all(dir.join("tmp"))?;
         let cgroup = format!("/{}", rig.layout().cgroup(&format!("{}-docker", host.name())));
-        // As at a machine's start: whoever switches forwarding on, Docker here, drops what it does not know.
+        // As after boot: when Docker has to enable forwarding itself, it also sets the forward
+        // policy to drop.
         host.sh(&["sysctl", "-qw", "net.ipv4.ip_forward=0"])?;
         let daemon = spawn(kind, host, &dir, &cgroup)?;
         let docker = Docker { kind, host: host.clone(), dir, cgroup, daemon };
@@ -86,7 +88,7 @@ impl Docker {
         self.dir.join("docker.sock")
     }
 
-    /// Its configuration file, as it is now.
+    /// Reads its current configuration file.
     pub fn config(&self) -> anyhow::Result<String> {
         Ok(fs::read_to_string(self.dir.join("daemon.json"))?)
     }
@@ -98,9 +100,9 @@ impl Docker {
         if self.kind == Kind::Podman {
             return Ok(());
         }
-        // Its containerd dies with it, but stays a zombie where nobody reaps orphans, and the next
+        // Its containerd dies with it, but stays a zombie if nothing reaps orphans, and the next
         // daemon would wait for it.
-        let containerd = self.dir.join(RUNNING).join("containerd/containerd.pid");
+        let containerd = self.dir.join(RUN_DIR).join("containerd/containerd.pid");
         fs::remove_file(containerd).context("Docker has no containerd")?;
         Ok(())
     }
@@ -111,28 +113,28 @@ impl Docker {
         self.wait(rig)
     }
 
-    /// Restarts the daemon in order, as an upgrade of its package does.
+    /// Restarts the daemon gracefully, as a package upgrade does.
     pub fn restart(&mut self, rig: &Rig) -> anyhow::Result<()> {
         kill(Pid::from_raw(i32::try_from(self.daemon.id())?), Signal::SIGTERM)?;
         self.daemon.wait()?;
         self.start_again(rig)
     }
 
-    /// Makes an image of programs of this machine.
+    /// Builds an image from binaries of this machine.
     pub fn import_debian(&self, name: &str, image: &DebianImage) -> anyhow::Result<()> {
         let (dir, archive) = (self.dir.join(name), self.dir.join(format!("{name}.tar")));
         fs::create_dir_all(&dir)?;
         image.pack(&dir, &archive)?;
         let changes = image.changes.iter().flat_map(|change| ["--change", *change]);
         let archive = archive.display().to_string();
-        let words = ["import"].into_iter().chain(changes);
-        let words: Vec<&str> = words.chain([archive.as_str(), name]).collect();
-        self.run(&words)?;
+        let args = ["import"].into_iter().chain(changes);
+        let args: Vec<&str> = args.chain([archive.as_str(), name]).collect();
+        self.run(&args)?;
         Ok(fs::remove_file(archive)?)
     }
 
-    /// Runs a command of Docker, and returns its output.
-    pub fn run(&self, words: &[&str]) -> anyhow::Result<String> {
+    /// Runs a `docker` command, and returns its output.
+    pub fn run(&self, args: &[&str]) -> anyhow::Result<String> {
         let mut command = Command::new("docker");
         command
             .arg("--config")
@@ -140,22 +142,22 @@ impl Docker {
             .arg("-H")
             .arg(format!("unix://{}", self.socket().display()));
         let output = self.host.run({
-            command.args(words);
+            command.args(args);
             command
         })?;
-        ensure!(output.success(), "docker {words:?}: {}", output.said());
+        ensure!(output.success(), "docker {args:?}: {}", output.combined());
         Ok(output.stdout)
     }
 
-    /// Adds a program of this machine, with its libraries, to the images that are made from now on.
+    /// Adds a binary of this machine, with its libraries, to all images that are built later.
     ///
     /// # Errors
-    /// The program is not installed, or `ldd` does not know it.
+    /// The binary is not installed, or `ldd` fails on it.
     pub fn add_program(&self, program: &Path) -> anyhow::Result<()> {
         let text = program.display().to_string();
-        let name = program.file_name().context("a program has a name")?;
+        let name = program.file_name().context("a binary without a file name")?;
         let listed = self.host.sh(&["ldd", &text])?;
-        ensure!(listed.success(), "{text}: {}", listed.said());
+        ensure!(listed.success(), "{text}: {}", listed.combined());
         let libraries = listed.stdout.split_whitespace().filter(|word| word.starts_with('/'));
         let inside = |path: &str| PathBuf::from(path.trim_start_matches('/'));
         let copies = libraries.map(|path| (Path::new(path), inside(path)));
@@ -168,7 +170,7 @@ impl Docker {
         Ok(())
     }
 
-    /// Makes an image of BusyBox with these files, and settings as in a Dockerfile.
+    /// Builds a BusyBox image with these files and Dockerfile instructions.
     pub fn import(
         &self,
         name: &str,
@@ -191,26 +193,26 @@ impl Docker {
         let archive = self.dir.join("image.tar");
         let (root, archive) = (root.display().to_string(), archive.display().to_string());
         let packed = self.host.sh(&["tar", "-C", &root, "-cf", &archive, "."])?;
-        ensure!(packed.success(), "{}", packed.said());
+        ensure!(packed.success(), "{}", packed.combined());
         let changes = changes.iter().flat_map(|change| ["--change", *change]);
-        let words = ["import"]
+        let args = ["import"]
             .into_iter()
             .chain(changes)
             .chain([archive.as_str(), name])
             .collect::<Vec<_>>();
-        self.run(&words).map(drop)
+        self.run(&args).map(drop)
     }
 
     fn wait(&self, rig: &Rig) -> anyhow::Result<()> {
-        let answers = || self.run(&["info"]).ok().map(drop);
+        let responses = || self.run(&["info"]).ok().map(drop);
         let log = || fs::read_to_string(self.dir.join("log")).unwrap_or_default();
-        rig.wait_for("an answer of Docker", crate::CEILING, answers).with_context(log)
+        rig.wait_for("a response from Docker", crate::TIMEOUT, responses).with_context(log)
     }
 }
 
 impl Drop for Docker {
     fn drop(&mut self) {
-        // The rig ends what is left; this only reaps the child.
+        // The rig kills any remaining processes; this only reaps the child.
         let _ = self.daemon.kill();
         let _ = self.daemon.wait();
     }
@@ -226,11 +228,11 @@ pub(crate) fn write_program(path: &Path, text: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Configuration of Podman. Its helpers and containers get no environment of ours, but the rig finds
-/// what is left by this entry.
+/// Returns Podman's configuration. Its helpers and containers do not inherit our environment, so
+/// this adds the marker by which the rig finds leftovers.
 fn podman_config(marker: &str, dir: &Path) -> String {
     let env = format!("[\"PATH=/usr/sbin:/usr/bin:/sbin:/bin\", \"{marker}\"]");
-    // crun refuses machines with both versions of cgroups.
+    // crun does not support hybrid cgroup setups.
     format!(
         "[containers]\nenv = {env}\nlog_driver = \"k8s-file\"\n[engine]\nconmon_env_vars = {env}\n\
          runtime = \"runc\"\ncgroup_manager = \"cgroupfs\"\nexit_command_delay = 10\n\
@@ -257,7 +259,7 @@ fn podman(dir: &Path, socket: &str) -> Command {
         .arg("--root")
         .arg(dir.join("data"))
         .arg("--runroot")
-        .arg(dir.join(RUNNING))
+        .arg(dir.join(RUN_DIR))
         .args(["system", "service", "--time=0", socket]);
     command
 }
@@ -269,7 +271,7 @@ fn dockerd(dir: &Path, cgroup: &str, socket: &str) -> Command {
         .arg("--data-root")
         .arg(dir.join("data"))
         .arg("--exec-root")
-        .arg(dir.join(RUNNING))
+        .arg(dir.join(RUN_DIR))
         .arg("--pidfile")
         .arg(dir.join("pid"))
         .arg("--config-file")

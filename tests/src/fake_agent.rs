@@ -22,7 +22,7 @@ use weft_proto::{NodeId, wire};
 use weft_rig::Host;
 
 const HEARTBEAT: Duration = Duration::from_millis(500);
-/// Timeout after which it leaves a silent manager.
+/// Timeout after which it disconnects from an unresponsive manager.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of the recorded messages, in bytes.
 const MAX_RECORDED_BYTES: usize = 32 << 20;
@@ -35,7 +35,7 @@ struct ReceivedState {
     /// Every key ever received, with the peer it belongs to.
     received: BTreeSet<(NodeId, [u8; 32])>,
     /// All encoded messages, concatenated.
-    heard: Vec<u8>,
+    messages: Vec<u8>,
     sessions: usize,
 }
 
@@ -115,8 +115,8 @@ impl FakeAgent {
     }
 
     /// All messages it ever received, encoded, up to 32 MiB.
-    pub fn heard(&self) -> Vec<u8> {
-        lock(&self.state).heard.clone()
+    pub fn messages(&self) -> Vec<u8> {
+        lock(&self.state).messages.clone()
     }
 
     /// Number of sessions that a manager accepted.
@@ -125,7 +125,7 @@ impl FakeAgent {
     }
 
     /// Pairs of nodes where one uses a key that the other does not have.
-    pub fn apart(all: &[&FakeAgent]) -> Vec<(NodeId, NodeId)> {
+    pub fn out_of_sync(all: &[&FakeAgent]) -> Vec<(NodeId, NodeId)> {
         let used = |by: &FakeAgent, with: NodeId| -> Option<SecretKey> {
             let state = lock(&by.state);
             let active = state.epochs.active;
@@ -136,16 +136,16 @@ impl FakeAgent {
             let tunnel = state.peers.get(&with);
             tunnel.is_some_and(|tunnel| tunnel.keys.values().any(|held| held == key))
         };
-        let mut apart = Vec::new();
+        let mut out_of_sync = Vec::new();
         for one in all {
             for other in all.iter().filter(|other| other.node != one.node) {
                 let fits = used(one, other.node).is_some_and(|key| holds(other, one.node, &key));
                 if !fits {
-                    apart.push((one.node, other.node));
+                    out_of_sync.push((one.node, other.node));
                 }
             }
         }
-        apart
+        out_of_sync
     }
 }
 
@@ -160,8 +160,8 @@ impl Drop for FakeAgent {
 
 fn keep(state: &Mutex<ReceivedState>, message: &wire::ManagerMessage) {
     let mut state = lock(state);
-    if state.heard.len() < MAX_RECORDED_BYTES {
-        state.heard.extend(message.encode_to_vec());
+    if state.messages.len() < MAX_RECORDED_BYTES {
+        state.messages.extend(message.encode_to_vec());
     }
 }
 
@@ -195,25 +195,25 @@ impl AgentLoop {
     async fn session(&self, addr: SocketAddr) -> anyhow::Result<()> {
         let channel = weft_pki::channel(addr, Arc::clone(&self.live), Expect::any_manager());
         let mut client = DispatcherClient::new(channel);
-        let (up, words) = mpsc::channel(64);
+        let (up, args) = mpsc::channel(64);
         say(&up, Up::Hello(self.hello.clone())).await?;
-        let begun = timeout(SILENCE_TIMEOUT, client.session(ReceiverStream::new(words))).await??;
-        let mut down = begun.into_inner();
+        let started = timeout(SILENCE_TIMEOUT, client.session(ReceiverStream::new(args))).await??;
+        let mut down = started.into_inner();
         lock(&self.state).sessions += 1;
         let mut beat = tokio::time::interval(HEARTBEAT);
         let mut applied_revision = 0;
-        let mut heard = tokio::time::Instant::now();
+        let mut messages = tokio::time::Instant::now();
         loop {
             if self.end.load(Ordering::Relaxed) || self.asleep.load(Ordering::Relaxed) {
                 return Ok(());
             }
             tokio::select! {
                 _ = beat.tick() => {
-                    anyhow::ensure!(heard.elapsed() < SILENCE_TIMEOUT, "silence");
+                    anyhow::ensure!(messages.elapsed() < SILENCE_TIMEOUT, "silence");
                     say(&up, Up::Heartbeat(wire::Heartbeat { applied_revision })).await?;
                 }
                 message = down.message() => {
-                    heard = tokio::time::Instant::now();
+                    messages = tokio::time::Instant::now();
                     let message = message?.context("the session ended")?;
                     keep(&self.state, &message);
                     if let Some(Down::Assignments(step)) = message.kind {

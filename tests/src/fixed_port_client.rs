@@ -11,7 +11,7 @@ use std::os::fd::AsRawFd;
 use std::time::Duration;
 use weft_rig::Host;
 
-/// Timeout of an answer.
+/// Timeout of a response.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An open connection.
@@ -24,7 +24,7 @@ impl FixedPortClient {
     /// # Errors
     /// The connection is refused.
     pub fn from(host: &Host, port: u16, to: SocketAddr) -> anyhow::Result<FixedPortClient> {
-        let made = host.netns().run(|| -> nix::Result<TcpStream> {
+        let created = host.netns().run(|| -> nix::Result<TcpStream> {
             let family = match to {
                 SocketAddr::V4(_) => AddressFamily::Inet,
                 SocketAddr::V6(_) => AddressFamily::Inet6,
@@ -36,7 +36,7 @@ impl FixedPortClient {
             connect(fd.as_raw_fd(), &SockaddrStorage::from(to))?;
             Ok(TcpStream::from(fd))
         });
-        let stream = made?.with_context(|| format!("from port {port} to {to}"))?;
+        let stream = created?.with_context(|| format!("from port {port} to {to}"))?;
         stream.set_read_timeout(Some(TIMEOUT))?;
         Ok(FixedPortClient(stream))
     }
@@ -47,24 +47,24 @@ impl FixedPortClient {
     /// The connection failed.
     pub fn page(&mut self) -> anyhow::Result<String> {
         write!(self.0, "GET / HTTP/1.1\r\nHost: whoami\r\n\r\n")?;
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         let mut bytes = [0; 4096];
         loop {
-            if let Some(page) = whole(&String::from_utf8_lossy(&answer)) {
+            if let Some(page) = complete_body(&String::from_utf8_lossy(&response)) {
                 return Ok(page.to_owned());
             }
             match self.0.read(&mut bytes)? {
-                0 => bail!("the connection ended after {} bytes", answer.len()),
-                length => answer.extend(&bytes[..length]),
+                0 => bail!("the connection was closed after {} bytes", response.len()),
+                length => response.extend(&bytes[..length]),
             }
         }
     }
 }
 
-/// Sends a UDP datagram from this source port and returns the answer; 0 takes a free port.
+/// Sends a UDP datagram from this source port and returns the response; 0 picks a free port.
 ///
 /// # Errors
-/// No answer.
+/// There is no response.
 pub fn datagram(host: &Host, port: u16, to: SocketAddr) -> anyhow::Result<String> {
     let own = SocketAddr::new(any(to), port);
     let socket = host.netns().run(|| UdpSocket::bind(own))??;
@@ -84,8 +84,8 @@ fn any(to: SocketAddr) -> IpAddr {
 }
 
 /// The body of a response, once it is complete.
-fn whole(answer: &str) -> Option<&str> {
-    let (head, page) = answer.split_once("\r\n\r\n")?;
+fn complete_body(response: &str) -> Option<&str> {
+    let (head, page) = response.split_once("\r\n\r\n")?;
     let length = head.lines().find_map(|line| {
         let (name, length) = line.split_once(':')?;
         let is_length = name.eq_ignore_ascii_case("content-length");

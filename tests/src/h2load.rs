@@ -1,9 +1,9 @@
-//! Reads what h2load says.
+//! Parses the output of h2load.
 
 /// Requests that h2load has sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RequestCounts {
-    /// Answered with a status below 400.
+    /// Responses with a status below 400.
     pub succeeded: usize,
     /// All others.
     pub failed: usize,
@@ -11,8 +11,8 @@ pub struct RequestCounts {
 
 impl RequestCounts {
     /// Finds the counts in the output of h2load.
-    pub fn parse(said: &str) -> Option<RequestCounts> {
-        let line = said.lines().find_map(|line| line.strip_prefix("requests: "))?;
+    pub fn parse(output: &str) -> Option<RequestCounts> {
+        let line = output.lines().find_map(|line| line.strip_prefix("requests: "))?;
         let count = |what: &str| {
             let part = line.split(", ").find_map(|part| part.strip_suffix(what))?;
             part.trim().parse().ok()
@@ -26,12 +26,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failed_requests_are_told_from_others() {
+    fn failed_and_successful_requests_are_counted_separately() {
         let line =
             "requests: 9 total, 8 started, 8 done, 6 succeeded, 2 failed, 1 errored, 0 timeout";
-        let said = format!("finished in 1s\n{line}\nstatus codes: 6 2xx\n");
+        let output = format!("finished in 1s\n{line}\nstatus codes: 6 2xx\n");
         let counts = RequestCounts { succeeded: 6, failed: 2 };
-        assert_eq!(RequestCounts::parse(&said), Some(counts));
+        assert_eq!(RequestCounts::parse(&output), Some(counts));
         assert_eq!(RequestCounts::parse("failed to connect"), None);
     }
 }

@@ -1,19 +1,19 @@
-//! Sends HTTP requests by name to a chosen node, as clients do whose DNS leads there.
+//! Sends HTTP requests for a host name to a chosen node, as if DNS resolved the name to it.
 
 use anyhow::{Context, ensure};
 use weft_rig::Host;
 
-/// An answer.
+/// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HttpAnswer {
+pub struct HttpResponse {
     /// Status code.
     pub status: u16,
     /// Status line, headers and body.
     pub text: String,
 }
 
-impl HttpAnswer {
-    /// The value of a header, whose name is in lower case.
+impl HttpResponse {
+    /// Returns the value of a header. `name` must be lowercase.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.text
             .lines()
@@ -23,25 +23,25 @@ impl HttpAnswer {
     }
 }
 
-/// Asks a node for a URL with curl and these options, whatever host the URL names.
+/// Requests a URL from a node with curl and these options, regardless of the host in the URL.
 ///
 /// # Errors
-/// There is no answer.
+/// There is no response.
 pub fn http_request(
     from: &Host,
     node: &Host,
     url: &str,
     options: &[&str],
-) -> anyhow::Result<HttpAnswer> {
+) -> anyhow::Result<HttpResponse> {
     let to = format!("::{}:", node.addr());
-    let mut words = vec!["curl", "-sS", "-i", "--max-time", "10", "--connect-to", &to];
-    words.extend(options);
-    words.push(url);
-    let output = from.sh(&words)?;
+    let mut args = vec!["curl", "-sS", "-i", "--max-time", "10", "--connect-to", &to];
+    args.extend(options);
+    args.push(url);
+    let output = from.sh(&args)?;
     let at = node.name();
     ensure!(output.success(), "{url} at {at}: {}", output.stderr);
     let status = output.stdout.split_whitespace().nth(1).and_then(|code| code.parse().ok());
-    Ok(HttpAnswer {
+    Ok(HttpResponse {
         status: status.with_context(|| format!("{url} at {at}: {:?}", output.stdout))?,
         text: output.stdout,
     })

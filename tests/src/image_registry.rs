@@ -1,4 +1,5 @@
-//! Runs an image registry of a test's own, with a password, on the loopback interface of a host.
+//! Runs a private, password-protected image registry for a test, on the loopback interface of a
+//! host.
 
 use anyhow::Context;
 use std::fs;
@@ -7,13 +8,13 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use weft_rig::{Host, Rig};
 
-/// Passwords of the user `ci`, one at a time, with their hashes (bcrypt) as the registry wants them.
+/// Passwords of the user `ci`, with their bcrypt hashes for the registry. One is valid at a time.
 const PASSWORDS: [(&str, &str); 2] = [
     ("first-password", "$2b$05$KKnf9LTthBdcaDfEB5pMM.f2VRxhM/9iNK9ybCY.VYcssKMylumMO"),
     ("second-password", "$2b$05$TlMMkrAUXvxe9S9WiPmFgutqBTyPtjCU/ufmRC6XlGnqbPEdD3kO6"),
 ];
 
-/// A registry. The rig ends it with its host.
+/// A registry. The rig kills it together with its host.
 #[derive(Debug)]
 pub struct ImageRegistry {
     host: Host,
@@ -22,12 +23,12 @@ pub struct ImageRegistry {
 }
 
 impl ImageRegistry {
-    /// Its address, as in the names of its images. Only its own host reaches it, without TLS.
+    /// Its address, as used in image names. It is reachable only from its own host, without TLS.
     pub const ADDR: &str = "127.0.0.1:5000";
     /// Its user.
     pub const USER: &str = "ci";
 
-    /// Starts a registry that takes [`ImageRegistry::password`] 0, and waits until it answers.
+    /// Starts a registry that accepts [`ImageRegistry::password`] 0, and waits until it responds.
     ///
     /// # Errors
     /// It is not installed, or does not start.
@@ -44,7 +45,7 @@ impl ImageRegistry {
         );
         fs::write(dir.join("config.yml"), config)?;
         let registry = ImageRegistry { daemon: spawn(host, &dir)?, host: host.clone(), dir };
-        registry.take_password(0)?;
+        registry.set_password(0)?;
         registry.wait(rig)?;
         Ok(registry)
     }
@@ -54,13 +55,13 @@ impl ImageRegistry {
         PASSWORDS[number].0
     }
 
-    /// Takes this password from now on, and no other.
-    pub fn take_password(&self, number: usize) -> anyhow::Result<()> {
+    /// Makes this the only valid password.
+    pub fn set_password(&self, number: usize) -> anyhow::Result<()> {
         let line = format!("{}:{}\n", Self::USER, PASSWORDS[number].1);
         Ok(fs::write(self.dir.join("htpasswd"), line)?)
     }
 
-    /// Ends it.
+    /// Kills the registry.
     pub fn kill(&mut self) -> anyhow::Result<()> {
         self.daemon.kill()?;
         self.daemon.wait()?;
@@ -75,18 +76,18 @@ impl ImageRegistry {
 
     fn wait(&self, rig: &Rig) -> anyhow::Result<()> {
         let url = format!("http://{}/", Self::ADDR);
-        let answers = || {
-            let asked = self.host.sh(&["curl", "-s", "-o", "/dev/null", &url]).ok()?;
-            asked.success().then_some(())
+        let responses = || {
+            let requested = self.host.sh(&["curl", "-s", "-o", "/dev/null", &url]).ok()?;
+            requested.success().then_some(())
         };
         let log = || fs::read_to_string(self.dir.join("log")).unwrap_or_default();
-        rig.wait_for("an answer of the registry", crate::CEILING, answers).with_context(log)
+        rig.wait_for("a response from the registry", crate::TIMEOUT, responses).with_context(log)
     }
 }
 
 impl Drop for ImageRegistry {
     fn drop(&mut self) {
-        // The rig ends what is left; this only reaps the child.
+        // The rig kills any remaining processes; this only reaps the child.
         let _ = self.kill();
     }
 }

@@ -28,12 +28,12 @@ pub enum ConnectionReuse {
 #[derive(Clone, Copy, Debug)]
 pub struct LoadOptions {
     /// Kinds of clients; each target gets one of each.
-    pub habits: &'static [ConnectionReuse],
+    pub reuse_modes: &'static [ConnectionReuse],
     /// Timeout of a response.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// Pause between two requests: without it, the clients would starve the cluster of CPU time,
     /// and fill the kernel's connection table, which keeps each connection for two minutes.
-    pub rest: Duration,
+    pub pause: Duration,
 }
 
 impl Default for LoadOptions {
@@ -41,9 +41,9 @@ impl Default for LoadOptions {
     /// detects faults of a few milliseconds.
     fn default() -> Self {
         LoadOptions {
-            habits: &[ConnectionReuse::Fresh, ConnectionReuse::KeepAlive],
-            patience: Duration::from_secs(5),
-            rest: Duration::from_millis(5),
+            reuse_modes: &[ConnectionReuse::Fresh, ConnectionReuse::KeepAlive],
+            timeout: Duration::from_secs(5),
+            pause: Duration::from_millis(5),
         }
     }
 }
@@ -52,7 +52,7 @@ impl Default for LoadOptions {
 #[derive(Debug)]
 pub struct Load {
     stop: Arc<AtomicBool>,
-    answered: Arc<AtomicUsize>,
+    succeeded: Arc<AtomicUsize>,
     clients: Vec<JoinHandle<anyhow::Result<Report>>>,
 }
 
@@ -60,7 +60,7 @@ pub struct Load {
 #[derive(Debug, Default)]
 pub struct Report {
     /// Number of successful requests.
-    pub answered: usize,
+    pub succeeded: usize,
     /// Errors of failed requests.
     pub failed: Vec<String>,
     /// Start time of the last failed request.
@@ -78,24 +78,24 @@ impl Load {
         options: LoadOptions,
     ) -> anyhow::Result<Load> {
         let stop = Arc::new(AtomicBool::new(false));
-        let answered = Arc::new(AtomicUsize::new(0));
+        let succeeded = Arc::new(AtomicUsize::new(0));
         let mut clients = Vec::new();
         for target in targets.iter().copied() {
-            for habit in options.habits.iter().copied() {
+            for reuse in options.reuse_modes.iter().copied() {
                 let (netns, stop) = (from.clone(), stop.clone());
-                let answered = answered.clone();
+                let succeeded = succeeded.clone();
                 clients.push(std::thread::Builder::new().spawn(move || {
-                    let client = Client::new(target, habit, options);
-                    Ok(netns.run(|| client.work(&stop, &answered))?)
+                    let client = Client::new(target, reuse, options);
+                    Ok(netns.run(|| client.work(&stop, &succeeded))?)
                 })?);
             }
         }
-        Ok(Load { stop, answered, clients })
+        Ok(Load { stop, succeeded, clients })
     }
 
     /// Number of successful requests so far.
-    pub fn answered(&self) -> usize {
-        self.answered.load(Ordering::Relaxed)
+    pub fn succeeded(&self) -> usize {
+        self.succeeded.load(Ordering::Relaxed)
     }
 
     /// Stops the clients.
@@ -107,7 +107,7 @@ impl Load {
         let mut all = Report::default();
         for client in self.clients {
             let one = client.join().map_err(|_| anyhow::anyhow!("a client panicked"))??;
-            all.answered += one.answered;
+            all.succeeded += one.succeeded;
             all.failed.extend(one.failed);
             all.last_failed = all.last_failed.max(one.last_failed);
         }
@@ -117,34 +117,34 @@ impl Load {
 
 struct Client {
     target: SocketAddr,
-    habit: ConnectionReuse,
+    reuse: ConnectionReuse,
     options: LoadOptions,
     open: Option<TcpStream>,
 }
 
 impl Client {
-    fn new(target: SocketAddr, habit: ConnectionReuse, options: LoadOptions) -> Self {
-        Client { target, habit, options, open: None }
+    fn new(target: SocketAddr, reuse: ConnectionReuse, options: LoadOptions) -> Self {
+        Client { target, reuse, options, open: None }
     }
 
-    fn work(mut self, stop: &AtomicBool, answered: &AtomicUsize) -> Report {
+    fn work(mut self, stop: &AtomicBool, succeeded: &AtomicUsize) -> Report {
         let mut report = Report::default();
-        while !stop.load(Ordering::Relaxed) && report.answered < MAX_REQUESTS {
-            std::thread::sleep(self.options.rest);
-            let begun = Instant::now();
-            match self.ask() {
+        while !stop.load(Ordering::Relaxed) && report.succeeded < MAX_REQUESTS {
+            std::thread::sleep(self.options.pause);
+            let started = Instant::now();
+            match self.request() {
                 Ok(()) => {
-                    report.answered += 1;
-                    answered.fetch_add(1, Ordering::Relaxed);
+                    report.succeeded += 1;
+                    succeeded.fetch_add(1, Ordering::Relaxed);
                 }
                 Err(why) => {
-                    report.last_failed = Some(begun);
+                    report.last_failed = Some(started);
                     let now = Utc::now().format("%T%.3f");
                     report.failed.push(format!(
                         "{now} {} {:?} after {:?}: {why}",
                         self.target,
-                        self.habit,
-                        begun.elapsed()
+                        self.reuse,
+                        started.elapsed()
                     ));
                 }
             }
@@ -155,56 +155,56 @@ impl Client {
         report
     }
 
-    fn ask(&mut self) -> Result<(), String> {
+    fn request(&mut self) -> Result<(), String> {
         let kept = self.open.take();
         if let Some(kept) = kept {
             match self.on(kept) {
-                // It was closed while nothing was asked.
-                Err(Trouble::Closed) => {}
-                Err(Trouble::Other(why)) => return Err(why),
+                // The connection was closed while it was idle.
+                Err(RequestError::Closed) => {}
+                Err(RequestError::Other(why)) => return Err(why),
                 Ok(()) => return Ok(()),
             }
         }
-        let fresh = TcpStream::connect_timeout(&self.target, self.options.patience)
+        let fresh = TcpStream::connect_timeout(&self.target, self.options.timeout)
             .map_err(|why| format!("connect: {why}"))?;
-        self.on(fresh).map_err(|trouble| match trouble {
-            Trouble::Closed => "closed before an answer".to_owned(),
-            Trouble::Other(why) => why,
+        self.on(fresh).map_err(|error| match error {
+            RequestError::Closed => "closed before a response".to_owned(),
+            RequestError::Other(why) => why,
         })
     }
 
-    fn on(&mut self, mut stream: TcpStream) -> Result<(), Trouble> {
-        let keep = self.habit == ConnectionReuse::KeepAlive;
-        let other = |why: std::io::Error| Trouble::Other(why.to_string());
-        stream.set_read_timeout(Some(self.options.patience)).map_err(other)?;
+    fn on(&mut self, mut stream: TcpStream) -> Result<(), RequestError> {
+        let keep = self.reuse == ConnectionReuse::KeepAlive;
+        let other = |why: std::io::Error| RequestError::Other(why.to_string());
+        stream.set_read_timeout(Some(self.options.timeout)).map_err(other)?;
         stream.set_nodelay(true).map_err(other)?;
         let connection = if keep { "keep-alive" } else { "close" };
         let request = format!("GET / HTTP/1.1\r\nHost: weft\r\nConnection: {connection}\r\n\r\n");
-        stream.write_all(request.as_bytes()).map_err(|_| Trouble::Closed)?;
-        let answer = read_answer(&mut stream)?;
-        if !answer.head.starts_with("HTTP/1.1 200") {
-            return Err(Trouble::Other(format!("answered {:?}", answer.head)));
+        stream.write_all(request.as_bytes()).map_err(|_| RequestError::Closed)?;
+        let response = read_response(&mut stream)?;
+        if !response.head.starts_with("HTTP/1.1 200") {
+            return Err(RequestError::Other(format!("answered {:?}", response.head)));
         }
-        if keep && !answer.last {
+        if keep && !response.last {
             self.open = Some(stream);
         }
         Ok(())
     }
 }
 
-enum Trouble {
-    /// Before anything was answered.
+enum RequestError {
+    /// Closed before any byte of the response.
     Closed,
     Other(String),
 }
 
-struct Answer {
+struct Response {
     head: String,
-    /// The server ends the connection after it.
+    /// The server closes the connection after this response.
     last: bool,
 }
 
-fn read_answer(stream: &mut TcpStream) -> Result<Answer, Trouble> {
+fn read_response(stream: &mut TcpStream) -> Result<Response, RequestError> {
     let mut seen = Vec::new();
     let mut piece = [0; 4096];
     loop {
@@ -216,20 +216,20 @@ fn read_answer(stream: &mut TcpStream) -> Result<Answer, Trouble> {
                 .and_then(|text| text.trim().parse().ok())
                 .unwrap_or(0);
             if seen.len() >= end + 4 + length {
-                return Ok(Answer {
+                return Ok(Response {
                     last: head.contains("connection: close"),
                     head: head.to_ascii_uppercase(),
                 });
             }
         }
         match stream.read(&mut piece) {
-            Ok(0) if seen.is_empty() => return Err(Trouble::Closed),
-            Ok(0) => return Err(Trouble::Other("cut off in an answer".to_owned())),
+            Ok(0) if seen.is_empty() => return Err(RequestError::Closed),
+            Ok(0) => return Err(RequestError::Other("truncated response".to_owned())),
             Ok(count) => seen.extend_from_slice(&piece[..count]),
             Err(why) if seen.is_empty() && why.kind() == std::io::ErrorKind::ConnectionReset => {
-                return Err(Trouble::Closed);
+                return Err(RequestError::Closed);
             }
-            Err(why) => return Err(Trouble::Other(format!("read: {why}"))),
+            Err(why) => return Err(RequestError::Other(format!("read: {why}"))),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Builds the Debian package of the program under test.
+//! Builds the Debian package of the binary under test.
 
 use crate::weft_binary;
 use anyhow::{Context, ensure};

@@ -36,7 +36,7 @@ impl SecretPatterns {
     pub fn new(named: impl IntoIterator<Item = (String, Vec<u8>)>) -> SecretPatterns {
         let named: Vec<_> = named.into_iter().collect();
         for (name, bytes) in &named {
-            assert!(bytes.len() >= 8, "{name} is found by accident");
+            assert!(bytes.len() >= 8, "{name} is too short and would match by accident");
         }
         let longest = named.iter().map(|(_, bytes)| bytes.len()).max();
         SecretPatterns { named, longest: longest.unwrap_or(0) }
@@ -51,7 +51,7 @@ impl SecretPatterns {
     pub fn among(&self, bytes: &[u8]) -> BTreeSet<String> {
         self.named
             .iter()
-            .filter(|(_, needle)| memmem::find(bytes, needle).is_some())
+            .filter(|(_, pattern)| memmem::find(bytes, pattern).is_some())
             .map(|(name, _)| name.clone())
             .collect()
     }
@@ -89,8 +89,8 @@ pub fn memory(host: &Host, patterns: &SecretPatterns) -> anyhow::Result<ScanResu
     Ok(found)
 }
 
-/// Begin and end of what may be read, and was written by the process; not what belongs to the kernel,
-/// and not the program itself, which is the same file for all.
+/// Returns the address range of a mapping if it is readable and the process has written to it.
+/// Skips the kernel's mappings, and the binary itself, which is the same file on all nodes.
 fn readable(line: &str) -> Option<(u64, u64)> {
     let mut fields = line.split_ascii_whitespace();
     let (from, until) = fields.next()?.split_once('-')?;
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn needles_are_found_wherever_they_are_and_nothing_else() {
+    fn patterns_are_found_at_any_position_without_false_matches() {
         let named = [("one", "kanarienvogel"), ("two", "kanarienkatze")];
         let named = named.map(|(name, text)| (name.to_owned(), text.as_bytes().to_vec()));
         let patterns = SecretPatterns::new(named);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_may_be_read_is_read() {
+    fn only_readable_mappings_are_scanned() {
         let heap = "55d0c0000000-55d0c0021000 rw-p 00000000 00:00 0      [heap]";
         assert_eq!(readable(heap), Some((0x55d0_c000_0000, 0x55d0_c002_1000)));
         let guard = "7f0000000000-7f0000001000 ---p 00000000 00:00 0";

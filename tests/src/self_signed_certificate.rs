@@ -1,19 +1,19 @@
-//! Makes certificates for HTTPS that only their own test trusts.
+//! Creates self-signed HTTPS certificates for tests.
 
 use anyhow::ensure;
 use std::fs;
 use std::process::Command;
 use weft_rig::Host;
 
-/// Makes a certificate for all names below `example.com`, and returns the paths of the certificate, and of
-/// the file that has its key too.
+/// Creates a wildcard certificate for `example.com`. Returns the paths of the certificate, and of a
+/// file with both the certificate and its key.
 ///
 /// # Errors
 /// openssl fails, or the files cannot be written.
 pub fn self_signed_certificate(host: &Host, name: &str) -> anyhow::Result<(String, String)> {
     let path = |end: &str| host.dir().join(format!("{name}.{end}"));
     let (cert, key, both) = (path("crt"), path("key"), path("pem"));
-    let made = Command::new("openssl")
+    let created = Command::new("openssl")
         .args(["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2"])
         .args(["-subj", "/CN=example.com"])
         .args(["-addext", "subjectAltName=DNS:*.example.com"])
@@ -22,8 +22,8 @@ pub fn self_signed_certificate(host: &Host, name: &str) -> anyhow::Result<(Strin
         .arg("-out")
         .arg(&cert)
         .output()?;
-    let said = String::from_utf8_lossy(&made.stderr);
-    ensure!(made.status.success(), "{said}");
+    let output = String::from_utf8_lossy(&created.stderr);
+    ensure!(created.status.success(), "{output}");
     let pem = [fs::read(&cert)?, fs::read(&key)?].concat();
     fs::write(&both, pem)?;
     Ok((cert.display().to_string(), both.display().to_string()))

@@ -1,4 +1,4 @@
-//! Echoes text over websockets: the server as a program for tasks, and its client.
+//! Provides a WebSocket echo server to run as a task, and a client for it.
 
 use anyhow::{Context, ensure};
 use std::io::{Read, Write};
@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 use weft_rig::Host;
 
-/// A server for `python3 -c`; the port comes as its argument. Other requests get a page.
+/// A server for `python3 -c`, with the port as its argument. Other requests get a plain page.
 pub const WEBSOCKET_SERVER: &str = r#"
 import base64, hashlib, socketserver, sys
 
@@ -40,24 +40,24 @@ class Server(socketserver.ThreadingTCPServer):
 Server(("", int(sys.argv[1])), Client).serve_forever()
 "#;
 
-/// The key of the example in RFC 6455, and the answer to it.
+/// The example key in RFC 6455, and its accept value.
 const KEY: &str = "dGhlIHNhbXBsZSBub25jZQ==";
 const ACCEPT: &str = "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
 
-/// An open websocket.
+/// An open WebSocket.
 #[derive(Debug)]
 pub struct WebSocket(TcpStream);
 
 impl WebSocket {
-    /// Opens a websocket of a host at a path, through a node.
+    /// Opens a WebSocket to a host and path, through a node.
     ///
     /// # Errors
-    /// Something else than a websocket answers.
+    /// The handshake fails.
     pub fn open(from: &Host, to: SocketAddr, host: &str, path: &str) -> anyhow::Result<WebSocket> {
-        let patience = Duration::from_secs(10);
-        let connect = || TcpStream::connect_timeout(&to, patience);
+        let timeout = Duration::from_secs(10);
+        let connect = || TcpStream::connect_timeout(&to, timeout);
         let mut stream = from.netns().run(connect)??;
-        stream.set_read_timeout(Some(patience))?;
+        stream.set_read_timeout(Some(timeout))?;
         let request = format!(
             "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
              Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {KEY}\r\n\r\n"
@@ -66,31 +66,31 @@ impl WebSocket {
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
             let mut byte = [0];
-            stream.read_exact(&mut byte).context("no answer")?;
+            stream.read_exact(&mut byte).context("no response")?;
             head.extend(byte);
         }
         let head = String::from_utf8_lossy(&head);
         let agreed = head.starts_with("HTTP/1.1 101") && head.contains(ACCEPT);
-        ensure!(agreed, "no websocket: {head}");
+        ensure!(agreed, "not a WebSocket: {head}");
         Ok(WebSocket(stream))
     }
 
-    /// Sends a short text, and returns what comes back.
+    /// Sends a short message, and returns the echo.
     ///
     /// # Errors
-    /// The connection is closed, or nothing comes.
+    /// The connection is closed, or there is no response.
     pub fn echo(&mut self, text: &str) -> anyhow::Result<String> {
         let mask = [7, 1, 3, 5];
         let length = u8::try_from(text.len())?;
-        ensure!(length < 126, "{length} bytes are no short text");
+        ensure!(length < 126, "a message of {length} bytes is too long");
         let mut frame = vec![0x81, 0x80 | length];
         frame.extend(mask);
         let masked = text.bytes().zip(mask.into_iter().cycle());
         frame.extend(masked.map(|(byte, mask)| byte ^ mask));
         self.0.write_all(&frame)?;
-        let mut answer = vec![0; 2 + text.len()];
-        self.0.read_exact(&mut answer)?;
-        ensure!(answer.starts_with(&[0x81, length]), "{answer:?}");
-        Ok(String::from_utf8_lossy(&answer[2..]).into_owned())
+        let mut response = vec![0; 2 + text.len()];
+        self.0.read_exact(&mut response)?;
+        ensure!(response.starts_with(&[0x81, length]), "{response:?}");
+        Ok(String::from_utf8_lossy(&response[2..]).into_owned())
     }
 }

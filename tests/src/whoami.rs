@@ -7,7 +7,7 @@ use anyhow::Context;
 pub struct Whoami {
     /// Client address without the port, as the task saw it.
     pub client: String,
-    /// The task that answered.
+    /// The task that responded.
     pub task: String,
 }
 

@@ -1,4 +1,4 @@
-//! What people do with services, once more with every task in a container of Docker.
+//! Runs the service tests again, with every task in a Docker container.
 
 #[path = "end_to_end/faults.rs"]
 mod faults;

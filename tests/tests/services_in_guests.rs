@@ -1,4 +1,4 @@
-//! The tests of `services` once more, on machines whose kernel has IPVS and WireGuard.
+//! Runs the `services` tests again, on machines whose kernel has IPVS and WireGuard.
 
 #[path = "end_to_end/services.rs"]
 mod services;

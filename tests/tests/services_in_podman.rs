@@ -1,4 +1,4 @@
-//! The most important tests of services once more, with every task in a container of Podman.
+//! Runs the most important service tests again, with every task in a Podman container.
 
 #[path = "end_to_end/secrets.rs"]
 mod secrets;

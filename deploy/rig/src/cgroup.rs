@@ -77,7 +77,7 @@ fn prune_tree(dir: &Path) {
     let _still_used = fs::remove_dir(dir);
 }
 
-/// The topmost part of this path that carries a name the product gives: `weft-...`.
+/// The topmost part of this path that has one of Weft's names: `weft-...`.
 fn product_top(path: &str) -> Option<&Path> {
     let named = |dir: &&Path| {
         let name = dir.file_name().unwrap_or_default().to_string_lossy();
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_with_longer_tags_are_not_ours() {
+    fn cgroups_of_rigs_with_longer_tags_do_not_match() {
         assert!(is_of("weft-rig-a-12-1", "rig-a-12-1"));
         assert!(is_of("weft-rig-a-12-1-n1", "rig-a-12-1"));
         assert!(!is_of("weft-rig-a-12-11", "rig-a-12-1"));

@@ -26,10 +26,10 @@ impl Output {
         self.status.success()
     }
 
-    /// All of its output, for error messages.
-    pub fn said(&self) -> String {
-        let said = [self.stderr.trim(), self.stdout.trim()];
-        said.iter().filter(|part| !part.is_empty()).copied().collect::<Vec<_>>().join("\n")
+    /// Both output streams, for error messages.
+    pub fn combined(&self) -> String {
+        let output = [self.stderr.trim(), self.stdout.trim()];
+        output.iter().filter(|part| !part.is_empty()).copied().collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -42,10 +42,10 @@ pub fn line(command: &Command) -> String {
         .join(" ")
 }
 
-/// Starts `command` with `spawn`, waits at most `limit`, kills it otherwise.
+/// Starts `command` with `spawn`, and kills it if it does not exit within `limit`.
 ///
-/// Output goes to unlinked files, not pipes: a grandchild that keeps a pipe open would hold the
-/// reader for ever.
+/// Output goes to unlinked files, not pipes: a grandchild that keeps a pipe open would block the
+/// reader forever.
 ///
 /// # Errors
 /// [`RigError::Spawn`] and [`RigError::TooSlow`].
@@ -67,14 +67,14 @@ pub(crate) fn run(
         Some(status) => status.map_err(fail)?,
         None => {
             child.kill().and_then(|()| child.wait()).map_err(fail)?;
-            let said = format!("{} {}", stderr.text(), stdout.text());
-            return Err(RigError::TooSlow { command: line, host: host.to_owned(), limit, said });
+            let output = format!("{} {}", stderr.text(), stdout.text());
+            return Err(RigError::TooSlow { command: line, host: host.to_owned(), limit, output });
         }
     };
     Ok(Output { status, stdout: stdout.text(), stderr: stderr.text() })
 }
 
-/// A file without a name that collects output.
+/// An unlinked file that collects output.
 struct Sink(File);
 
 impl Sink {
@@ -88,7 +88,7 @@ impl Sink {
 
     fn text(&mut self) -> String {
         let mut bytes = Vec::new();
-        // If reading fails, the text is the reason, since it is only for display.
+        // If reading fails, the error becomes the output, which is only for display.
         match self.0.rewind().and_then(|()| self.0.read_to_end(&mut bytes)) {
             Ok(_) => String::from_utf8_lossy(&bytes).into_owned(),
             Err(error) => format!("(output unreadable: {error})"),

@@ -51,17 +51,17 @@ pub fn join_token(role: &str) -> Vec<String> {
     words(&["cluster", "join-token", role, "-q"])
 }
 
-/// Lists nodes for programs.
+/// Lists nodes as JSON.
 pub fn node_ls() -> Vec<String> {
     words(&["node", "ls", "--format", "json"])
 }
 
-/// Lists services for programs.
+/// Lists services as JSON.
 pub fn service_ls() -> Vec<String> {
     words(&["service", "ls", "--format", "json"])
 }
 
-/// Lists a service's tasks for programs.
+/// Lists a service's tasks as JSON.
 pub fn service_ps(service: &str) -> Vec<String> {
     words(&["service", "ps", service, "--format", "json"])
 }
@@ -104,25 +104,25 @@ pub fn service_create(order: &ServiceOrder) -> Vec<String> {
     args
 }
 
-/// Number of running tasks in the output of `service ps`. Takes an array of tasks, or an object
-/// containing one; a task runs when its `state` (or `current_state`) says so.
-pub fn running_tasks(answer: &Value) -> usize {
-    rows(answer).iter().filter(|task| is_running(task)).count()
+/// Number of running tasks in the output of `service ps`. Accepts an array of tasks, or an object
+/// containing one, and reads each task's `state` (or `current_state`).
+pub fn running_tasks(response: &Value) -> usize {
+    rows(response).iter().filter(|task| is_running(task)).count()
 }
 
 /// ID of the running task `name` (`redis.1`, or longer with the ID appended) in the output of
 /// `service ps`.
-pub fn task_id(answer: &Value, name: &str) -> Option<String> {
+pub fn task_id(response: &Value, name: &str) -> Option<String> {
     let called = |task: &&Value| {
         let full = word(task, &["name"]);
         full == name || full.strip_prefix(name).is_some_and(|rest| rest.starts_with('.'))
     };
-    let task = rows(answer).iter().filter(|task| is_running(task)).find(called)?;
+    let task = rows(response).iter().filter(|task| is_running(task)).find(called)?;
     Some(word(task, &["id", "task_id"]).to_owned()).filter(|id| !id.is_empty())
 }
 
-/// File in a task's directory (named after the task's id, somewhere in the daemon's state or run
-/// directory) that says which process runs its command.
+/// File that records the process of a task's command. It is in the task's directory, which is named
+/// after the task's ID, somewhere in the daemon's state or run directory.
 pub const TASK_RECORD: &str = "running.json";
 
 /// PID in a [`TASK_RECORD`], as seen on the machine.
@@ -132,13 +132,13 @@ pub fn task_pid(record: &Value) -> Option<i32> {
 }
 
 /// Number of ready nodes in the output of `node ls`.
-pub fn ready_nodes(answer: &Value) -> usize {
-    rows(answer).iter().filter(|node| is_ready(node)).count()
+pub fn ready_nodes(response: &Value) -> usize {
+    rows(response).iter().filter(|node| is_ready(node)).count()
 }
 
 /// Checks whether the output of `node ls` has this node as ready.
-pub fn has_ready_node(answer: &Value, hostname: &str) -> bool {
-    rows(answer).iter().any(|node| word(node, &["hostname"]) == hostname && is_ready(node))
+pub fn has_ready_node(response: &Value, hostname: &str) -> bool {
+    rows(response).iter().any(|node| word(node, &["hostname"]) == hostname && is_ready(node))
 }
 
 fn is_ready(node: &Value) -> bool {
@@ -146,18 +146,21 @@ fn is_ready(node: &Value) -> bool {
 }
 
 /// Name of the leader in the output of `node ls`.
-pub fn leader(answer: &Value) -> Option<String> {
+pub fn leader(response: &Value) -> Option<String> {
     let leads = |node: &&Value| word(node, &["manager"]).eq_ignore_ascii_case("leader");
-    let leader = rows(answer).iter().find(leads)?;
+    let leader = rows(response).iter().find(leads)?;
     Some(word(leader, &["hostname"]).to_owned())
 }
 
 /// The rows of a list: an array, or the first array inside an object.
-pub fn rows(answer: &Value) -> &[Value] {
-    if let Some(rows) = answer.as_array() {
+pub fn rows(response: &Value) -> &[Value] {
+    if let Some(rows) = response.as_array() {
         return rows;
     }
-    answer.as_object().and_then(|o| o.values().find_map(Value::as_array)).map_or(&[], Vec::as_slice)
+    response
+        .as_object()
+        .and_then(|o| o.values().find_map(Value::as_array))
+        .map_or(&[], Vec::as_slice)
 }
 
 /// The first of `keys` that is a string in `row`; empty when none is.
@@ -170,8 +173,8 @@ fn is_running(task: &Value) -> bool {
     state == "running" || state.starts_with("running ")
 }
 
-fn words(words: &[&str]) -> Vec<String> {
-    words.iter().map(|&word| word.to_owned()).collect()
+fn words(args: &[&str]) -> Vec<String> {
+    args.iter().map(|&word| word.to_owned()).collect()
 }
 
 fn text(path: &Path) -> String {

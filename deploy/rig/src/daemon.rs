@@ -31,8 +31,8 @@ pub enum DaemonState {
     Absent,
     /// Running.
     Running(ProcessId),
-    /// Exited by itself, with the exit status or signal if known.
-    Ended(String),
+    /// Exited on its own, with the exit status or signal if known.
+    Exited(String),
 }
 
 /// The daemon as a child of this process; `None` inside when another process started it.
@@ -57,11 +57,11 @@ impl ChildSlot {
 }
 
 impl Host {
-    /// Starts the daemon in this host's namespaces. Returns as soon as the process exists; use
-    /// [`Host::wait_ready`] before talking to it.
+    /// Starts the daemon in this host's namespaces. Returns as soon as the process exists; call
+    /// [`Host::wait_ready`] before using it.
     ///
     /// # Errors
-    /// [`RigError::DaemonRuns`], [`RigError::Spawn`], or a file that could not be made.
+    /// [`RigError::DaemonRunning`], [`RigError::Spawn`], or a file could not be created.
     pub fn start_daemon(&self) -> Result<ProcessId, RigError> {
         self.start_daemon_with(&[])
     }
@@ -72,7 +72,7 @@ impl Host {
     /// As [`Host::start_daemon`].
     pub fn start_daemon_with(&self, options: &[&str]) -> Result<ProcessId, RigError> {
         if let DaemonState::Running(id) = self.daemon() {
-            return Err(RigError::DaemonRuns { host: self.name().to_owned(), pid: id.pid });
+            return Err(RigError::DaemonRunning { host: self.name().to_owned(), pid: id.pid });
         }
         if self.guest_config().is_some() {
             return self.start_guest_daemon(options);
@@ -94,7 +94,7 @@ impl Host {
         command.env(contract::CGROUP_PARENT_ENV, self.layout().cgroup(self.name()));
         command.env(contract::ENGINE_ENV.0, contract::ENGINE_ENV.1);
         command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
-        // Own process group: Ctrl-C at the terminal must not stop a demo that is meant to stay.
+        // A separate process group, so that Ctrl-C in the terminal does not stop the demo.
         command.process_group(0);
         let child = self.spawn(&mut command)?.map_err(|source| RigError::Spawn {
             program: crate::command::line(&command),
@@ -116,23 +116,23 @@ impl Host {
     /// Waits until the daemon accepts connections on its socket.
     ///
     /// # Errors
-    /// [`RigError::DaemonEnded`] at once when it ended, [`RigError::TimedOut`] after `ceiling`;
-    /// both with the end of its log.
-    pub fn wait_ready(&self, ceiling: Duration) -> Result<(), RigError> {
+    /// [`RigError::DaemonExited`] as soon as it exits, or [`RigError::TimedOut`] after `timeout`.
+    /// Both include the end of its log.
+    pub fn wait_ready(&self, timeout: Duration) -> Result<(), RigError> {
         let socket = self.socket();
-        poll::until(ceiling, || {
+        poll::until(timeout, || {
             if self.listens(&socket) {
                 return Some(Ok(()));
             }
             match self.daemon() {
                 DaemonState::Running(_) => None,
-                DaemonState::Absent | DaemonState::Ended(_) => Some(Err(self.ended())),
+                DaemonState::Absent | DaemonState::Exited(_) => Some(Err(self.ended())),
             }
         })
         .unwrap_or_else(|| {
             Err(RigError::TimedOut {
-                what: format!("the daemon of {} answers on {}", self.name(), socket.display()),
-                ceiling,
+                what: format!("the daemon of {} listens on {}", self.name(), socket.display()),
+                timeout,
                 logs: self.log_tail(),
             })
         })
@@ -141,8 +141,8 @@ impl Host {
     /// Checks whether a process on this host listens on a socket.
     fn listens(&self, socket: &Path) -> bool {
         if self.guest_config().is_some() {
-            let asked = client::run(self, &Job::Connect(socket.to_owned()), STOP_TIMEOUT);
-            return asked.is_ok_and(|output| output.success());
+            let requested = client::run(self, &Job::Connect(socket.to_owned()), STOP_TIMEOUT);
+            return requested.is_ok_and(|output| output.success());
         }
         UnixStream::connect(socket).is_ok()
     }
@@ -153,14 +153,14 @@ impl Host {
             return self.guest_daemon();
         }
         if let Some(how) = self.slot().reap() {
-            return DaemonState::Ended(how);
+            return DaemonState::Exited(how);
         }
         let pid_file = self.layout().pid_file(self.name());
         let recorded = fs::read(pid_file).ok().and_then(|text| serde_json::from_slice(&text).ok());
         match recorded {
             None => DaemonState::Absent,
             Some(id) if ProcessId::is_alive(&id) => DaemonState::Running(id),
-            Some(_) => DaemonState::Ended("unseen".to_owned()),
+            Some(_) => DaemonState::Exited("unseen".to_owned()),
         }
     }
 
@@ -168,7 +168,7 @@ impl Host {
     /// running.
     ///
     /// # Errors
-    /// [`RigError::StillRunning`] when it does not end.
+    /// [`RigError::StillRunning`] if it does not exit.
     pub fn stop_daemon(&self) -> Result<(), RigError> {
         self.end_daemon(Signal::SIGTERM)
     }
@@ -176,7 +176,7 @@ impl Host {
     /// Kills the daemon (SIGKILL), but not its tasks. No error if it is not running.
     ///
     /// # Errors
-    /// [`RigError::StillRunning`] when the kernel does not let go of it.
+    /// [`RigError::StillRunning`] if it does not exit.
     pub fn kill_daemon(&self) -> Result<(), RigError> {
         self.end_daemon(Signal::SIGKILL)
     }
@@ -235,7 +235,7 @@ impl Host {
 
     pub(crate) fn ended(&self) -> RigError {
         let how = state_word(&self.daemon());
-        RigError::DaemonEnded { host: self.name().to_owned(), how, log: self.log_tail() }
+        RigError::DaemonExited { host: self.name().to_owned(), how, log: self.log_tail() }
     }
 }
 
@@ -243,7 +243,7 @@ fn state_word(state: &DaemonState) -> String {
     match state {
         DaemonState::Absent => "not started".to_owned(),
         DaemonState::Running(id) => format!("running as {}", id.pid),
-        DaemonState::Ended(how) => how.clone(),
+        DaemonState::Exited(how) => how.clone(),
     }
 }
 

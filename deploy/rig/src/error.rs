@@ -10,15 +10,15 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum RigError {
     /// Namespaces and links need root.
-    #[error("a rig needs root to make network namespaces, but runs as uid {uid}: use sudo")]
+    #[error("a rig needs root to create network namespaces, but runs as uid {uid}: use sudo")]
     NotRoot {
         /// Effective user of this process.
         uid: u32,
     },
-    /// A name that cannot become a directory, link and cgroup name.
+    /// A name that is not valid for a directory, link and cgroup.
     #[error("rig or host name {name:?} must be 1 to 12 of a-z, 0-9 and '-'")]
     BadName {
-        /// The refused name.
+        /// The rejected name.
         name: String,
     },
     /// The underlay has no address left for another host.
@@ -26,25 +26,25 @@ pub enum RigError {
     NoAddress {
         /// The underlay.
         subnet: ipnet::Ipv4Net,
-        /// Host that got none.
+        /// The host that needs an address.
         host: String,
     },
-    /// A rig of this name is already there.
-    #[error("{dir} already holds a rig: remove it first")]
-    AlreadyThere {
+    /// A rig of this name already exists.
+    #[error("{dir} already contains a rig: remove it first")]
+    AlreadyExists {
         /// Run directory of the rig.
         dir: PathBuf,
     },
-    /// No rig where one was looked for.
+    /// There is no rig in the directory.
     #[error("no rig in {dir}")]
     NotThere {
-        /// Run directory that was looked into.
+        /// The run directory.
         dir: PathBuf,
         /// Cause.
         #[source]
         source: io::Error,
     },
-    /// The state file is not what this version writes.
+    /// The state file cannot be parsed.
     #[error("read the rig's state {path}")]
     State {
         /// The state file.
@@ -53,7 +53,7 @@ pub enum RigError {
         #[source]
         source: serde_json::Error,
     },
-    /// A file or directory of the rig could not be made, read or removed.
+    /// A file or directory of the rig could not be created, read or removed.
     #[error("{op} {path}")]
     File {
         /// Operation.
@@ -64,7 +64,7 @@ pub enum RigError {
         #[source]
         source: io::Error,
     },
-    /// Making, entering or removing a network namespace failed.
+    /// Creating, entering or removing a network namespace failed.
     #[error("{op} network namespace {path}")]
     Netns {
         /// Operation.
@@ -93,19 +93,19 @@ pub enum RigError {
         link: String,
     },
     /// No kernel for guests was built on this machine.
-    #[error("there is no kernel for guests: {said}")]
+    #[error("there is no kernel for guests: {output}")]
     NoKernel {
         /// Output of the build script.
-        said: String,
+        output: String,
     },
-    /// The program that is a guest's first process is missing.
+    /// The init binary for guests is missing.
     #[error("{init} is not built: run cargo build -p weft-rig --bins")]
     NoInit {
         /// Expected path.
         init: PathBuf,
     },
     /// A guest did not boot.
-    #[error("guest {host} does not boot; its console said:\n{console}")]
+    #[error("guest {host} did not boot; console output:\n{console}")]
     Boot {
         /// The host.
         host: String,
@@ -113,7 +113,7 @@ pub enum RigError {
         console: String,
     },
     /// The guest is powered off.
-    #[error("guest {host} is off; its console said:\n{console}")]
+    #[error("guest {host} is off; console output:\n{console}")]
     GuestOff {
         /// The host.
         host: String,
@@ -142,7 +142,7 @@ pub enum RigError {
         source: io::Error,
     },
     /// A program exceeded its timeout, and was killed.
-    #[error("{command} on {host} took longer than {limit:?}; it said: {said}")]
+    #[error("{command} on {host} took longer than {limit:?}; output: {output}")]
     TooSlow {
         /// Command line.
         command: String,
@@ -151,10 +151,10 @@ pub enum RigError {
         /// Timeout.
         limit: Duration,
         /// Its output so far.
-        said: String,
+        output: String,
     },
     /// A program failed.
-    #[error("{command} on {host} failed with {status}: {said}")]
+    #[error("{command} on {host} failed with {status}: {output}")]
     Failed {
         /// Command line.
         command: String,
@@ -163,32 +163,32 @@ pub enum RigError {
         /// Exit status.
         status: ExitStatus,
         /// Output.
-        said: String,
+        output: String,
     },
     /// The output of `--format json` is not valid JSON.
-    #[error("{command} on {host} did not print the expected JSON: {said}")]
+    #[error("{command} on {host} did not print the expected JSON: {output}")]
     Json {
         /// Command line.
         command: String,
         /// Host it ran on.
         host: String,
         /// Output.
-        said: String,
+        output: String,
         /// Cause.
         #[source]
         source: serde_json::Error,
     },
     /// The daemon of a host is already running.
     #[error("the daemon of {host} is already running as process {pid}")]
-    DaemonRuns {
+    DaemonRunning {
         /// The host.
         host: String,
         /// Its daemon.
         pid: i32,
     },
     /// The daemon exited during its start.
-    #[error("the daemon of {host} ended: {how}\n{log}")]
-    DaemonEnded {
+    #[error("the daemon of {host} exited: {how}\n{log}")]
+    DaemonExited {
         /// The host.
         host: String,
         /// Exit status or signal.
@@ -208,22 +208,22 @@ pub enum RigError {
         source: io::Error,
     },
     /// Processes did not exit after SIGKILL.
-    #[error("processes {pids:?} of {what} are still there after {limit:?}")]
+    #[error("processes {pids:?} of {what} are still running after {limit:?}")]
     StillRunning {
         /// Owner of the processes.
         what: String,
-        /// Their ids.
+        /// Their PIDs.
         pids: Vec<i32>,
         /// Timeout.
         limit: Duration,
     },
     /// Timeout while waiting for a condition.
-    #[error("waited {ceiling:?} in vain for: {what}\n{logs}")]
+    #[error("timed out after {timeout:?} waiting for: {what}\n{logs}")]
     TimedOut {
-        /// The condition in words.
+        /// Description of the condition.
         what: String,
         /// Timeout.
-        ceiling: Duration,
+        timeout: Duration,
         /// The ends of the daemons' logs.
         logs: String,
     },
@@ -243,19 +243,7 @@ pub enum RigError {
     Leftovers {
         /// The rig.
         tag: String,
-        /// One thing per line.
+        /// One leftover per line.
         left: String,
     },
-}
-
-/// The error and its causes on one line, outermost first.
-pub fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut next = error.source();
-    while let Some(cause) = next {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        next = cause.source();
-    }
-    text
 }

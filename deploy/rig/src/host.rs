@@ -46,12 +46,12 @@ struct Inner {
     containers: OnceLock<ContainerTasks>,
 }
 
-/// Lets a host's tasks run in containers, so that one suite tests tasks of every kind.
+/// Runs a host's tasks in containers, so that one suite tests both runtimes.
 #[derive(Debug, Clone)]
 pub struct ContainerTasks {
     /// Socket of the container engine.
     pub engine: PathBuf,
-    /// Options that `service create` gets on this host, beside those of the test.
+    /// Options that are added to each `service create` on this host.
     pub create_options: Vec<String>,
 }
 
@@ -75,8 +75,8 @@ impl Host {
         }))
     }
 
-    /// Makes all tasks of this host containers. Call it before the first start of its daemon; the first
-    /// call counts.
+    /// Runs all tasks of this host as containers. Call it before its daemon first starts; only the
+    /// first call has an effect.
     pub fn run_containers(&self, tasks: ContainerTasks) {
         self.0.containers.get_or_init(|| tasks);
     }
@@ -145,8 +145,8 @@ impl Host {
         weft.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Replaces the host's `weft`, as an upgrade of its package does. A running daemon goes on with the
-    /// old one until it is started again.
+    /// Replaces the host's `weft`, as a package upgrade does. A running daemon keeps using the old
+    /// binary until it is restarted.
     pub fn install(&self, weft: &Path) {
         let mut installed = self.0.weft.lock().unwrap_or_else(PoisonError::into_inner);
         weft.clone_into(&mut installed);
@@ -190,15 +190,16 @@ impl Host {
         })
     }
 
-    /// Runs any program on this host to its end.
+    /// Runs a command on this host to completion.
     ///
     /// # Errors
-    /// [`RigError::Spawn`], or [`RigError::TooSlow`] after a minute. A failure exit is no error.
+    /// [`RigError::Spawn`], or [`RigError::TooSlow`] after a minute. A non-zero exit status is not
+    /// an error.
     pub fn run(&self, command: Command) -> Result<Output, RigError> {
         self.run_within(self.command_timeout(), command)
     }
 
-    /// Like [`Host::run`] with another limit.
+    /// Like [`Host::run`] with another timeout.
     ///
     /// # Errors
     /// As [`Host::run`].
@@ -209,8 +210,8 @@ impl Host {
         command::run(self.name(), command, limit, |command| self.spawn(command))
     }
 
-    /// Runs a program to its end inside a task on this host, by the task's id; `None` when the task has
-    /// no process here.
+    /// Runs a command to completion inside the task with this ID; `None` if the task has no process
+    /// on this host.
     ///
     /// # Errors
     /// As [`Host::run`], and [`RigError::Enter`].
@@ -235,25 +236,25 @@ impl Host {
         if self.guest_config().is_some() { GUEST_COMMAND_TIMEOUT } else { COMMAND_TIMEOUT }
     }
 
-    /// Runs a program given as words.
+    /// Runs a command that is given as a list of arguments.
     ///
     /// # Errors
     /// As [`Host::run`].
-    pub fn sh(&self, words: &[&str]) -> Result<Output, RigError> {
-        let mut command = Command::new(words.first().copied().unwrap_or_default());
-        command.args(words.iter().skip(1));
+    pub fn sh(&self, args: &[&str]) -> Result<Output, RigError> {
+        let mut command = Command::new(args.first().copied().unwrap_or_default());
+        command.args(args.iter().skip(1));
         self.run(command)
     }
 
     /// Runs `weft` on this host against its daemon.
     ///
     /// # Errors
-    /// As [`Host::run`]. A failure exit is no error.
+    /// As [`Host::run`]. A non-zero exit status is not an error.
     pub fn weft<S: AsRef<str>>(&self, args: &[S]) -> Result<Output, RigError> {
         self.run(self.weft_command(args))
     }
 
-    /// Runs `weft` and returns what it printed; a failure exit is an error here.
+    /// Runs `weft` and returns its output; a non-zero exit status is an error.
     ///
     /// # Errors
     /// As [`Host::run`], and [`RigError::Failed`].
@@ -261,7 +262,7 @@ impl Host {
         self.weft_ok_within(self.command_timeout(), args)
     }
 
-    /// Like [`Host::weft_ok`] with another limit.
+    /// Like [`Host::weft_ok`] with another timeout.
     ///
     /// # Errors
     /// As [`Host::weft_ok`].
@@ -276,8 +277,8 @@ impl Host {
         if output.success() {
             return Ok(output.stdout);
         }
-        let (host, said) = (self.name().to_owned(), output.said());
-        Err(RigError::Failed { command: line, host, status: output.status, said })
+        let (host, reported) = (self.name().to_owned(), output.combined());
+        Err(RigError::Failed { command: line, host, status: output.status, output: reported })
     }
 
     /// Runs `weft` and parses the JSON it prints.
@@ -285,11 +286,11 @@ impl Host {
     /// # Errors
     /// As [`Host::weft_ok`], and [`RigError::Json`].
     pub fn weft_json<S: AsRef<str>>(&self, args: &[S]) -> Result<Value, RigError> {
-        let said = self.weft_ok(args)?;
-        serde_json::from_str(&said).map_err(|source| RigError::Json {
+        let output = self.weft_ok(args)?;
+        serde_json::from_str(&output).map_err(|source| RigError::Json {
             command: command::line(&self.weft_command(args)),
             host: self.name().to_owned(),
-            said,
+            output,
             source,
         })
     }
@@ -337,17 +338,18 @@ impl Host {
         wire.run(|| link::with_links(async |links| links.set_mtu(&port, bytes).await))?
     }
 
-    /// Adds latency, loss or reordering to outgoing packets, by netem options of `tc` (`delay 50ms
-    /// 10ms loss 1%`); without options, restores the default.
+    /// Adds latency, loss or reordering to outgoing packets, with netem options of `tc` (`delay
+    /// 50ms 10ms loss 1%`); without options, restores the default.
     ///
     /// # Errors
-    /// As [`Host::run`], and [`RigError::Failed`] where the kernel cannot do it: guests' always can.
-    pub fn slow_down(&self, words: &[&str]) -> Result<(), RigError> {
-        let device = ["qdisc", if words.is_empty() { "del" } else { "replace" }];
+    /// As [`Host::run`], and [`RigError::Failed`] if the kernel lacks netem. Guest kernels always
+    /// have it.
+    pub fn slow_down(&self, args: &[&str]) -> Result<(), RigError> {
+        let device = ["qdisc", if args.is_empty() { "del" } else { "replace" }];
         let mut tc = Command::new("tc");
         tc.args(device).args(["dev", HOST_LINK, "root"]);
-        if !words.is_empty() {
-            tc.arg("netem").args(words);
+        if !args.is_empty() {
+            tc.arg("netem").args(args);
         }
         let command = command::line(&tc);
         let output = self.run(tc)?;
@@ -358,7 +360,7 @@ impl Host {
             command,
             host: self.name().to_owned(),
             status: output.status,
-            said: output.said(),
+            output: output.combined(),
         })
     }
 
@@ -369,12 +371,12 @@ impl Host {
         wire.run(|| link::with_links(async |links| links.set_up(&port, up).await))?
     }
 
-    /// Kills the daemon, its shims, its tasks and everything else on this host, as a power cut
-    /// would; files stay. Kernel objects in the host's namespace stay too: use [`Host::cut`] to
-    /// silence them.
+    /// Kills the daemon, its shims, its tasks and everything else on this host, as a power failure
+    /// would. Files and kernel objects in the host's namespace remain: use [`Host::cut`] to
+    /// disconnect them.
     ///
     /// # Errors
-    /// [`RigError::StillRunning`] when something does not die.
+    /// [`RigError::StillRunning`] if a process does not exit.
     pub fn kill_all(&self) -> Result<(), RigError> {
         let what = format!("host {}", self.name());
         let cgroups = process::kill_owned(&self.owner()?, &what, || {

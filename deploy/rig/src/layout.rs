@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// Parent of all rigs made by tests.
+/// Parent directory of all rigs that tests create.
 pub const RIGS: &str = "/run/weft-rig";
 
 /// The directories of one rig.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
-    /// Distinguishes this rig from all others on the machine; part of every name it makes.
+    /// Distinguishes this rig from all others on the machine; part of the name of everything that
+    /// it creates.
     pub tag: String,
     /// Sockets, namespaces, logs, the rig's own state. On tmpfs, gone after a reboot, as the
     /// namespaces are.
@@ -32,7 +33,8 @@ impl Layout {
         self.tag.rsplit('-').nth(1)?.parse().ok()
     }
 
-    /// The one demo of this machine: its daemons' state is on disk, as in real life.
+    /// The demo, of which there is one per machine. Its daemons' state is on disk, as in
+    /// production.
     pub fn demo() -> Self {
         Self {
             tag: "demo".to_owned(),
@@ -91,8 +93,8 @@ impl Layout {
         format!("weft-{}-{host}", self.tag)
     }
 
-    /// Environment entry that marks every process started on a host. Children inherit it, so a
-    /// process is recognised also when it left the host's namespaces.
+    /// Environment variable that marks every process started on a host. Children inherit it, so a
+    /// process is recognized even after it has left the host's namespaces.
     pub fn marker(&self, host: &str) -> String {
         format!("{MARKER}={}/{host}", self.tag)
     }
@@ -122,7 +124,7 @@ mod tests {
     #[test]
     fn a_socket_path_fits_its_address() {
         let run = Layout::test("rig-twelve-chars-4194304-999").host_run("twelve-chars");
-        // sun_path of struct sockaddr_un holds 108 bytes with the closing zero.
+        // `sun_path` of `struct sockaddr_un` holds 108 bytes, including the terminating NUL.
         assert!(run.join("weft.sock").as_os_str().len() < 108);
     }
 }

@@ -12,7 +12,7 @@ use crate::{cgroup, mounts, process, teardown};
 /// (namespaces included), links, cgroups, files.
 ///
 /// # Errors
-/// [`RigError::File`] when the machine cannot be looked at.
+/// [`RigError::File`] if the machine cannot be inspected.
 pub fn leftovers(layout: &Layout) -> Result<Vec<String>, RigError> {
     let mut left = Vec::new();
     let owner = teardown::owner(layout, std::slice::from_ref(&layout.state))?;

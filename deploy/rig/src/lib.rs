@@ -2,12 +2,12 @@
 //! private network, each with a real `weft daemon` process, and injects faults (kill, network
 //! partition, latency, power failure).
 //!
-//! `weft demo`, the end-to-end tests and the benches stand on this crate. It knows the product
-//! only as a program: the path of the `weft` binary is handed in, and every word said to it is in
-//! [`contract`].
+//! `weft demo`, the end-to-end tests and the benchmarks are built on this crate. It uses Weft only
+//! through its CLI: the caller passes the path of the `weft` binary, and all commands are defined
+//! in [`contract`].
 //!
-//! Whatever a rig makes is written down in its directory first, so that a rig can be removed by
-//! another process than the one that made it, also after that one was killed.
+//! A rig records everything in its directory before creating it, so that another process can remove
+//! the rig even if its creator was killed.
 #![forbid(unsafe_code)]
 
 pub mod cgroup;
@@ -34,7 +34,7 @@ pub mod teardown;
 
 pub use command::Output;
 pub use daemon::DaemonState;
-pub use error::{RigError, chain};
+pub use error::RigError;
 pub use host::{ContainerTasks, Host};
 pub use netns::Netns;
 pub use rig::{CLIENT, HOST_LINK, Rig};

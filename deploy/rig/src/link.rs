@@ -1,6 +1,6 @@
 //! Creates and changes network links (bridge, veth) in the calling thread's namespace.
 //!
-//! Does not use `weft-kernel`, which marks its links so that a daemon recognises and removes its
+//! Does not use `weft-kernel`, which marks its links so that a daemon recognizes and removes its
 //! own. A host's interface must look like a normal network card.
 
 use std::fs;
@@ -16,7 +16,7 @@ use crate::error::RigError;
 use crate::subnet;
 
 /// Opens a netlink socket in this thread's namespace and runs `work` with it. Must not be called
-/// inside an async runtime; [`crate::Netns::run`] gives a thread that is not.
+/// inside an async runtime; [`crate::Netns::run`] provides a suitable thread.
 pub(crate) fn with_links<T>(
     work: impl AsyncFnOnce(Links) -> Result<T, RigError>,
 ) -> Result<T, RigError> {
@@ -45,14 +45,14 @@ impl Links {
         message.map(|m| m.header.index).ok_or_else(|| RigError::NoLink { link: link.to_owned() })
     }
 
-    /// Adds a bridge that forwards at once.
+    /// Adds a bridge without a forwarding delay.
     pub(crate) async fn add_bridge(&self, link: &str) -> Result<(), RigError> {
         let add = self.handle.link().add(LinkBridge::new(link).build());
         add.execute().await.map_err(|source| fail("add bridge", link, source))
     }
 
-    /// Adds a veth pair: `link` here, `peer` born in the other namespace, so that no half of it
-    /// is ever seen elsewhere.
+    /// Adds a veth pair, with `link` here and `peer` created directly in the other namespace, so
+    /// that neither end ever appears elsewhere.
     pub(crate) async fn add_veth(
         &self,
         link: &str,
@@ -73,7 +73,7 @@ impl Links {
         let bridge = self.index(bridge).await?;
         let message = LinkUnspec::new_with_name(link).controller(bridge).up().build();
         let set = self.handle.link().change(message);
-        set.execute().await.map_err(|source| fail("plug in", link, source))
+        set.execute().await.map_err(|source| fail("attach", link, source))
     }
 
     /// Sets a link up or down.
@@ -85,14 +85,14 @@ impl Links {
         set.execute().await.map_err(|source| fail(op, link, source))
     }
 
-    /// Sets the size of the largest packet a link passes, in bytes.
+    /// Sets the MTU of a link, in bytes.
     pub(crate) async fn set_mtu(&self, link: &str, bytes: u32) -> Result<(), RigError> {
         let message = LinkUnspec::new_with_name(link).mtu(bytes);
         let set = self.handle.link().change(message.build());
         set.execute().await.map_err(|source| fail("set the MTU of", link, source))
     }
 
-    /// Gives a link that is down another name.
+    /// Renames a link, which must be down.
     pub(crate) async fn rename(&self, link: &str, name: &str) -> Result<(), RigError> {
         let index = self.index(link).await?;
         let message = LinkUnspec::new_with_index(index).name(name.to_owned());
@@ -100,7 +100,7 @@ impl Links {
         set.execute().await.map_err(|source| fail("rename", link, source))
     }
 
-    /// Gives a link an address, and the IPv6 one that goes with it where there is IPv6.
+    /// Assigns an address to a link, and the matching IPv6 address if IPv6 is enabled.
     pub(crate) async fn address(
         &self,
         link: &str,
@@ -108,7 +108,7 @@ impl Links {
         bits: u8,
     ) -> Result<(), RigError> {
         let index = self.index(link).await?;
-        let fail = |source| fail("give an address to", link, source);
+        let fail = |source| fail("assign an address to", link, source);
         let add = self.handle.address().add(index, IpAddr::V4(addr), bits);
         add.execute().await.map_err(fail)?;
         // Test containers often have IPv6 disabled.
@@ -124,7 +124,7 @@ impl Links {
         add.execute().await.map_err(fail)
     }
 
-    /// Removes a link; one that is not there is no error.
+    /// Removes a link. No error if it does not exist.
     pub(crate) async fn remove(&self, link: &str) -> Result<(), RigError> {
         let Ok(index) = self.index(link).await else {
             return Ok(());

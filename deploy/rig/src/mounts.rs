@@ -12,11 +12,11 @@ pub struct Mount {
     pub point: PathBuf,
     /// Type of file system (`nsfs` for a bind-mounted namespace).
     pub kind: String,
-    /// For a bound namespace, its number.
+    /// Inode number of a bind-mounted namespace.
     pub netns: Option<u64>,
 }
 
-/// All mounts this process sees, in the order they were made.
+/// All mounts that this process sees, in the order of their creation.
 ///
 /// # Errors
 /// When /proc cannot be read.
@@ -34,11 +34,11 @@ pub fn below(dir: &Path) -> io::Result<Vec<Mount>> {
     Ok(mounts)
 }
 
-/// Unmounts everything at or below `dir`, the youngest first. Detaches, because a task that is
-/// just dying may still hold a file open.
+/// Unmounts everything at or below `dir`, newest first. Unmounts lazily, because an exiting task
+/// may still hold a file open.
 ///
 /// # Errors
-/// The first mount that would not go; the others are tried all the same.
+/// The first mount that cannot be unmounted; the others are still tried.
 pub fn unmount_below(dir: &Path) -> io::Result<()> {
     let mut result = Ok(());
     for mount in below(dir)?.iter().rev() {

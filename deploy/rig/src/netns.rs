@@ -18,14 +18,14 @@ pub struct Netns {
 }
 
 impl Netns {
-    /// Makes a namespace with its loopback up and binds it to `path`.
+    /// Creates a namespace with its loopback interface up, and bind-mounts it to `path`.
     ///
     /// # Errors
     /// [`RigError::Netns`], also without root.
     pub fn create(path: &Path) -> Result<Self, RigError> {
-        let made = Self::at(path);
-        Handle::create(path).map_err(|source| made.fail("create", source))?;
-        Ok(made)
+        let created = Self::at(path);
+        Handle::create(path).map_err(|source| created.fail("create", source))?;
+        Ok(created)
     }
 
     /// An existing namespace.
@@ -46,7 +46,7 @@ impl Netns {
     /// Gives the namespace a second name, for `ip netns exec`.
     ///
     /// # Errors
-    /// [`RigError::File`] when the name is taken or cannot be made.
+    /// [`RigError::File`] if the name is taken or cannot be created.
     pub fn alias(&self, name: &Path) -> Result<(), RigError> {
         let fail =
             |source| RigError::File { op: "name a namespace", path: name.to_owned(), source };
@@ -58,30 +58,29 @@ impl Netns {
             .map_err(|errno| fail(io::Error::from(errno)))
     }
 
-    /// The kernel's number of the namespace, as in `/proc/PID/ns/net`; equal numbers mean the
-    /// same namespace.
+    /// The inode number of the namespace, as in `/proc/PID/ns/net`, which identifies it.
     ///
     /// # Errors
-    /// [`RigError::File`] when the file is gone.
+    /// [`RigError::File`] if the file is gone.
     pub fn inode(&self) -> Result<u64, RigError> {
         let meta = std::fs::metadata(&self.path);
         let path = self.path.clone();
-        meta.map(|meta| meta.ino()).map_err(|source| RigError::File { op: "look at", path, source })
+        meta.map(|meta| meta.ino()).map_err(|source| RigError::File { op: "stat", path, source })
     }
 
-    /// The open namespace, to hand a link over to it.
+    /// Opens the namespace, for moving a link into it.
     ///
     /// # Errors
-    /// [`RigError::Netns`] when it is gone.
+    /// [`RigError::Netns`] if it is gone.
     pub fn open(&self) -> Result<Handle, RigError> {
         Handle::open(&self.path).map_err(|source| self.fail("open", source))
     }
 
-    /// Runs `work` inside the namespace, on a thread that ends with it. Sockets and processes
-    /// made there stay in the namespace; the caller never leaves its own.
+    /// Runs `work` inside the namespace, on a temporary thread. Sockets and processes created there
+    /// stay in the namespace; the caller never leaves its own.
     ///
     /// # Errors
-    /// [`RigError::Netns`] when the namespace cannot be entered.
+    /// [`RigError::Netns`] if the namespace cannot be entered.
     pub fn run<T: Send>(&self, work: impl FnOnce() -> T + Send) -> Result<T, RigError> {
         self.open()?.run_in(work).map_err(|source| self.fail("enter", source))
     }

@@ -10,8 +10,8 @@ use nix::sched::CloneFlags;
 
 use crate::error::RigError;
 
-/// Namespaces a program enters, in this order: the mount namespace last, since afterwards
-/// /proc may be another one. Not the user namespace: tasks have none of their own.
+/// Namespaces to enter, in this order. The mount namespace is last, since it may change /proc.
+/// Tasks have no user namespace of their own.
 const KINDS: [(&str, CloneFlags); 6] = [
     ("net", CloneFlags::CLONE_NEWNET),
     ("uts", CloneFlags::CLONE_NEWUTS),

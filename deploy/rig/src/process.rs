@@ -35,7 +35,7 @@ impl ProcessId {
         (!stat.dead).then_some(Self { pid, started: stat.started })
     }
 
-    /// This very process.
+    /// The current process.
     pub fn current() -> Option<Self> {
         Self::of(Pid::this().as_raw())
     }
@@ -45,10 +45,10 @@ impl ProcessId {
         Self::of(self.pid) == Some(*self)
     }
 
-    /// Sends a signal; a process that is gone needs none.
+    /// Sends a signal. No error if the process has exited.
     ///
     /// # Errors
-    /// [`RigError::Signal`] when it may not be signalled.
+    /// [`RigError::Signal`] without permission to signal it.
     pub fn signal(&self, signal: Signal) -> Result<(), RigError> {
         if !self.is_alive() {
             return Ok(());
@@ -69,9 +69,9 @@ impl ProcessId {
 pub struct ProcessInfo {
     /// PID and start time.
     pub id: ProcessId,
-    /// Its parent's number.
+    /// PID of its parent.
     pub parent: i32,
-    /// Number of its network namespace.
+    /// Inode number of its network namespace.
     pub netns: Option<u64>,
     /// Value of its [`MARKER`] variable.
     pub marker: Option<String>,
@@ -84,9 +84,9 @@ pub struct ProcessInfo {
 /// Criteria for the processes of a host, or of a whole rig.
 #[derive(Debug, Clone, Default)]
 pub struct Owner {
-    /// Beginning of the marker's value: `tag/` or `tag/host`.
+    /// Prefix of the marker's value: `tag/` or `tag/host`.
     pub marker: String,
-    /// Network namespaces: the hosts' own and those their daemons made for tasks.
+    /// Network namespaces: the hosts' own and those that their daemons created for tasks.
     pub netns: BTreeSet<u64>,
     /// Names (or `tag`s, see [`cgroup::is_of`]) of cgroups.
     pub cgroup_tag: String,
@@ -139,7 +139,7 @@ pub fn select(all: &[ProcessInfo], owner: &Owner, myself: i32) -> Vec<ProcessInf
     all.iter().filter(|process| chosen.contains(&process.id.pid)).cloned().collect()
 }
 
-/// All living processes of this machine.
+/// All running processes of this machine.
 ///
 /// # Errors
 /// When /proc cannot be read.
@@ -147,11 +147,11 @@ pub fn scan() -> io::Result<Vec<ProcessInfo>> {
     Ok(fs::read_dir("/proc")?
         .flatten()
         .filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok())
-        .filter_map(look)
+        .filter_map(read_process)
         .collect())
 }
 
-/// The living processes of `owner`.
+/// The running processes of `owner`.
 ///
 /// # Errors
 /// [`RigError::File`] when /proc cannot be read.
@@ -164,18 +164,18 @@ pub fn owned(owner: &Owner) -> Result<Vec<ProcessInfo>, RigError> {
     Ok(select(&all, owner, Pid::this().as_raw()))
 }
 
-/// Kills all processes of `owner` and waits until the last is gone. Returns the cgroups they
-/// were in. Goes round until nothing is found, since a parent may fork while it is looked at.
+/// Kills all processes of `owner` and waits until they have exited. Returns the cgroups that they
+/// were in. Repeats until none is found, since a process may fork during the scan.
 ///
 /// # Errors
-/// [`RigError::StillRunning`] with what did not die.
+/// [`RigError::StillRunning`] lists the processes that did not exit.
 pub fn kill_owned(
     owner: &Owner,
     what: &str,
     mut reap: impl FnMut(),
 ) -> Result<BTreeSet<String>, RigError> {
     let mut cgroups = BTreeSet::new();
-    // A process that frees much memory has lost what it is known by long before it is gone.
+    // A process that frees a lot of memory loses its identifying attributes long before it is gone.
     let mut left: Vec<ProcessId> = Vec::new();
     let gone = poll::until(KILL_TIMEOUT, || {
         reap();
@@ -207,7 +207,7 @@ pub fn kill_owned(
 }
 
 /// Reads one process; `None` when it is gone, dying, or a kernel thread.
-fn look(pid: i32) -> Option<ProcessInfo> {
+fn read_process(pid: i32) -> Option<ProcessInfo> {
     let dir = PathBuf::from(format!("/proc/{pid}"));
     let stat = Stat::parse(&fs::read_to_string(dir.join("stat")).ok()?)?;
     if stat.dead {
@@ -240,8 +240,8 @@ struct Stat {
 }
 
 impl Stat {
-    /// The program's name stands in parentheses and may hold anything, also `) `; so fields are
-    /// counted from the last one.
+    /// The command name is in parentheses and may contain anything, including `) `, so fields are
+    /// counted from the last parenthesis.
     fn parse(text: &str) -> Option<Self> {
         let fields: Vec<&str> = text.get(text.rfind(')')? + 1..)?.split_whitespace().collect();
         // A zombie with remaining threads still counts as running: until its threads have left the

@@ -39,7 +39,7 @@ fn a_task_whose_shim_died_is_found_through_its_cgroup() {
 }
 
 #[test]
-fn a_neighbour_host_with_a_longer_name_is_left_alone() {
+fn another_host_with_a_longer_name_is_left_alone() {
     let neighbour = ProcessInfo {
         marker: Some("demo/n10".to_owned()),
         cgroups: vec!["/weft-demo-n10/x".to_owned()],
@@ -49,7 +49,7 @@ fn a_neighbour_host_with_a_longer_name_is_left_alone() {
 }
 
 #[test]
-fn somebody_reading_a_log_is_left_alone_but_a_shim_is_not() {
+fn a_process_that_reads_a_log_is_left_alone_but_a_shim_is_not() {
     let args = |words: &[&str]| words.iter().map(|&w| w.to_owned()).collect::<Vec<_>>();
     let file = "/var/lib/weft-demo/n1/state/log";
     let reader = ProcessInfo { args: args(&["tail", "-f", file]), ..process(12, 1) };
@@ -71,14 +71,14 @@ fn a_program_name_with_parentheses_does_not_shift_the_fields() {
 }
 
 #[test]
-fn a_killed_program_lives_until_its_last_thread_has_let_go() {
+fn a_killed_process_is_alive_until_its_last_thread_exits() {
     let stat = |threads| format!("42 (a) Z 7 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 {threads} 0 12345 0");
     assert!(!Stat::parse(&stat(2)).unwrap().dead);
     assert!(Stat::parse(&stat(1)).unwrap().dead);
 }
 
 #[test]
-fn this_process_is_alive_and_an_older_one_with_its_number_is_not() {
+fn this_process_is_alive_and_an_older_one_with_its_pid_is_not() {
     let me = ProcessId::current().unwrap();
     assert!(me.is_alive());
     assert!(!ProcessId { started: me.started - 1, ..me }.is_alive());

@@ -10,7 +10,7 @@ use std::time::Duration;
 use ipnet::Ipv4Net;
 use nix::unistd::geteuid;
 
-use crate::error::{RigError, chain};
+use crate::error::RigError;
 use crate::guest::GuestConfig;
 use crate::host::{Host, port};
 use crate::layout::Layout;
@@ -18,6 +18,7 @@ use crate::netns::Netns;
 use crate::process::ProcessId;
 use crate::state::{HostState, RigState};
 use crate::{guest, link, poll, subnet, teardown};
+use weft_proto::error_chain::error_chain;
 
 /// Namespace with the bridge that connects all hosts.
 pub(crate) const WIRE: &str = "wire";
@@ -50,11 +51,11 @@ struct Inner {
 }
 
 impl Rig {
-    /// A rig for one test; `name` shows in all it makes, `weft` is the program its hosts run.
-    /// Rigs whose makers died are removed first.
+    /// Creates a rig for one test. `name` is part of the name of everything that it creates, and
+    /// `weft` is the binary that its hosts run. Stale rigs are removed first.
     ///
     /// # Errors
-    /// [`RigError::NotRoot`], [`RigError::BadName`], or whatever could not be made.
+    /// [`RigError::NotRoot`], [`RigError::BadName`], or something could not be created.
     pub fn new(name: &str, weft: &Path) -> Result<Self, RigError> {
         teardown::sweep()?;
         let count = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -70,17 +71,18 @@ impl Rig {
         Self::build(state)
     }
 
-    /// A rig by its record: makes the directories and the wire. On failure nothing stays.
+    /// Creates the directories and the network of a rig from its state. Leaves nothing behind on
+    /// failure.
     ///
     /// # Errors
-    /// [`RigError::AlreadyThere`] and as [`Rig::new`].
+    /// [`RigError::AlreadyExists`] and as [`Rig::new`].
     pub fn build(state: RigState) -> Result<Self, RigError> {
         if !geteuid().is_root() {
             return Err(RigError::NotRoot { uid: geteuid().as_raw() });
         }
         let run = state.layout.run.clone();
         if state.layout.state_file().exists() {
-            return Err(RigError::AlreadyThere { dir: run });
+            return Err(RigError::AlreadyExists { dir: run });
         }
         for dir in [&state.layout.netns_dir(), &state.layout.state] {
             fs::create_dir_all(dir).map_err(|source| RigError::File {
@@ -91,7 +93,7 @@ impl Rig {
         }
         state.save()?;
         let rig = Self { inner: Mutex::new(Inner { state, hosts: Vec::new(), owned: true }) };
-        rig.lay_wire()?;
+        rig.create_network()?;
         Ok(rig)
     }
 
@@ -109,7 +111,7 @@ impl Rig {
     /// Lets the rig outlive this process.
     ///
     /// # Errors
-    /// [`RigError::File`] when that cannot be written down.
+    /// [`RigError::File`] if the state cannot be written.
     pub fn keep(&self) -> Result<(), RigError> {
         let mut inner = self.lock();
         inner.state.creator = None;
@@ -123,25 +125,27 @@ impl Rig {
         self.lock().state.layout.clone()
     }
 
-    /// Addresses on its wire.
+    /// The subnet of its network.
     pub fn subnet(&self) -> Ipv4Net {
         self.lock().state.subnet
     }
 
-    /// All hosts made so far, the client included.
+    /// All hosts created so far, including the client.
     pub fn hosts(&self) -> Vec<Host> {
         self.lock().hosts.clone()
     }
 
-    /// The host of that name, made on first use: .11, .12, ... in order of making.
+    /// Returns the host of that name, and creates it on first use. Hosts get the addresses .11,
+    /// .12, ... in the order of their creation.
     ///
     /// # Errors
-    /// [`RigError::BadName`], [`RigError::NoAddress`], or whatever could not be made.
+    /// [`RigError::BadName`], [`RigError::NoAddress`], or something could not be created.
     pub fn host(&self, name: &str) -> Result<Host, RigError> {
         self.host_at(name, self.next(), None)
     }
 
-    /// The guest of that name: a host with a kernel of its own, made and switched on at first use.
+    /// Returns the guest of that name, a host with its own kernel. Creates it and powers it on at
+    /// first use.
     ///
     /// # Errors
     /// As [`Rig::host`], and [`RigError::Boot`].
@@ -189,19 +193,19 @@ impl Rig {
         })?
     }
 
-    /// Waits until `look` returns a value; the error quotes every daemon's log.
+    /// Waits until `check` returns a value; the error quotes every daemon's log.
     ///
     /// # Errors
     /// [`RigError::TimedOut`].
     pub fn wait_for<T>(
         &self,
         what: &str,
-        ceiling: Duration,
-        look: impl FnMut() -> Option<T>,
+        timeout: Duration,
+        check: impl FnMut() -> Option<T>,
     ) -> Result<T, RigError> {
-        poll::until(ceiling, look).ok_or_else(|| RigError::TimedOut {
+        poll::until(timeout, check).ok_or_else(|| RigError::TimedOut {
             what: what.to_owned(),
-            ceiling,
+            timeout,
             logs: self.log_tails(),
         })
     }
@@ -240,7 +244,7 @@ impl Rig {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn lay_wire(&self) -> Result<(), RigError> {
+    fn create_network(&self) -> Result<(), RigError> {
         let wire = Netns::create(&self.layout().netns(WIRE))?;
         wire.run(|| link::with_links(async |links| links.add_bridge(BRIDGE).await))?
     }
@@ -296,7 +300,7 @@ impl Drop for Rig {
             eprintln!("{}", self.log_tails());
         }
         if let Err(error) = self.remove() {
-            eprintln!("{}", chain(&error));
+            eprintln!("{}", error_chain(&error));
         }
     }
 }
@@ -312,7 +316,7 @@ fn plug_in(wire: &Netns, host: &Netns, port: &str, host_link: &str) -> Result<()
     })?
 }
 
-/// Names become link names (15 bytes with our prefix), directories and cgroups.
+/// Validates a name, which is used for links (15 bytes with our prefix), directories and cgroups.
 fn checked(name: &str) -> Result<&str, RigError> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let fits = (1..=12).contains(&name.len()) && name.chars().all(plain) && name != WIRE;

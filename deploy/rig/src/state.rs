@@ -13,20 +13,20 @@ use crate::guest::GuestConfig;
 use crate::layout::Layout;
 use crate::process::ProcessId;
 
-/// The rig's own record of itself.
+/// The stored state of a rig.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RigState {
     /// Its directories and tag.
     pub layout: Layout,
     /// The process that owns this rig, which is stale after its exit; `None` for a permanent rig.
     pub creator: Option<ProcessId>,
-    /// Addresses on the wire.
+    /// The subnet of the rig's network.
     pub subnet: Ipv4Net,
     /// The machine itself is connected to the rig's network.
     pub uplink: bool,
-    /// Program the hosts run.
+    /// The binary that the hosts run.
     pub weft: PathBuf,
-    /// Its hosts, in order of making.
+    /// Its hosts, in the order of their creation.
     pub hosts: Vec<HostState>,
 }
 
@@ -35,7 +35,7 @@ pub struct RigState {
 pub struct HostState {
     /// Its name, also its hostname.
     pub name: String,
-    /// Its address on the wire.
+    /// Its address on the rig's network.
     pub addr: Ipv4Addr,
     /// Configuration of the virtual machine; `None` for a network namespace.
     #[serde(default)]
@@ -43,10 +43,10 @@ pub struct HostState {
 }
 
 impl RigState {
-    /// Reads the record in `run`.
+    /// Reads the state in `run`.
     ///
     /// # Errors
-    /// [`RigError::NotThere`] without a record, [`RigError::State`] when it is damaged.
+    /// [`RigError::NotThere`] if there is none, [`RigError::State`] if it is corrupt.
     pub fn load(run: &Path) -> Result<Self, RigError> {
         let path = run.join("rig.json");
         let text =
@@ -54,10 +54,10 @@ impl RigState {
         serde_json::from_slice(&text).map_err(|source| RigError::State { path, source })
     }
 
-    /// Writes the record, replacing the old one in one step: a crash leaves either of the two.
+    /// Replaces the stored state atomically.
     ///
     /// # Errors
-    /// [`RigError::File`] when the directory cannot be written.
+    /// [`RigError::File`] if the directory cannot be written.
     pub fn save(&self) -> Result<(), RigError> {
         let path = self.layout.state_file();
         let fresh = path.with_extension("new");
@@ -69,7 +69,8 @@ impl RigState {
             .map_err(|source| RigError::File { op: "write", path, source })
     }
 
-    /// Checks whether the owner has exited. A demo has none, but that of a test does not outlast the test.
+    /// Checks whether the owner has exited. A demo has no owner, but a test's demo is stale once
+    /// the test has exited.
     pub fn is_stale(&self) -> bool {
         match &self.creator {
             Some(creator) => !creator.is_alive(),
@@ -83,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_demo_outlasts_its_maker_and_that_of_a_test_only_lives_as_long_as_the_test() {
+    fn the_demo_outlives_its_creator_unless_it_belongs_to_a_test() {
         let is_stale = |layout| {
             let state = RigState {
                 layout,

@@ -8,13 +8,14 @@ use ipnet::Ipv4Net;
 /// Subnet of every rig that is invisible from outside, and the first choice of the demo.
 pub const DEFAULT: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 77, 0, 0), 24);
 
-/// Last byte of the first host's address; below it is room for the machine (.1) and switches.
+/// Last byte of the first host's address; lower ones are reserved for the machine (.1) and
+/// switches.
 pub const FIRST_HOST: u8 = 11;
 
 /// Last byte of the address of the client outside the cluster.
 pub const CLIENT: u8 = 200;
 
-/// Last byte of the machine's own address on the wire.
+/// Last byte of the machine's own address on the rig's network.
 pub const MACHINE: u8 = 1;
 
 /// The address of `subnet` whose last byte is `last`.
@@ -23,7 +24,7 @@ pub fn address(subnet: Ipv4Net, last: u8) -> Ipv4Addr {
     Ipv4Addr::new(a, b, c, last)
 }
 
-/// Length of the wire's IPv6 prefix.
+/// IPv6 prefix length of the rig's network.
 pub const BITS6: u8 = 64;
 
 /// Derives the IPv6 address of a host: `10.77.0.11` becomes `fd00:77::11`.
@@ -80,14 +81,14 @@ mod tests {
     }
 
     #[test]
-    fn both_addresses_of_a_host_end_alike() {
+    fn both_addresses_of_a_host_end_in_the_same_digits() {
         let of = |text: &str| address6(text.parse().unwrap()).to_string();
         assert_eq!(of("10.77.0.11"), "fd00:77::11");
         assert_eq!(of("10.77.3.200"), "fd00:77:0:3::200");
     }
 
     #[test]
-    fn a_colliding_route_moves_the_wire_to_the_next_range() {
+    fn a_colliding_route_moves_the_subnet_to_the_next_range() {
         assert_eq!(pick(&[net("10.77.0.0/25")]), Some(net("10.77.1.0/24")));
         assert_eq!(pick(&[net("10.77.0.0/23")]), Some(net("10.77.2.0/24")));
         assert_eq!(pick(&[net("10.0.0.0/8")]), None);

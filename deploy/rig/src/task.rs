@@ -8,8 +8,8 @@ use crate::contract;
 /// Search depth for a task's directory below those of a daemon.
 const DEPTH: usize = 4;
 
-/// The process that runs the command of task `id`, by its number on this machine, when its record
-/// lies somewhere below one of `dirs`.
+/// Returns the PID, on this machine, of the command of task `id`, if its record is below one of
+/// `dirs`.
 pub fn process<P: AsRef<Path>>(dirs: &[P], id: &str) -> Option<i32> {
     let record = dirs.iter().find_map(|dir| find_record(dir.as_ref(), id, DEPTH))?;
     let record = serde_json::from_slice(&fs::read(record).ok()?).ok()?;

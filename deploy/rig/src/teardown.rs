@@ -18,8 +18,8 @@ use crate::{cgroup, link, mounts, process};
 /// Lock file of the process that sweeps stale rigs.
 const LOCK: &str = ".lock";
 
-/// Removes a rig: processes first, then what they held, files last. The record goes with the
-/// files, so an interrupted removal can be repeated.
+/// Removes a rig: first processes, then the resources that they held, then files. The stored state
+/// is removed with the files, so an interrupted removal can be repeated.
 ///
 /// # Errors
 /// Something could not be removed; [`RigError::Leftovers`] if the final check finds anything.
@@ -59,8 +59,8 @@ pub fn remove(state: &RigState, reap: impl FnMut()) -> Result<(), RigError> {
     Err(RigError::Leftovers { tag: layout.tag.clone(), left: left.join("\n") })
 }
 
-/// Removes the rigs of tests whose process is gone. Returns their tags. One sweeper at a time:
-/// who comes second leaves the work to the first.
+/// Removes the rigs of tests whose process is gone, and returns their tags. Does nothing if another
+/// process is already sweeping.
 ///
 /// # Errors
 /// Something could not be removed.
@@ -83,7 +83,7 @@ pub fn sweep() -> Result<Vec<String>, RigError> {
     Ok(swept)
 }
 
-/// Removes the directory all rigs of tests are in, if there is none left in it.
+/// Removes the parent directory of test rigs, if it is empty.
 pub fn tidy() {
     let rigs = Path::new(RIGS);
     let only_lock = |mut dir: fs::ReadDir| dir.all(|e| e.is_ok_and(|e| e.file_name() == LOCK));
@@ -134,7 +134,7 @@ fn remove_cgroups(layout: &Layout) -> Result<(), RigError> {
     Ok(())
 }
 
-/// Second names of the rig's namespaces.
+/// The `ip netns` aliases of the rig's namespaces.
 pub(crate) fn aliases(layout: &Layout) -> Vec<PathBuf> {
     let pattern = layout.netns_alias("");
     let (Some(dir), Some(prefix)) = (pattern.parent(), pattern.file_name()) else {

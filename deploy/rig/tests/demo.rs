@@ -1,4 +1,4 @@
-//! Tests the demo from start to removal, with a fake `weft` that answers like a healthy cluster.
+//! Tests the demo from start to removal, with a fake `weft` that responds like a healthy cluster.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -13,7 +13,7 @@ fn layout(name: &str) -> Layout {
     Layout::test(&format!("rig-{name}-{}-1", std::process::id()))
 }
 
-/// Removes the demo also when the test fails.
+/// Removes the demo even if the test fails.
 struct Guard(Layout);
 
 impl Drop for Guard {
@@ -28,22 +28,22 @@ fn fake() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fake-cluster.sh")
 }
 
-fn words(words: &[&str]) -> Vec<String> {
-    words.iter().map(|&word| word.to_owned()).collect()
+fn words(args: &[&str]) -> Vec<String> {
+    args.iter().map(|&word| word.to_owned()).collect()
 }
 
 #[test]
-fn the_demo_comes_up_shows_itself_and_leaves_nothing() {
+fn the_demo_starts_reports_its_status_and_leaves_nothing_behind() {
     let layout = layout("up");
     let guard = Guard(layout.clone());
     assert!(matches!(demo::status(&layout), Err(DemoError::NotUp)));
     assert!(!demo::down(&layout).unwrap(), "there was nothing to remove");
 
-    let mut told = Vec::new();
-    let summary = demo::up(&layout, &fake(), &mut |step| told.push(step)).unwrap();
-    let begun = told.iter().filter(|step| matches!(step, Progress::Begin(_))).count();
-    assert_eq!(begun * 2, told.len(), "a step was not ended: {told:?}");
-    assert!(told.contains(&Progress::Begin("weft cluster join on n5 as worker".to_owned())));
+    let mut reported = Vec::new();
+    let summary = demo::up(&layout, &fake(), &mut |step| reported.push(step)).unwrap();
+    let started = reported.iter().filter(|step| matches!(step, Progress::Begin(_))).count();
+    assert_eq!(started * 2, reported.len(), "a step did not finish: {reported:?}");
+    assert!(reported.contains(&Progress::Begin("weft cluster join on n5 as worker".to_owned())));
     let text = summary.to_string();
     assert!(text.contains("TABLE of node ls") && text.contains(":8080"), "{text}");
 
@@ -69,7 +69,7 @@ fn the_demo_comes_up_shows_itself_and_leaves_nothing() {
 }
 
 #[test]
-fn a_failing_step_names_itself_quotes_the_daemons_and_removes_everything() {
+fn a_failed_step_is_reported_with_the_daemon_logs_and_everything_is_removed() {
     let layout = layout("fail");
     let _guard = Guard(layout.clone());
     let temp = tempfile::tempdir().unwrap();

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Stands in for `weft` in the test of the demo: answers as a healthy cluster would. Redis makes
-# the daemon's socket, nginx answers on the published ports, one process plays the task redis.1.
+# A fake `weft` for the test of the demo: responds like a healthy cluster. Redis provides
+# the daemon's socket, nginx serves the published ports, and one process acts as the task redis.1.
 if [ "$1" = daemon ]; then
     state=$3 run=$5
     printf 'daemon off; pid %s/pid; error_log stderr; events {}

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Stands in for `weft` in the rig's own tests: a daemon with one task that has left its namespace,
-# its environment and its parent, as a task whose shim died has.
+# A fake `weft` for the rig's own tests: a daemon with one task that has left its namespace,
+# its environment and its parent, like a task whose shim died.
 case "$1" in
 daemon)
     root=/sys/fs/cgroup/unified

@@ -1,5 +1,5 @@
 //! Tests the rig with real namespaces and a fake `weft`.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -12,7 +12,7 @@ use weft_rig::leftovers::leftovers;
 use weft_rig::process::ProcessId;
 use weft_rig::{DaemonState, Host, Rig, RigError, contract, poll, process};
 
-const CEILING: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn rig(name: &str) -> Rig {
     let fake = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fake-weft.sh");
@@ -29,8 +29,8 @@ fn connect(host: &Host, to: SocketAddr) -> io::Result<TcpStream> {
     host.netns().run(|| TcpStream::connect_timeout(&to, Duration::from_millis(500))).unwrap()
 }
 
-/// Living processes with this rig's cgroup, marker or namespaces.
-fn living(host: &Host, rig: &Rig) -> Vec<ProcessId> {
+/// Running processes with this rig's cgroup, marker or namespaces.
+fn running_processes(host: &Host, rig: &Rig) -> Vec<ProcessId> {
     let netns = host.netns().inode().unwrap();
     let tag = rig.layout().tag;
     let owner = process::Owner {
@@ -43,30 +43,30 @@ fn living(host: &Host, rig: &Rig) -> Vec<ProcessId> {
 }
 
 #[test]
-fn a_cut_cable_separates_two_hosts_until_it_is_healed() {
+fn a_partition_separates_two_hosts_until_it_is_healed() {
     let rig = rig("cut");
     let (n1, n2) = (rig.host("n1").unwrap(), rig.host("n2").unwrap());
     assert_eq!(n1.addr(), Ipv4Addr::new(10, 77, 0, 11));
     assert_eq!(n2.addr(), Ipv4Addr::new(10, 77, 0, 12));
     let (_listener, addr) = listen(&n2);
-    rig.wait_for("n2 answers n1", CEILING, || connect(&n1, addr).ok()).unwrap();
+    rig.wait_for("n2 answers n1", TIMEOUT, || connect(&n1, addr).ok()).unwrap();
 
     n2.cut().unwrap();
-    assert!(connect(&n1, addr).is_err(), "a packet went through a cut cable");
+    assert!(connect(&n1, addr).is_err(), "a packet crossed the partition");
 
     n2.heal().unwrap();
-    rig.wait_for("n2 answers n1 again", CEILING, || connect(&n1, addr).ok()).unwrap();
+    rig.wait_for("n2 responds to n1 again", TIMEOUT, || connect(&n1, addr).ok()).unwrap();
     let layout = rig.layout();
     rig.down().unwrap();
     assert_eq!(leftovers(&layout).unwrap(), [] as [String; 0]);
 }
 
 #[test]
-fn the_client_reaches_hosts_and_has_an_address_of_its_own() {
+fn the_client_reaches_hosts_and_has_its_own_address() {
     let rig = rig("client");
     let (n1, client) = (rig.host("n1").unwrap(), rig.client().unwrap());
     let (listener, addr) = listen(&n1);
-    rig.wait_for("n1 answers the client", CEILING, || connect(&client, addr).ok()).unwrap();
+    rig.wait_for("n1 responds to the client", TIMEOUT, || connect(&client, addr).ok()).unwrap();
     let (_, from) = listener.accept().unwrap();
     assert_eq!(from.ip(), Ipv4Addr::new(10, 77, 0, 200));
     assert_eq!(rig.host("n2").unwrap().addr(), Ipv4Addr::new(10, 77, 0, 12));
@@ -79,28 +79,30 @@ fn rigs_side_by_side_with_equal_addresses_do_not_see_each_other() {
     let (c, d) = (two.host("n1").unwrap(), two.host("n2").unwrap());
     assert_eq!((a.addr(), b.addr()), (c.addr(), d.addr()));
     let (_listener, addr) = listen(&b);
-    one.wait_for("b answers a", CEILING, || connect(&a, addr).ok()).unwrap();
-    assert!(connect(&c, addr).is_err(), "the other rig's host answered");
+    one.wait_for("b answers a", TIMEOUT, || connect(&a, addr).ok()).unwrap();
+    assert!(connect(&c, addr).is_err(), "the other rig's host responded");
     drop(two);
     assert!(connect(&a, addr).is_ok(), "removing one rig disturbed the other");
 }
 
 #[test]
-fn kill_all_ends_the_daemon_and_tasks_that_left_its_namespaces() {
+fn kill_all_kills_the_daemon_and_tasks_that_left_its_namespaces() {
     let rig = rig("killall");
     let (n1, n2) = (rig.host("n1").unwrap(), rig.host("n2").unwrap());
     n1.start_daemon().unwrap();
     let neighbour = n2.start_daemon().unwrap();
     for host in [&n1, &n2] {
-        // the shell, its own sleep, the plain child and the task in its cgroup
-        rig.wait_for("the task left", CEILING, || (living(host, &rig).len() >= 4).then_some(()))
-            .unwrap();
+        // The shell, its own sleep, the plain child, and the task in its cgroup.
+        rig.wait_for("the task left", TIMEOUT, || {
+            (running_processes(host, &rig).len() >= 4).then_some(())
+        })
+        .unwrap();
     }
     n1.kill_all().unwrap();
-    assert_eq!(living(&n1, &rig), []);
+    assert_eq!(running_processes(&n1, &rig), []);
     assert_eq!(n1.daemon(), DaemonState::Absent);
-    assert!(neighbour.is_alive(), "the neighbour's daemon was killed too");
-    assert!(living(&n2, &rig).len() >= 3);
+    assert!(neighbour.is_alive(), "the other host's daemon was killed too");
+    assert!(running_processes(&n2, &rig).len() >= 3);
     let layout = rig.layout();
     drop(rig);
     assert_eq!(leftovers(&layout).unwrap(), [] as [String; 0]);
@@ -111,12 +113,12 @@ fn a_stopped_daemon_leaves_its_tasks_and_can_be_started_again() {
     let rig = rig("stop");
     let n1 = rig.host("n1").unwrap();
     let first = n1.start_daemon().unwrap();
-    assert!(matches!(n1.start_daemon(), Err(RigError::DaemonRuns { .. })));
-    rig.wait_for("it logs", CEILING, || n1.log().contains("fake daemon up").then_some(())).unwrap();
+    assert!(matches!(n1.start_daemon(), Err(RigError::DaemonRunning { .. })));
+    rig.wait_for("it logs", TIMEOUT, || n1.log().contains("fake daemon up").then_some(())).unwrap();
     n1.stop_daemon().unwrap();
     assert!(!first.is_alive());
     assert_eq!(n1.daemon(), DaemonState::Absent);
-    assert!(!living(&n1, &rig).is_empty(), "tasks died with the daemon");
+    assert!(!running_processes(&n1, &rig).is_empty(), "tasks died with the daemon");
 
     let second = n1.start_daemon().unwrap();
     assert_eq!(n1.daemon(), DaemonState::Running(second));
@@ -125,16 +127,16 @@ fn a_stopped_daemon_leaves_its_tasks_and_can_be_started_again() {
 }
 
 #[test]
-fn a_daemon_that_never_answers_is_reported_with_its_log() {
+fn a_daemon_that_never_responds_is_reported_with_its_log() {
     let rig = rig("mute");
     let n1 = rig.host("n1").unwrap();
     n1.start_daemon().unwrap();
-    rig.wait_for("it logs", CEILING, || n1.log().contains("up").then_some(())).unwrap();
+    rig.wait_for("it logs", TIMEOUT, || n1.log().contains("up").then_some(())).unwrap();
     let error = n1.wait_ready(Duration::from_millis(200)).unwrap_err();
     assert!(error.to_string().contains("fake daemon up"), "{error}");
     n1.kill_daemon().unwrap();
-    let error = n1.wait_ready(CEILING).unwrap_err();
-    assert!(matches!(error, RigError::DaemonEnded { .. }), "{error}");
+    let error = n1.wait_ready(TIMEOUT).unwrap_err();
+    assert!(matches!(error, RigError::DaemonExited { .. }), "{error}");
 }
 
 #[test]
@@ -142,8 +144,8 @@ fn commands_run_under_the_hosts_name_and_report_failures_and_hangs() {
     let rig = rig("cmd");
     let n1 = rig.host("n1").unwrap();
     assert_eq!(n1.weft_ok(&["hostname"]).unwrap().trim(), "n1");
-    let answer = n1.weft_json(&["json"]).unwrap();
-    assert_eq!(contract::running_tasks(&answer), 1);
+    let response = n1.weft_json(&["json"]).unwrap();
+    assert_eq!(contract::running_tasks(&response), 1);
     let error = n1.weft_ok(&["fail", "nonsense"]).unwrap_err().to_string();
     assert!(error.contains("refused: nonsense"), "{error}");
     assert!(matches!(n1.weft_json(&["hostname"]), Err(RigError::Json { .. })));
@@ -154,7 +156,7 @@ fn commands_run_under_the_hosts_name_and_report_failures_and_hangs() {
 }
 
 #[test]
-fn names_that_do_not_fit_a_link_are_refused() {
+fn names_that_do_not_fit_a_link_are_rejected() {
     let rig = rig("names");
     for bad in ["", "N1", "a b", "wire", "../x", "thirteen-long"] {
         assert!(matches!(rig.host(bad), Err(RigError::BadName { .. })), "{bad:?} was accepted");
@@ -162,43 +164,43 @@ fn names_that_do_not_fit_a_link_are_refused() {
 }
 
 #[test]
-fn a_waiter_that_gives_up_says_what_it_waited_for() {
+fn a_timeout_names_the_awaited_condition() {
     let rig = rig("wait");
     let error = rig.wait_for::<()>("pigs fly", Duration::ZERO, || None).unwrap_err();
     assert!(error.to_string().contains("pigs fly"), "{error}");
 }
 
-/// Not a test of its own: the process that dies with a rig in
-/// `a_rig_whose_maker_was_killed_is_swept`, which starts it with a file to write to.
+/// A helper, not a test: `a_rig_whose_creator_was_killed_is_swept` starts it with a file to write
+/// to, and kills it while it owns a rig.
 #[test]
-#[ignore = "started by a_rig_whose_maker_was_killed_is_swept in a process of its own"]
-fn maker_that_waits_to_be_killed() {
+#[ignore = "started by a_rig_whose_creator_was_killed_is_swept in a separate process"]
+fn creator_that_waits_to_be_killed() {
     let rig = rig("crash");
     rig.host("n1").unwrap().start_daemon().unwrap();
-    // The one argument after `--skip` is free text to the test harness.
+    // The test harness accepts any string as the argument of `--skip`.
     let out = std::env::args().next_back().unwrap();
     std::fs::write(&out, rig.layout().tag).unwrap();
     poll::until::<()>(Duration::from_secs(60), || None);
 }
 
 #[test]
-fn a_rig_whose_maker_was_killed_is_swept() {
+fn a_rig_whose_creator_was_killed_is_swept() {
     let out = tempfile::NamedTempFile::new().unwrap();
-    let mut maker = Command::new(std::env::current_exe().unwrap())
-        .args(["--ignored", "--exact", "maker_that_waits_to_be_killed", "--nocapture", "--skip"])
+    let mut creator = Command::new(std::env::current_exe().unwrap())
+        .args(["--ignored", "--exact", "creator_that_waits_to_be_killed", "--nocapture", "--skip"])
         .arg(out.path())
         .process_group(0)
         .spawn()
         .unwrap();
-    let tag = poll::until(CEILING, || {
+    let tag = poll::until(TIMEOUT, || {
         let tag = std::fs::read_to_string(out.path()).ok()?;
         (!tag.is_empty()).then_some(tag)
     });
-    maker.kill().unwrap();
-    maker.wait().unwrap();
+    creator.kill().unwrap();
+    creator.wait().unwrap();
     let layout = weft_rig::layout::Layout::test(&tag.unwrap());
     // Another test's rig may have swept meanwhile; then there is nothing left to be found.
-    poll::until(CEILING, || {
+    poll::until(TIMEOUT, || {
         weft_rig::teardown::sweep().unwrap();
         leftovers(&layout).unwrap().is_empty().then_some(())
     });
@@ -207,7 +209,7 @@ fn a_rig_whose_maker_was_killed_is_swept() {
 }
 
 #[test]
-fn a_rig_opened_by_a_stranger_is_controlled_and_not_removed_by_dropping() {
+fn an_opened_rig_can_be_controlled_and_is_not_removed_when_dropped() {
     let rig = rig("open");
     let daemon = rig.host("n1").unwrap().start_daemon().unwrap();
     let stranger = Rig::open(&rig.layout().run).unwrap();
@@ -240,7 +242,7 @@ fn a_program_enters_all_namespaces_of_a_task() {
     let mut child = n1.spawn(&mut task).unwrap().unwrap();
     let id = i32::try_from(child.id()).unwrap();
     let inner = rig
-        .wait_for("the task runs", CEILING, || {
+        .wait_for("the task runs", TIMEOUT, || {
             let all = process::scan().unwrap();
             let inner = all
                 .iter()
@@ -248,14 +250,14 @@ fn a_program_enters_all_namespaces_of_a_task() {
             Some(inner.id.pid)
         })
         .unwrap();
-    let mut look = Command::new("sh");
-    look.args(["-c", "hostname; readlink /proc/self/ns/net; cat /proc/1/comm"]);
+    let mut check = Command::new("sh");
+    check.args(["-c", "hostname; readlink /proc/self/ns/net; cat /proc/1/comm"]);
     let out = tempfile::NamedTempFile::new().unwrap();
-    look.stdout(out.reopen().unwrap());
-    assert!(weft_rig::nsenter::spawn(inner, &mut look).unwrap().wait().unwrap().success());
-    let said = std::fs::read_to_string(out.path()).unwrap();
+    check.stdout(out.reopen().unwrap());
+    assert!(weft_rig::nsenter::spawn(inner, &mut check).unwrap().wait().unwrap().success());
+    let output = std::fs::read_to_string(out.path()).unwrap();
     let ns = std::fs::read_link(format!("/proc/{inner}/ns/net")).unwrap();
-    assert_eq!(said, format!("inside\n{}\nsleep\n", ns.display()));
+    assert_eq!(output, format!("inside\n{}\nsleep\n", ns.display()));
     rig.down().unwrap();
     child.wait().unwrap();
 }

@@ -47,16 +47,16 @@ pub(crate) fn rig(options: &Options) -> anyhow::Result<Rig> {
     })?)
 }
 
-/// The program under test.
+/// Returns the binary under test.
 pub(crate) fn weft_binary(options: &Options) -> anyhow::Result<PathBuf> {
-    let beside = || {
+    let compared_with = || {
         let me = std::env::current_exe().ok()?;
         Some(me.parent()?.join("weft"))
     };
-    let weft = options.weft.clone().or_else(beside).context("where this program is")?;
+    let weft = options.weft.clone().or_else(compared_with).context("cannot find this binary")?;
     ensure!(
         weft.exists(),
-        "{} is not built: run cargo build --bin weft, with the same profile as this program",
+        "{} is not built: run cargo build --bin weft, with the same profile as this binary",
         weft.display()
     );
     Ok(weft.canonicalize()?)
@@ -65,7 +65,7 @@ pub(crate) fn weft_binary(options: &Options) -> anyhow::Result<PathBuf> {
 /// Load pattern of one round.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum LoadPattern {
-    /// Closed loop: each client sends the next request after the answer.
+    /// Closed loop: each client sends the next request after the response.
     Closed(Operation),
     /// Open loop: a fixed rate per second of all clients together.
     Paced(Operation, f64),
@@ -79,7 +79,7 @@ pub(crate) struct RoundResults {
     /// Results of etcd; empty without peers.
     pub(crate) etcd: Vec<LoadResult>,
     /// Hardware baselines, measured before each round.
-    pub(crate) yardsticks: Vec<HardwareBaseline>,
+    pub(crate) baselines: Vec<HardwareBaseline>,
 }
 
 impl RoundResults {
@@ -116,7 +116,7 @@ impl Comparison {
         Ok(Comparison { weft, etcd, disk: rig.layout().state, warm: time / 5, time, rig })
     }
 
-    /// Starts a swarm beside the other clusters.
+    /// Starts a swarm next to the other clusters.
     pub(crate) async fn swarm(&self) -> anyhow::Result<Swarm> {
         Swarm::start(&self.rig, 3, object_size()).await
     }
@@ -160,7 +160,7 @@ impl Comparison {
         for (index, our_turn) in interleaved(rounds).enumerate() {
             if index % 2 == 0 {
                 let found = block_in_place(|| hardware_baseline::measure(&self.disk))?;
-                turns.yardsticks.push(found);
+                turns.baselines.push(found);
             }
             if our_turn {
                 let seen = self.turn(&self.weft.pids()?, &mut ours, how).await?;
@@ -184,13 +184,17 @@ impl Comparison {
             LoadPattern::Closed(_) => self.warm,
             LoadPattern::Paced(..) => Duration::ZERO,
         };
-        let asked = async {
+        let requested = async {
             match how {
-                LoadPattern::Closed(ask) => closed(clients, ask, self.warm, self.time).await,
-                LoadPattern::Paced(ask, rate) => paced(clients, ask, rate, self.time).await,
+                LoadPattern::Closed(operation) => {
+                    closed(clients, operation, self.warm, self.time).await
+                }
+                LoadPattern::Paced(operation, rate) => {
+                    paced(clients, operation, rate, self.time).await
+                }
             }
         };
-        let (mut seen, cpu) = tokio::join!(asked, used(pids, warm, self.time));
+        let (mut seen, cpu) = tokio::join!(requested, used(pids, warm, self.time));
         seen.cpu = cpu?;
         Ok(seen)
     }

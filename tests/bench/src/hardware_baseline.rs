@@ -31,10 +31,10 @@ pub(crate) struct HardwareBaseline {
 
 /// Measures the disk of `dir` and one core. Blocks for some hundreds of milliseconds.
 pub(crate) fn measure(dir: &Path) -> anyhow::Result<HardwareBaseline> {
-    let waits = syncs(dir).with_context(|| format!("write to {}", dir.display()))?;
+    let latencies = syncs(dir).with_context(|| format!("write to {}", dir.display()))?;
     Ok(HardwareBaseline {
-        sync_p50: quantile_of(&waits, 0.5),
-        sync_p99: quantile_of(&waits, 0.99),
+        sync_p50: quantile_of(&latencies, 0.5),
+        sync_p99: quantile_of(&latencies, 0.99),
         aes: aes().context("encrypt with AES-128-GCM")?,
     })
 }
@@ -42,15 +42,15 @@ pub(crate) fn measure(dir: &Path) -> anyhow::Result<HardwareBaseline> {
 fn syncs(dir: &Path) -> std::io::Result<Vec<f64>> {
     let path = dir.join("yardstick");
     let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
-    let mut waits = Vec::with_capacity(SYNCS);
+    let mut latencies = Vec::with_capacity(SYNCS);
     for _ in 0..SYNCS {
         let start = Instant::now();
         file.write_all(&RECORD)?;
         file.sync_data()?;
-        waits.push(start.elapsed().as_secs_f64() * 1e3);
+        latencies.push(start.elapsed().as_secs_f64() * 1e3);
     }
     std::fs::remove_file(&path)?;
-    Ok(waits)
+    Ok(latencies)
 }
 
 fn aes() -> Result<f64, aws_lc_rs::error::Unspecified> {
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_look_finds_something_and_leaves_nothing() {
+    fn a_measurement_has_results_and_leaves_no_files() {
         let dir = tempfile::tempdir().unwrap();
         let found = measure(dir.path()).unwrap();
         assert!(found.sync_p50 > 0.0 && found.sync_p99 >= found.sync_p50);

@@ -21,8 +21,8 @@ pub(crate) enum Operation {
 
 /// A client with its own connection.
 pub(crate) trait Client: Send + 'static {
-    /// Sends one request and waits for the answer.
-    fn ask(&mut self, ask: Operation) -> impl Future<Output = Result<(), Status>> + Send;
+    /// Sends one request and waits for the response.
+    fn call(&mut self, call: Operation) -> impl Future<Output = Result<(), Status>> + Send;
 }
 
 /// Combined result of all clients.
@@ -31,7 +31,7 @@ pub(crate) struct LoadResult {
     /// Duration of the measurement.
     pub(crate) time: Duration,
     /// Latency of each request in milliseconds.
-    pub(crate) waits: Vec<f64>,
+    pub(crate) latencies: Vec<f64>,
     /// CPU time that all members used meanwhile.
     pub(crate) cpu: Duration,
     /// Number of failed requests.
@@ -43,35 +43,35 @@ pub(crate) struct LoadResult {
 impl LoadResult {
     /// Requests per second.
     pub(crate) fn rate(&self) -> f64 {
-        to_f64(self.waits.len()) / self.time.as_secs_f64()
+        to_f64(self.latencies.len()) / self.time.as_secs_f64()
     }
 
     /// CPU time of the members per request, in microseconds.
     pub(crate) fn cost(&self) -> f64 {
-        self.cpu.as_secs_f64() * 1e6 / to_f64(self.waits.len())
+        self.cpu.as_secs_f64() * 1e6 / to_f64(self.latencies.len())
     }
 
     /// Quantile `q` of the latency, in milliseconds.
-    pub(crate) fn wait(&self, q: f64) -> f64 {
-        quantile_of(&self.waits, q)
+    pub(crate) fn latency(&self, q: f64) -> f64 {
+        quantile_of(&self.latencies, q)
     }
 
     /// Rejects a measurement in which more than 1 % of the requests failed: fast failures would
     /// look like a fast service.
     pub(crate) fn checked(self, who: &str) -> anyhow::Result<LoadResult> {
-        let asked = self.waits.len() + self.errors;
+        let requested = self.latencies.len() + self.errors;
         ensure!(
-            !self.waits.is_empty() && self.errors * 100 <= asked,
-            "{} of {asked} requests to {who} failed, the first one with {:?}",
+            !self.latencies.is_empty() && self.errors * 100 <= requested,
+            "{} of {requested} requests to {who} failed, the first one with {:?}",
             self.errors,
             self.first_error
         );
         Ok(self)
     }
 
-    fn take(&mut self, wait: Duration, answer: Result<(), Status>) {
-        match answer {
-            Ok(()) => self.waits.push(wait.as_secs_f64() * 1e3),
+    fn take(&mut self, wait: Duration, response: Result<(), Status>) {
+        match response {
+            Ok(()) => self.latencies.push(wait.as_secs_f64() * 1e3),
             Err(status) => {
                 self.errors += 1;
                 self.first_error.get_or_insert_with(|| status.to_string());
@@ -80,7 +80,7 @@ impl LoadResult {
     }
 
     fn add(&mut self, other: LoadResult) {
-        self.waits.extend(other.waits);
+        self.latencies.extend(other.latencies);
         self.errors += other.errors;
         if self.first_error.is_none() {
             self.first_error = other.first_error;
@@ -88,12 +88,12 @@ impl LoadResult {
     }
 }
 
-/// Closed loop: each client sends the next request after the answer. Answers within `warm` or after
-/// the end do not count. Requests that were sent before the start count, since a service that is
-/// slower than a round would otherwise seem to answer nothing.
+/// Closed loop: each client sends the next request after the response. Responses within `warm` or
+/// after the end do not count. Requests that were sent before the start count, since a service that
+/// is slower than a round would otherwise seem to complete nothing.
 pub(crate) async fn closed<C: Client>(
     clients: &mut Vec<C>,
-    ask: Operation,
+    operation: Operation,
     warm: Duration,
     time: Duration,
 ) -> LoadResult {
@@ -103,10 +103,10 @@ pub(crate) async fn closed<C: Client>(
         let mut seen = LoadResult::default();
         while Instant::now() < until {
             let start = Instant::now();
-            let answer = client.ask(ask).await;
+            let response = client.call(operation).await;
             let end = Instant::now();
             if end >= from && end <= until {
-                seen.take(end - start, answer);
+                seen.take(end - start, response);
             }
         }
         (client, seen)
@@ -119,7 +119,7 @@ pub(crate) async fn closed<C: Client>(
 /// it (no coordinated omission).
 pub(crate) async fn paced<C: Client>(
     clients: &mut Vec<C>,
-    ask: Operation,
+    operation: Operation,
     rate: f64,
     time: Duration,
 ) -> LoadResult {
@@ -137,8 +137,8 @@ pub(crate) async fn paced<C: Client>(
                     return (client, seen);
                 }
                 sleep_until(due).await;
-                let answer = client.ask(ask).await;
-                seen.take(due.elapsed(), answer);
+                let response = client.call(operation).await;
+                seen.take(due.elapsed(), response);
             }
         }
     })
@@ -178,7 +178,7 @@ mod tests {
     struct Slow(Duration);
 
     impl Client for Slow {
-        async fn ask(&mut self, _: Operation) -> Result<(), Status> {
+        async fn call(&mut self, _: Operation) -> Result<(), Status> {
             tokio::time::sleep(self.0).await;
             Ok(())
         }
@@ -187,7 +187,7 @@ mod tests {
     struct Broken;
 
     impl Client for Broken {
-        async fn ask(&mut self, _: Operation) -> Result<(), Status> {
+        async fn call(&mut self, _: Operation) -> Result<(), Status> {
             tokio::time::sleep(Duration::from_millis(1)).await;
             Err(Status::unavailable("no leader"))
         }
@@ -196,7 +196,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[tokio::test(start_paused = true)]
-    async fn closed_clients_answer_as_often_as_their_service_allows() {
+    async fn closed_loop_clients_send_as_fast_as_the_service_responds() {
         let mut clients = vec![Slow(Duration::from_millis(10)), Slow(Duration::from_millis(20))];
         let seen = closed(&mut clients, Operation::Read, Duration::ZERO, SECOND).await;
         assert!((145.0..=150.0).contains(&seen.rate()), "{}", seen.rate());
@@ -204,16 +204,16 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn waits_of_paced_clients_count_from_when_they_were_due() {
+    async fn open_loop_latency_counts_from_the_scheduled_time() {
         // The client can do ten per second; twenty are scheduled.
         let mut clients = vec![Slow(Duration::from_millis(100))];
         let seen = paced(&mut clients, Operation::Write, 20.0, SECOND).await;
-        assert_eq!(seen.waits.len(), 20);
-        assert!(seen.wait(1.0) > 1000.0, "{}", seen.wait(1.0));
+        assert_eq!(seen.latencies.len(), 20);
+        assert!(seen.latency(1.0) > 1000.0, "{}", seen.latency(1.0));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_service_that_fails_is_not_taken_for_a_fast_one() {
+    async fn a_failing_service_is_not_mistaken_for_a_fast_one() {
         let seen = closed(&mut vec![Broken], Operation::Write, Duration::ZERO, SECOND).await;
         let error = seen.checked("it").unwrap_err().to_string();
         assert!(error.contains("no leader"), "{error}");

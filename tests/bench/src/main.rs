@@ -27,7 +27,7 @@ use tikv_jemallocator::Jemalloc;
 static ALLOCATOR: Jemalloc = Jemalloc;
 
 fn main() -> ExitCode {
-    let options = options::Options::parse().shortened();
+    let options = options::Options::parse().for_smoke_test();
     match run::run(&options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

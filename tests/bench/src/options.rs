@@ -33,7 +33,7 @@ pub(crate) enum Metric {
     P12,
     /// Encrypted network with the kernel's WireGuard, in a virtual machine.
     P13,
-    /// DNS answers per second.
+    /// DNS responses per second.
     P14,
     /// Failed requests during rolling updates.
     P17,
@@ -45,7 +45,7 @@ pub(crate) enum Metric {
     P20,
     /// Time that a new or scaled service takes.
     P21,
-    /// Processor time of an HTTP request, and memory by routes.
+    /// CPU time per HTTP request, and memory by number of routes.
     P22,
     /// Time until a changed HTTP route is on the last node.
     P23,
@@ -76,7 +76,7 @@ pub(crate) struct Options {
     /// Number of concurrent clients.
     #[arg(long, default_value_t = 256)]
     pub(crate) clients: usize,
-    /// P1: further numbers of clients, for the scaling curve.
+    /// P1: additional numbers of clients, for the scaling curve.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 10, 100, 1_000])]
     pub(crate) curve: Vec<usize>,
     /// P6, P7: number of failures per side [default: twice the rounds]
@@ -91,7 +91,7 @@ pub(crate) struct Options {
     /// P13: set inside the virtual machine.
     #[arg(long, hide = true)]
     pub(crate) inside: bool,
-    /// Path of `weft` [default: next to this program]
+    /// Path of `weft` [default: next to this binary]
     #[arg(long)]
     pub(crate) weft: Option<PathBuf>,
     /// Directory of the managers' logs; must be on a disk, not on a tmpfs.
@@ -106,7 +106,7 @@ pub(crate) struct Options {
     /// P9, P10: numbers of services.
     #[arg(long, value_delimiter = ',', default_values_t = [10, 100, 1_000, 10_000])]
     pub(crate) services: Vec<u32>,
-    /// P26: requests a second.
+    /// P26: requests per second.
     #[arg(long, default_value_t = 1_500)]
     pub(crate) rate: usize,
     /// P17, P26: minimum number of requests.
@@ -118,7 +118,7 @@ pub(crate) struct Options {
     /// P22: other builds of `weft` to compare with [default: the same, which shows the noise]
     #[arg(long, value_delimiter = ',')]
     pub(crate) builds: Vec<PathBuf>,
-    /// P23: number of HTTP routes beside the one that changes.
+    /// P23: number of HTTP routes besides the one that changes.
     #[arg(long, default_value_t = 3_000)]
     pub(crate) routes: usize,
     /// P8: number of nodes, with a daemon each.
@@ -140,7 +140,7 @@ pub(crate) struct Options {
 
 impl Options {
     /// Reduces everything for a smoke test.
-    pub(crate) fn shortened(mut self) -> Options {
+    pub(crate) fn for_smoke_test(mut self) -> Options {
         if self.quick {
             self.rounds = 1;
             self.seconds = 2.0;
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn metrics_are_named_by_commas_in_any_case_and_none_means_all() {
+    fn metrics_are_comma_separated_and_case_insensitive_and_default_to_all() {
         let options = Options::parse_from(["weft-bench", "P5"]);
         assert!(options.wants(Metric::P5));
         assert!(Options::parse_from(["weft-bench"]).wants(Metric::P5));

@@ -73,7 +73,11 @@ impl Measurement {
 
     /// Adds the values of a peer in the same rounds.
     #[must_use]
-    pub(crate) fn beside(mut self, name: impl Into<String>, values: Vec<f64>) -> Measurement {
+    pub(crate) fn compared_with(
+        mut self,
+        name: impl Into<String>,
+        values: Vec<f64>,
+    ) -> Measurement {
         self.peer = Some(Peer { name: name.into(), values });
         self
     }
@@ -135,13 +139,13 @@ impl Measurement {
 pub(crate) struct Environment {
     /// Time, in milliseconds since 1970.
     pub(crate) at_ms: i64,
-    /// Processors.
+    /// Number of CPUs.
     pub(crate) cpus: usize,
     /// The kernel's release.
     pub(crate) kernel: String,
     /// Release build.
     pub(crate) release: bool,
-    /// Load averages over one minute, at the beginning and after each metric.
+    /// One-minute load averages, at the start and after each metric.
     pub(crate) load: Vec<f64>,
 }
 
@@ -158,9 +162,9 @@ pub(crate) struct Report {
 
 impl Report {
     /// Adds a measurement and prints it immediately, since a run takes long.
-    pub(crate) fn add(&mut self, finding: Measurement) {
-        eprintln!("{}", finding.row());
-        self.findings.push(finding);
+    pub(crate) fn add(&mut self, measurement: Measurement) {
+        eprintln!("{}", measurement.row());
+        self.findings.push(measurement);
     }
 
     /// Adds a note and prints it immediately.
@@ -174,17 +178,13 @@ impl Report {
     pub(crate) fn markdown(&self) -> String {
         let s = &self.surroundings;
         let load = Spread::of(&s.load).map_or_else(|| "unknown".to_owned(), |l| spread(&l));
-        let build = if s.release { "release" } else { "DEBUG (figures say nothing)" };
+        let build = if s.release { "release" } else { "DEBUG (results are not meaningful)" };
         let mut lines = vec![
-            format!(
-                "{} processors, Linux {}, load average {load}, {build} build.",
-                s.cpus, s.kernel
-            ),
-            "Values are medians with quartiles; ratios are taken round by round, ours to theirs."
+            format!("{} CPUs, Linux {}, load average {load}, {build} build.", s.cpus, s.kernel),
+            "Values are medians with quartiles; ratios are Weft to peer, computed per round."
                 .to_owned(),
             String::new(),
-            "| metric | what | weft | beside | ratio | goal: first / moonshot | verdict |"
-                .to_owned(),
+            "| metric | what | weft | peer | ratio | goal: first / moonshot | verdict |".to_owned(),
             "|---|---|---|---|---|---|---|".to_owned(),
         ];
         lines.extend(self.findings.iter().map(Measurement::row));
@@ -229,7 +229,7 @@ mod tests {
 
     fn rate(ours: f64, theirs: f64) -> Measurement {
         Measurement::new("P1", "commits", "/s", Better::More, vec![ours])
-            .beside("etcd", vec![theirs])
+            .compared_with("etcd", vec![theirs])
             .goal(2.0, 5.0)
     }
 
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_has_a_row_for_each_figure() {
+    fn the_table_has_a_row_for_each_measurement() {
         let report = Report {
             findings: vec![rate(300.0, 100.0)],
             notes: vec!["slope 0.1".to_owned()],

@@ -31,8 +31,8 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         // On interruption, everything is cleaned up and the results so far are written.
         tokio::select! {
             measured = measure(options, &mut report) => measured,
-            _ = terminate.recv() => bail!("it was asked to end"),
-            _ = tokio::signal::ctrl_c() => bail!("it was asked to end"),
+            _ = terminate.recv() => bail!("interrupted by a signal"),
+            _ = tokio::signal::ctrl_c() => bail!("interrupted by a signal"),
         }
     });
     if let Err(error) = &measured {
@@ -85,9 +85,10 @@ async fn data_plane(options: &Options, report: &mut Report) -> anyhow::Result<()
     }
     whole_clusters(options, report).await?;
     if options.wants(Metric::P17) || options.wants(Metric::P7) {
-        let swarm = match options.wants(Metric::P7) {
-            true => p7_node_failure::swarm(options, report).await,
-            false => Vec::new(),
+        let swarm = if options.wants(Metric::P7) {
+            p7_node_failure::swarm(options, report).await
+        } else {
+            Vec::new()
         };
         let cluster = TestCluster::start(options, 3, 2)?;
         if options.wants(Metric::P17) {
@@ -103,7 +104,7 @@ async fn data_plane(options: &Options, report: &mut Report) -> anyhow::Result<()
     Ok(())
 }
 
-/// Measures what needs clusters of real daemons with a size of their own.
+/// Measures the metrics that need a dedicated cluster of real daemons.
 async fn whole_clusters(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     if options.wants(Metric::P14) {
         p14_dns::run(options, report).context("P14")?;

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_of_an_even_number_lies_between_the_two_in_the_middle() {
+    fn the_median_of_an_even_count_is_between_the_two_middle_values() {
         let spread = Spread::of(&[4.0, 1.0, 3.0, 2.0]).unwrap();
         assert_eq!((spread.min, spread.median, spread.max), (1.0, 2.5, 4.0));
         assert_eq!((spread.q1, spread.q3), (1.75, 3.25));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_doubles_with_size_grows_with_slope_one_and_what_stays_with_zero() {
+    fn linear_growth_has_slope_one_and_a_constant_has_slope_zero() {
         let grown = |value: fn(f64) -> f64| {
             let points: Vec<_> = [100.0, 1000.0, 10_000.0].map(|n| (n, value(n))).into();
             growth(&points).unwrap()
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn ratios_pair_what_ran_together() {
+    fn ratios_pair_values_of_the_same_round() {
         assert_eq!(ratios(&[2.0, 9.0], &[1.0, 3.0]), [2.0, 3.0]);
         assert_eq!(ratios(&[2.0], &[0.0]), [] as [f64; 0]);
     }

@@ -16,8 +16,8 @@ fn a_quick_run_measures_weft_and_leaves_nothing() -> anyhow::Result<()> {
         .arg(disk.path())
         .arg(metrics.join(","))
         .output()?;
-    let said = String::from_utf8_lossy(&ended.stderr);
-    anyhow::ensure!(ended.status.success(), "{said}");
+    let output = String::from_utf8_lossy(&ended.stderr);
+    anyhow::ensure!(ended.status.success(), "{output}");
     let table = std::fs::read_to_string(out.path().join("results.md"))?;
     for metric in metrics {
         let row = table.lines().find(|line| line.starts_with(&format!("| {metric} |")));
@@ -30,21 +30,21 @@ fn a_quick_run_measures_weft_and_leaves_nothing() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The load generator is our own, so it has to get on with three servers that are not made alike.
+/// The load generator is custom, so check that it works with three different servers.
 #[test]
-fn all_http_proxies_answer_the_load_in_each_protocol_and_pace() -> anyhow::Result<()> {
+fn all_http_proxies_serve_the_load_in_each_protocol_and_pace() -> anyhow::Result<()> {
     let out = tempfile::tempdir()?;
     let ended = Command::new(env!("CARGO_BIN_EXE_weft-bench"))
         .args("p22 --rounds 1 --seconds 0.1 --routes-in-memory 20 --out".split(' '))
         .arg(out.path())
         .output()?;
-    let said = String::from_utf8_lossy(&ended.stderr);
-    anyhow::ensure!(ended.status.success(), "{said}");
+    let output = String::from_utf8_lossy(&ended.stderr);
+    anyhow::ensure!(ended.status.success(), "{output}");
     let table = std::fs::read_to_string(out.path().join("results.md"))?;
     for peer in ["haproxy", "nginx", "itself"] {
         let rows = table.lines().filter(|line| {
             let measured = line.contains(peer) && !line.contains("not measured");
-            measured && line.starts_with("| P22 | processor time")
+            measured && line.starts_with("| P22 | CPU time")
         });
         assert_eq!(rows.count(), 8, "{peer} in {table}");
     }

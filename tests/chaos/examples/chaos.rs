@@ -11,7 +11,7 @@ use weft_chaos::load::LoadOptions;
 use weft_chaos::plan::Family;
 use weft_chaos::report::spread;
 use weft_chaos::run::{Options, run};
-use weft_chaos::upgrade::Programs;
+use weft_chaos::upgrade::Binaries;
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum Mode {
@@ -27,7 +27,7 @@ enum Mode {
     Keys,
     /// Create and remove everything repeatedly, and look for leaks
     Cycles,
-    /// Upgrade a cluster node by node, and count what its users notice
+    /// Upgrade a cluster node by node, and measure the impact on clients
     Upgrade,
 }
 
@@ -59,7 +59,7 @@ struct Arguments {
     /// Number of cycles
     #[arg(long, default_value_t = 200)]
     cycles: u32,
-    /// Program to upgrade from
+    /// Binary to upgrade from
     #[arg(long)]
     from: Option<PathBuf>,
     /// Upgrade the workers before the managers
@@ -71,7 +71,7 @@ struct Arguments {
     /// Number of busy threads in calm mode [default: two per core]
     #[arg(long)]
     spinning: Option<usize>,
-    /// Number of tasks that start and end repeatedly in calm mode, instead of busy threads
+    /// Number of tasks that start and stop repeatedly in calm mode, instead of busy threads
     #[arg(long)]
     tasks: Option<usize>,
     /// Number of registers
@@ -80,15 +80,15 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    let asked = Arguments::parse();
-    let done = match asked.mode {
-        Mode::Faults => faults(asked),
-        Mode::Failover => failover(&asked),
-        Mode::Calm => leader_stability(&asked),
-        Mode::Judge => judge(&asked),
-        Mode::Keys => keys(&asked),
-        Mode::Cycles => cycles(&asked),
-        Mode::Upgrade => upgrade(&asked),
+    let arguments = Arguments::parse();
+    let done = match arguments.mode {
+        Mode::Faults => faults(arguments),
+        Mode::Failover => failover(&arguments),
+        Mode::Calm => leader_stability(&arguments),
+        Mode::Judge => check_recording(&arguments),
+        Mode::Keys => keys(&arguments),
+        Mode::Cycles => cycles(&arguments),
+        Mode::Upgrade => upgrade(&arguments),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -106,15 +106,20 @@ impl Arguments {
     }
 }
 
-fn faults(asked: Arguments) -> anyhow::Result<()> {
+fn faults(arguments: Arguments) -> anyhow::Result<()> {
     let options = Options {
         name: "chaos".to_owned(),
-        seed: asked.seed(),
-        managers: asked.managers,
-        faults: asked.kills,
-        limit: asked.minutes.map(|minutes| Duration::from_secs(minutes * 60)),
-        families: asked.faults,
-        load: LoadOptions { clients: asked.clients, keys: asked.keys, pause: 20, reads: 40 },
+        seed: arguments.seed(),
+        managers: arguments.managers,
+        faults: arguments.kills,
+        limit: arguments.minutes.map(|minutes| Duration::from_secs(minutes * 60)),
+        families: arguments.faults,
+        load: LoadOptions {
+            clients: arguments.clients,
+            keys: arguments.keys,
+            pause: 20,
+            reads: 40,
+        },
         progress: Some(Duration::from_secs(15)),
     };
     println!("{}", options.command());
@@ -122,60 +127,64 @@ fn faults(asked: Arguments) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn failover(asked: &Arguments) -> anyhow::Result<()> {
-    let times = weft_chaos::failover::failover(asked.seed(), asked.managers, asked.kills)?;
+fn failover(arguments: &Arguments) -> anyhow::Result<()> {
+    let times =
+        weft_chaos::failover::failover(arguments.seed(), arguments.managers, arguments.kills)?;
     println!("leader killed to next write, {}", spread(&times));
     Ok(())
 }
 
-fn judge(asked: &Arguments) -> anyhow::Result<()> {
-    let path =
-        asked.history.as_deref().ok_or_else(|| anyhow::anyhow!("which one? Say --history FILE"))?;
-    let count = weft_chaos::run::judge_file(path)?;
+fn check_recording(arguments: &Arguments) -> anyhow::Result<()> {
+    let path = arguments
+        .history
+        .as_deref()
+        .ok_or_else(|| anyhow::anyhow!("no history: specify --history FILE"))?;
+    let count = weft_chaos::run::check_file(path)?;
     println!("no acknowledged write is lost, and the history of {count} calls is linearizable");
     Ok(())
 }
 
-fn leader_stability(asked: &Arguments) -> anyhow::Result<()> {
-    let time = Duration::from_secs(asked.minutes.unwrap_or(10) * 60);
+fn leader_stability(arguments: &Arguments) -> anyhow::Result<()> {
+    let time = Duration::from_secs(arguments.minutes.unwrap_or(10) * 60);
     let cores = || std::thread::available_parallelism().map_or(2, usize::from);
-    let work = match asked.tasks {
+    let work = match arguments.tasks {
         Some(tasks) => Work::Tasks(tasks),
-        None => Work::Spinning(asked.spinning.unwrap_or_else(|| cores() * 2)),
+        None => Work::Spinning(arguments.spinning.unwrap_or_else(|| cores() * 2)),
     };
-    let stability = measure_leader_stability(asked.seed(), asked.managers, time, work)?;
+    let stability = measure_leader_stability(arguments.seed(), arguments.managers, time, work)?;
     println!(
-        "{} s with {work:?} and {} writes: {} elections, {} doubts of the leader, {} pauses of its work",
+        "{} s with {work:?} and {} writes: {} elections, {} pre-votes, {} pauses of the leader's \
+         control loops",
         time.as_secs(),
         stability.written,
         stability.elections,
-        stability.doubts,
+        stability.pre_votes,
         stability.pauses
     );
-    anyhow::ensure!(stability.elections == 0, "the leader changed without need");
+    anyhow::ensure!(stability.elections == 0, "the leader changed unnecessarily");
     Ok(())
 }
 
-fn cycles(asked: &Arguments) -> anyhow::Result<()> {
-    weft_chaos::cycles::soak("cycles-soak", asked.cycles)?;
-    println!("{} cycles left nothing behind", asked.cycles);
+fn cycles(arguments: &Arguments) -> anyhow::Result<()> {
+    weft_chaos::cycles::soak("cycles-soak", arguments.cycles)?;
+    println!("{} cycles left nothing behind", arguments.cycles);
     Ok(())
 }
 
-fn upgrade(asked: &Arguments) -> anyhow::Result<()> {
-    let from = asked
+fn upgrade(arguments: &Arguments) -> anyhow::Result<()> {
+    let from = arguments
         .from
         .as_deref()
-        .ok_or_else(|| anyhow::anyhow!("from which program? Say --from FILE"))?;
-    let programs = Programs { old: from.canonicalize()?, new: weft_tests::weft_binary()? };
-    let report = weft_chaos::upgrade::upgrade(&programs, asked.workers_first)?;
+        .ok_or_else(|| anyhow::anyhow!("no binary to upgrade from: specify --from FILE"))?;
+    let binaries = Binaries { old: from.canonicalize()?, new: weft_tests::weft_binary()? };
+    let report = weft_chaos::upgrade::upgrade(&binaries, arguments.workers_first)?;
     println!("{report}");
     anyhow::ensure!(report.is_clean(), "the upgrade was not clean");
     Ok(())
 }
 
-fn keys(asked: &Arguments) -> anyhow::Result<()> {
-    let (seed, minutes) = (asked.seed(), asked.minutes.unwrap_or(10));
+fn keys(arguments: &Arguments) -> anyhow::Result<()> {
+    let (seed, minutes) = (arguments.seed(), arguments.minutes.unwrap_or(10));
     println!("make keys-soak SEED={seed} MINUTES={minutes}");
     let time = Duration::from_secs(minutes * 60);
     println!("{}", weft_chaos::keys::soak("keys-soak", seed, time)?);

@@ -12,13 +12,13 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Violation {
     /// One value was seen with two versions, or one version with two values.
-    TwoStories(u32, VersionedValue, VersionedValue),
+    Inconsistent(u32, VersionedValue, VersionedValue),
     /// A value was read that nobody wrote.
-    FromNowhere(u32, VersionedValue),
+    NeverWritten(u32, VersionedValue),
     /// The value of a rejected write was read.
     Refused(Operation, VersionedValue),
-    /// An operation ended before another one began, but comes after it in the order of versions: a
-    /// stale read, or reordered writes.
+    /// An operation finished before another one started, but comes after it in the order of
+    /// versions: a stale read, or reordered writes.
     Backwards {
         /// The earlier one.
         before: Operation,
@@ -30,7 +30,7 @@ pub enum Violation {
         then: u64,
     },
     /// A compare-and-swap succeeded although there was another write in between: a lost update.
-    NoSwap {
+    LostUpdate {
         /// The swap.
         swap: Operation,
         /// Its own version.
@@ -50,22 +50,24 @@ pub enum Violation {
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Violation::TwoStories(key, one, other) => {
+            Violation::Inconsistent(key, one, other) => {
                 write!(f, "register {key} was seen as {one:?} and as {other:?}")
             }
-            Violation::FromNowhere(key, seen) => {
+            Violation::NeverWritten(key, seen) => {
                 write!(f, "register {key} was seen as {seen:?}, which nobody wrote")
             }
-            Violation::Refused(op, seen) => write!(f, "refused, and yet seen as {seen:?}: {op:?}"),
+            Violation::Refused(op, seen) => {
+                write!(f, "a rejected write was read as {seen:?}: {op:?}")
+            }
             Violation::Backwards { before, at, after, then } => write!(
                 f,
-                "order {at} ended before order {then} began: {before:?} and then {after:?}"
+                "order {at} finished before order {then} started: {before:?} and then {after:?}"
             ),
-            Violation::NoSwap { swap, at, between } => {
+            Violation::LostUpdate { swap, at, between } => {
                 write!(f, "a swap to version {at} succeeded over version {between}: {swap:?}")
             }
             Violation::Lost { write, last } => {
-                write!(f, "acknowledged and lost, {last:?} is left: {write:?}")
+                write!(f, "an acknowledged write was lost, the final value is {last:?}: {write:?}")
             }
         }
     }
@@ -87,12 +89,12 @@ impl ObservedVersions {
         if version != seen.version {
             let value = seen.value;
             let other = VersionedValue { value, version };
-            self.violations.push(Violation::TwoStories(key, other, seen));
+            self.violations.push(Violation::Inconsistent(key, other, seen));
         }
         if value != seen.value {
             let version = seen.version;
             let other = VersionedValue { value, version };
-            self.violations.push(Violation::TwoStories(key, other, seen));
+            self.violations.push(Violation::Inconsistent(key, other, seen));
         }
     }
 
@@ -119,7 +121,7 @@ impl ObservedVersions {
 
 /// Checks the history of clients. `seen` may contain further observations, such as those of
 /// watchers; those of the operations are added. `last` is the final state of all managers.
-pub fn judge(
+pub fn check_versions(
     operations: &[Operation],
     mut seen: ObservedVersions,
     last: &BTreeMap<u32, VersionedValue>,
@@ -151,7 +153,7 @@ fn origins(operations: &[Operation], seen: &ObservedVersions) -> Vec<Violation> 
     let judged = seen.by_value.iter().filter_map(|(&(key, value), &version)| {
         let content = VersionedValue { value, version };
         match writers.get(&(key, value)) {
-            None => Some(Violation::FromNowhere(key, content)),
+            None => Some(Violation::NeverWritten(key, content)),
             Some(op) => match op.outcome {
                 Outcome::Failed | Outcome::Mismatch => Some(Violation::Refused(**op, content)),
                 Outcome::Done | Outcome::Unknown | Outcome::Read(_) => None,
@@ -168,12 +170,9 @@ fn swaps(operations: &[Operation], seen: &ObservedVersions) -> Vec<Violation> {
             return None;
         };
         let at = seen.version(op.key, value)?;
-        let between = match at > version {
-            true => seen.between(op.key, version, at)?,
-            false => at,
-        };
+        let between = if at > version { seen.between(op.key, version, at)? } else { at };
         let swap = *op;
-        Some(Violation::NoSwap { swap, at, between })
+        Some(Violation::LostUpdate { swap, at, between })
     });
     judged.collect()
 }
@@ -210,8 +209,8 @@ fn order(operations: &[Operation], seen: &ObservedVersions) -> Vec<Violation> {
     violations
 }
 
-/// Finds operations that began after another one had ended, but come before it. An unknown write
-/// may take effect long after its timeout, so only its invocation counts.
+/// Finds operations that started after another one had finished, but are ordered before it. An
+/// unknown write may take effect long after its timeout, so only its invocation counts.
 fn backwards(mut operations: Vec<(Operation, u64)>) -> Vec<Violation> {
     operations.sort_by_key(|(op, _)| op.invoked);
     let mut ended: Vec<(Operation, u64)> =

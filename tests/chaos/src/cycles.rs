@@ -25,27 +25,27 @@ const PARALLEL_CYCLES: u16 = 4;
 type Inventory = BTreeMap<String, usize>;
 
 /// Creates and removes everything `count` times, partly in parallel, and compares the inventory of
-/// each node before and after: links, addresses, routes, rules, neighbours, forwarding entries,
-/// nftables, IPVS, WireGuard, control groups, mounts and files.
+/// each node before and after: links, addresses, routes, rules, neighbors, forwarding entries,
+/// nftables, IPVS, WireGuard, cgroups, mounts and files.
 ///
 /// # Errors
 /// Something is left or missing, a daemon repaired its own changes, or the cluster fails a command.
 pub fn soak(name: &str, count: u32) -> anyhow::Result<()> {
     let cluster = Cluster::start(name, 1, 1)?;
-    let founder = cluster.founder();
-    founder.weft_ok(&["network", "create", "stays"])?;
+    let first_manager = cluster.first_manager();
+    first_manager.weft_ok(&["network", "create", "stays"])?;
     // Permanent objects must exist before the first inventory: the mesh, the tunnel, and a task.
-    create(founder, "stays", "stays", "8000:8000")?;
+    create(first_manager, "stays", "stays", "8000:8000")?;
     cycles(&cluster, 0..u32::from(PARALLEL_CYCLES))?;
     let before = settled(&cluster)?;
     // First make sure that a difference would be detected.
     for thing in ["host: weft0", "ingress: vxi", "ingress: chain", "encryption: wg0"] {
         let seen = before.iter().all(|node| node.contains_key(thing));
-        ensure!(seen, "nobody sees \"{thing}\"");
+        ensure!(seen, "the inventory lacks \"{thing}\"");
     }
     cycles(&cluster, 0..count)?;
     let mut difference = String::new();
-    let same = cluster.wait("what was there before", || {
+    let same = cluster.wait("the initial inventory", || {
         difference = compare(&before, &inventories(&cluster).ok()?);
         difference.is_empty().then_some(())
     });
@@ -61,8 +61,8 @@ pub fn soak(name: &str, count: u32) -> anyhow::Result<()> {
 
 fn create(on: &Host, name: &str, network: &str, publish: &str) -> anyhow::Result<()> {
     let service = ["service", "create", "--name", name, "--mode", "global"];
-    let place = ["--network", network, "--publish", publish, "--", "weft", "whoami"];
-    on.weft_ok(&[&service[..], &place].concat())?;
+    let index = ["--network", network, "--publish", publish, "--", "weft", "whoami"];
+    on.weft_ok(&[&service[..], &index].concat())?;
     Ok(())
 }
 
@@ -91,15 +91,17 @@ fn cycles(cluster: &Cluster, numbers: Range<u32>) -> anyhow::Result<()> {
 }
 
 fn cycle(cluster: &Cluster, lane: u16, number: u32) -> anyhow::Result<()> {
-    let founder = cluster.founder();
+    let first_manager = cluster.first_manager();
     let (name, port) = (format!("passes{lane}"), 8000 + lane);
     let encrypted = format!("encrypted={}", number.is_multiple_of(2));
-    founder.weft_ok(&["network", "create", "--opt", &encrypted, &name])?;
-    create(founder, &name, &name, &format!("{port}:8000"))?;
+    first_manager.weft_ok(&["network", "create", "--opt", &encrypted, &name])?;
+    create(first_manager, &name, &name, &format!("{port}:8000"))?;
     cluster.get(&cluster.workers[0], port)?;
-    founder.weft_ok(&["service", "rm", &name])?;
+    first_manager.weft_ok(&["service", "rm", &name])?;
     // Its last tasks may still be stopping.
-    cluster.wait("the end of the network", || founder.weft_ok(&["network", "rm", &name]).ok())?;
+    cluster.wait("the network to be removed", || {
+        first_manager.weft_ok(&["network", "rm", &name]).ok()
+    })?;
     Ok(())
 }
 
@@ -107,7 +109,7 @@ fn cycle(cluster: &Cluster, lane: u16, number: u32) -> anyhow::Result<()> {
 fn settled(cluster: &Cluster) -> anyhow::Result<Vec<Inventory>> {
     let mut last = Vec::new();
     let mut same = 0;
-    cluster.wait("nodes at rest", || {
+    cluster.wait("stable inventories", || {
         let now = inventories(cluster).ok()?;
         same = if now == last { same + 1 } else { 0 };
         last = now;
@@ -122,12 +124,12 @@ fn inventories(cluster: &Cluster) -> anyhow::Result<Vec<Inventory>> {
 
 fn inventory(host: &Host) -> anyhow::Result<Inventory> {
     let run = host.run_dir();
-    let said =
+    let output =
         host.sh(&["sh", "-c", LIST_NAMESPACES, &run.to_string_lossy(), LIST_OBJECTS])?.stdout;
     let mut things = Inventory::new();
     let mut count = |thing: String| *things.entry(thing).or_default() += 1;
     let mut namespace = "";
-    for line in said.lines() {
+    for line in output.lines() {
         if let Some(name) = line.strip_prefix("in ") {
             namespace = name;
             continue;
@@ -138,11 +140,11 @@ fn inventory(host: &Host) -> anyhow::Result<Inventory> {
         files(dir, &mut |path| count(format!("file {path}")))?;
     }
     let mounts = fs::read_to_string("/proc/self/mountinfo")?;
-    let places = mounts.lines().filter_map(|line| line.split(' ').nth(4));
+    let indexes = mounts.lines().filter_map(|line| line.split(' ').nth(4));
     let own = run.parent().context("a run directory")?.to_string_lossy();
-    places
-        .filter(|place| place.starts_with(&*own))
-        .for_each(|place| count(format!("mount {place}")));
+    indexes
+        .filter(|index| index.starts_with(&*own))
+        .for_each(|index| count(format!("mount {index}")));
     // Cgroups are named after the rig and the host.
     let tag = run
         .ancestors()
@@ -205,12 +207,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counters_and_numbers_of_links_are_no_difference() {
-        let said = |line| words(line).collect::<Vec<_>>();
+    fn counters_and_interface_indexes_are_ignored() {
+        let output = |line| words(line).collect::<Vec<_>>();
         let one = "t10@if7 UP counter packets 7 bytes 900 accept";
         let two = "t10@if12 UP counter packets 8 bytes 1000 accept";
-        assert_eq!(said(one), said(two));
-        assert_ne!(said(one), said("t11@if7 UP counter packets 7 bytes 900 accept"));
+        assert_eq!(output(one), output(two));
+        assert_ne!(output(one), output("t11@if7 UP counter packets 7 bytes 900 accept"));
         let inventory = |thing: &str| Inventory::from([(thing.to_owned(), 1)]);
         assert_eq!(compare(&[inventory("a")], &[inventory("a")]), "");
         let differ = compare(&[inventory("a")], &[inventory("b")]);

@@ -12,7 +12,7 @@ use weft_rig::Host;
 use weft_tests::Cluster;
 
 /// Pause between recovery and the next kill: longer than any lease, so that the cluster is stable.
-const REST: Duration = Duration::from_millis(1500);
+const PAUSE: Duration = Duration::from_millis(1500);
 
 /// Kills the leader repeatedly while clients of all managers write, each time after a full
 /// recovery. Returns, for each kill, the time from the signal to the acknowledgement of a write
@@ -32,8 +32,8 @@ pub fn failover(seed: u64, managers: usize, kills: u64) -> anyhow::Result<Vec<Du
     let mut nemesis = Nemesis::new(&cluster.managers, runtime.handle(), &recorder)?;
     let mut times = Vec::new();
     for _ in 0..kills {
-        std::thread::sleep(REST);
-        times.push(nemesis.depose()?);
+        std::thread::sleep(PAUSE);
+        times.push(nemesis.kill_leader()?);
     }
     runtime.block_on(load.stop());
     cluster.down()?;

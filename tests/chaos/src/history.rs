@@ -58,17 +58,17 @@ pub struct VersionedValue {
 pub enum Outcome {
     /// A write was acknowledged.
     Done,
-    /// A read was answered.
+    /// A read returned this value.
     Read(VersionedValue),
     /// A compare-and-swap was rejected because of another version.
     Mismatch,
     /// Definitely without effect: rejected, or never sent.
     Failed,
-    /// Unknown: no answer, or an ambiguous one.
+    /// Unknown: no response, or an ambiguous one.
     Unknown,
 }
 
-/// An operation and its end. Times are nanoseconds since the beginning of the run, of one clock.
+/// An operation and its result. Times are nanoseconds since the start of the run, on one clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
     /// Client.
@@ -81,7 +81,7 @@ pub struct Operation {
     pub action: Action,
     /// Time of the invocation, before it was sent.
     pub invoked: u64,
-    /// Time of the answer, after it arrived.
+    /// Time of the response, after it arrived.
     pub returned: u64,
     /// Result.
     pub outcome: Outcome,
@@ -124,7 +124,7 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    /// Nanoseconds since the beginning.
+    /// Nanoseconds since the start.
     pub fn now(&self) -> u64 {
         u64::try_from(self.0.start.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use weft_proto::NodeId;
 use weft_rig::Host;
-use weft_tests::{CEILING, Cluster, FakeAgent};
+use weft_tests::{Cluster, FakeAgent, TIMEOUT};
 
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -43,34 +43,34 @@ pub struct KeysReport {
     /// Number of disconnects.
     pub sleeps: u64,
     /// Maximum number of rotations during one disconnect.
-    pub slept_over: u64,
+    pub epochs_missed: u64,
     /// Number of checks of pairs with both nodes connected.
-    pub looks: u64,
+    pub checks: u64,
     /// Number of those checks that found no shared key.
-    pub apart: u64,
+    pub out_of_sync: u64,
     /// Longest time without a shared key.
     pub longest: Duration,
     /// Longest time without a shared key after a reconnect.
-    pub longest_woken: Duration,
+    pub longest_after_reconnect: Duration,
 }
 
 impl fmt::Display for KeysReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{:.0?}: {} epochs, {} keys of pairs, {} deaths of leaders, {} sleeps over up to {} epochs; \
-             {} looks at pairs, {} without a common key, for {:.1?} at most, and {:.1?} after a sleep; \
-             no node was told a key of others",
+            "{:.0?}: {} epochs, {} pair keys, {} leaders killed, {} disconnects spanning up to {} \
+             epochs; {} pair checks, {} without a shared key, for at most {:.1?}, and {:.1?} \
+             after a reconnect; no node received another pair's key",
             self.took,
             self.epochs,
             self.keys,
             self.kills,
             self.sleeps,
-            self.slept_over,
-            self.looks,
-            self.apart,
+            self.epochs_missed,
+            self.checks,
+            self.out_of_sync,
             self.longest,
-            self.longest_woken
+            self.longest_after_reconnect
         )
     }
 }
@@ -78,7 +78,7 @@ impl fmt::Display for KeysReport {
 /// State of a pair of nodes.
 #[derive(Debug, Default)]
 struct Pair {
-    apart: Option<Instant>,
+    out_of_sync: Option<Instant>,
     /// One of them was disconnected, and they have not shared a key since.
     woken: bool,
 }
@@ -100,25 +100,28 @@ impl SharedKeyChecks {
     }
 
     /// Adds the result of a check. Pure.
-    fn look(&mut self, now: Instant, asleep: &[bool], apart: &BTreeSet<(usize, usize)>) {
+    fn record(&mut self, now: Instant, asleep: &[bool], out_of_sync: &BTreeSet<(usize, usize)>) {
         for ((one, other), pair) in &mut self.pairs {
             if asleep[*one] || asleep[*other] {
-                (pair.apart, pair.woken) = (None, true);
+                (pair.out_of_sync, pair.woken) = (None, true);
                 continue;
             }
-            self.report.looks += 1;
-            if !apart.contains(&(*one, *other)) {
-                (pair.apart, pair.woken) = (None, false);
+            self.report.checks += 1;
+            if !out_of_sync.contains(&(*one, *other)) {
+                (pair.out_of_sync, pair.woken) = (None, false);
                 continue;
             }
-            self.report.apart += 1;
-            let time = now - *pair.apart.get_or_insert(now);
-            let longest =
-                if pair.woken { &mut self.report.longest_woken } else { &mut self.report.longest };
+            self.report.out_of_sync += 1;
+            let time = now - *pair.out_of_sync.get_or_insert(now);
+            let longest = if pair.woken {
+                &mut self.report.longest_after_reconnect
+            } else {
+                &mut self.report.longest
+            };
             *longest = time.max(*longest);
             if time > RECOVERY_TIMEOUT {
-                let said = format!("nodes {one} and {other} shared no key for {time:.1?}");
-                self.wrong.get_or_insert(said);
+                let output = format!("nodes {one} and {other} shared no key for {time:.1?}");
+                self.wrong.get_or_insert(output);
             }
         }
     }
@@ -134,7 +137,7 @@ fn pairs() -> impl Iterator<Item = (usize, usize)> {
 }
 
 fn newest(cluster: &Cluster) -> Option<u64> {
-    let keys = cluster.ask(&["cluster", "keys", "--format", "json"]).ok()?;
+    let keys = cluster.query_json(&["cluster", "keys", "--format", "json"]).ok()?;
     let last = keys["epochs"].as_array()?.last()?;
     last["number"].as_u64()
 }
@@ -147,7 +150,7 @@ fn newest(cluster: &Cluster) -> Option<u64> {
 pub fn soak(name: &str, seed: u64, time: Duration) -> anyhow::Result<KeysReport> {
     let cluster = Cluster::start(name, 3, WORKERS)?;
     // The routing mesh spans all nodes, but this test is about pairs that share a network.
-    cluster.founder().weft_ok(&["cluster", "update", "--ingress-encrypted", "false"])?;
+    cluster.first_manager().weft_ok(&["cluster", "update", "--ingress-encrypted", "false"])?;
     let managers: Vec<_> = cluster.managers.iter().map(Host::addr).collect();
     let mut nodes = Vec::new();
     for (host, number) in cluster.workers.iter().zip(1..) {
@@ -155,22 +158,23 @@ pub fn soak(name: &str, seed: u64, time: Duration) -> anyhow::Result<KeysReport>
         nodes.push(FakeAgent::start(host, number, &managers)?);
     }
     connect(&cluster)?;
-    cluster.wait("keys of all pairs", || apart(&nodes).is_empty().then_some(()))?;
+    cluster.wait("keys for all pairs", || out_of_sync(&nodes).is_empty().then_some(()))?;
     let first = newest(&cluster).context("no key")?;
     let asleep: Vec<AtomicBool> = nodes.iter().map(|_| AtomicBool::new(false)).collect();
-    let looks = Mutex::new(SharedKeyChecks::new());
+    let checks = Mutex::new(SharedKeyChecks::new());
     let end = AtomicBool::new(false);
-    let begun = Instant::now();
+    let started = Instant::now();
     let done = std::thread::scope(|scope| {
         scope.spawn(|| {
             while !end.load(Ordering::Relaxed) {
                 let sleeping = || -> Vec<bool> {
                     asleep.iter().map(|one| one.load(Ordering::Relaxed)).collect()
                 };
-                let (before, apart, mut after) = (sleeping(), apart(&nodes), sleeping());
+                let (before, out_of_sync, mut after) =
+                    (sleeping(), out_of_sync(&nodes), sleeping());
                 // Nodes that disconnected or reconnected during the check count as disconnected.
                 after.iter_mut().zip(before).for_each(|(now, then)| *now |= then);
-                looks.lock().look(Instant::now(), &after, &apart);
+                checks.lock().record(Instant::now(), &after, &out_of_sync);
                 std::thread::sleep(POLL_INTERVAL);
             }
         });
@@ -178,19 +182,19 @@ pub fn soak(name: &str, seed: u64, time: Duration) -> anyhow::Result<KeysReport>
             cluster: &cluster,
             nodes: &nodes,
             asleep: &asleep,
-            looks: &looks,
+            checks: &checks,
             rng: SeededRng::new(seed),
         };
-        let done = trouble.make(begun + time);
+        let done = trouble.make(started + time);
         end.store(true, Ordering::Relaxed);
         done
     });
     done?;
-    let mut report = looks.into_inner().report;
-    report.took = begun.elapsed();
-    let last = cluster.wait("the keys there are", || newest(&cluster))?;
+    let mut report = checks.into_inner().report;
+    report.took = started.elapsed();
+    let last = cluster.wait("the current keys", || newest(&cluster))?;
     report.epochs = last - first;
-    report.keys = need_to_know(&nodes)?;
+    report.keys = check_key_distribution(&nodes)?;
     drop(nodes);
     cluster.down()?;
     Ok(report)
@@ -198,21 +202,21 @@ pub fn soak(name: &str, seed: u64, time: Duration) -> anyhow::Result<KeysReport>
 
 /// Creates the networks, and services that attach the nodes to them.
 fn connect(cluster: &Cluster) -> anyhow::Result<()> {
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     for (number, members) in NETWORKS.iter().enumerate() {
         let network = format!("net{number}");
-        cluster.wait("a network that is encrypted", || {
+        cluster.wait("an encrypted network", || {
             let create = ["network", "create", "--opt", "encrypted=true", &network];
             manager.weft_ok(&create).ok()
         })?;
-        for place in *members {
+        for index in *members {
             let label = format!("net{number}=yes");
-            let node = cluster.workers[*place].name();
+            let node = cluster.workers[*index].name();
             manager.weft_ok(&["node", "update", "--label-add", &label, node])?;
         }
-        let place = format!("node.labels.net{number}==yes");
+        let index = format!("node.labels.net{number}==yes");
         let service = ["service", "create", "-d", "--name", &network, "--network", &network];
-        let tasks = ["--mode", "global", "--constraint", &place, "--", "sleep", "1000"];
+        let tasks = ["--mode", "global", "--constraint", &index, "--", "sleep", "1000"];
         manager.weft_ok(&[&service[..], &tasks].concat())?;
     }
     manager.weft_ok(&["cluster", "keys", "--every", "1s"])?;
@@ -220,25 +224,25 @@ fn connect(cluster: &Cluster) -> anyhow::Result<()> {
 }
 
 /// Pairs on a common network where one uses a key that the other does not have, by index.
-fn apart(nodes: &[FakeAgent]) -> BTreeSet<(usize, usize)> {
+fn out_of_sync(nodes: &[FakeAgent]) -> BTreeSet<(usize, usize)> {
     pairs()
-        .filter(|(one, other)| !FakeAgent::apart(&[&nodes[*one], &nodes[*other]]).is_empty())
+        .filter(|(one, other)| !FakeAgent::out_of_sync(&[&nodes[*one], &nodes[*other]]).is_empty())
         .collect()
 }
 
 /// Checks need to know: each key was sent only to its two nodes, and only if they share a network.
 /// Returns the number of keys.
-fn need_to_know(nodes: &[FakeAgent]) -> anyhow::Result<usize> {
-    let places: BTreeMap<NodeId, usize> = nodes.iter().map(|one| one.node).zip(0..).collect();
+fn check_key_distribution(nodes: &[FakeAgent]) -> anyhow::Result<usize> {
+    let indexes: BTreeMap<NodeId, usize> = nodes.iter().map(|one| one.node).zip(0..).collect();
     let allowed: BTreeSet<(usize, usize)> = pairs().collect();
     let mut pair_of: BTreeMap<[u8; 32], (usize, usize)> = BTreeMap::new();
     for (me, node) in nodes.iter().enumerate() {
         for (peer, key) in node.received() {
-            let peer = *places.get(&peer).context("a key with a stranger")?;
+            let peer = *indexes.get(&peer).context("a key for an unknown peer")?;
             let pair = (me.min(peer), me.max(peer));
             ensure!(allowed.contains(&pair), "{pair:?} share no network, but a key");
             let before = *pair_of.entry(key).or_insert(pair);
-            ensure!(before == pair, "one key was told to {before:?} and to {pair:?}");
+            ensure!(before == pair, "one key was sent to {before:?} and to {pair:?}");
         }
     }
     Ok(pair_of.len())
@@ -249,7 +253,7 @@ struct FaultLoop<'a> {
     cluster: &'a Cluster,
     nodes: &'a [FakeAgent],
     asleep: &'a [AtomicBool],
-    looks: &'a Mutex<SharedKeyChecks>,
+    checks: &'a Mutex<SharedKeyChecks>,
     rng: SeededRng,
 }
 
@@ -276,14 +280,14 @@ impl FaultLoop<'_> {
         }
         // Reconnects all nodes before the final check.
         self.cluster.wait_for_voters(3)?;
-        self.cluster.wait("keys of all pairs", || {
-            (self.check().is_err() || apart(self.nodes).is_empty()).then_some(())
+        self.cluster.wait("keys for all pairs", || {
+            (self.check().is_err() || out_of_sync(self.nodes).is_empty()).then_some(())
         })?;
         self.check()
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        match &self.looks.lock().wrong {
+        match &self.checks.lock().wrong {
             Some(wrong) => anyhow::bail!("{wrong}"),
             None => Ok(()),
         }
@@ -292,10 +296,10 @@ impl FaultLoop<'_> {
     fn kill(&mut self) -> anyhow::Result<()> {
         let leader = self.cluster.leader()?.clone();
         leader.kill_daemon()?;
-        self.looks.lock().report.kills += 1;
+        self.checks.lock().report.kills += 1;
         std::thread::sleep(self.rng.millis(0..=3_000));
         leader.start_daemon()?;
-        leader.wait_ready(CEILING)?;
+        leader.wait_ready(TIMEOUT)?;
         Ok(())
     }
 
@@ -303,20 +307,20 @@ impl FaultLoop<'_> {
     /// epoch.
     fn turn(&mut self, sleeper: Option<(usize, u64)>) -> anyhow::Result<Option<(usize, u64)>> {
         let newest = self.cluster.wait("the newest key", || newest(self.cluster))?;
-        if let Some((place, since)) = sleeper {
-            let mut looks = self.looks.lock();
-            looks.report.slept_over = looks.report.slept_over.max(newest - since);
-            drop(looks);
-            self.nodes[place].sleep(false);
-            self.asleep[place].store(false, Ordering::Relaxed);
+        if let Some((index, since)) = sleeper {
+            let mut checks = self.checks.lock();
+            checks.report.epochs_missed = checks.report.epochs_missed.max(newest - since);
+            drop(checks);
+            self.nodes[index].sleep(false);
+            self.asleep[index].store(false, Ordering::Relaxed);
             return Ok(None);
         }
         // Never the one without a network.
-        let place = self.rng.place(self.nodes.len() - 1);
-        self.asleep[place].store(true, Ordering::Relaxed);
-        self.nodes[place].sleep(true);
-        self.looks.lock().report.sleeps += 1;
-        Ok(Some((place, newest)))
+        let index = self.rng.index(self.nodes.len() - 1);
+        self.asleep[index].store(true, Ordering::Relaxed);
+        self.nodes[index].sleep(true);
+        self.checks.lock().report.sleeps += 1;
+        Ok(Some((index, newest)))
     }
 }
 
@@ -325,27 +329,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pair_counts_as_apart_from_when_both_are_awake() {
-        let mut looks = SharedKeyChecks::new();
+    fn time_without_a_shared_key_counts_from_when_both_nodes_are_connected() {
+        let mut checks = SharedKeyChecks::new();
         let begin = Instant::now();
         let at = |seconds: u64| begin + Duration::from_secs(seconds);
         let (none, one) = (BTreeSet::new(), BTreeSet::from([(0, 1)]));
         let awake = [false; WORKERS];
         let mut sleeping = awake;
         sleeping[1] = true;
-        looks.look(at(0), &awake, &none);
-        looks.look(at(1), &sleeping, &one);
-        looks.look(at(50), &sleeping, &one);
-        looks.look(at(51), &awake, &one);
-        looks.look(at(54), &awake, &one);
-        looks.look(at(55), &awake, &none);
-        looks.look(at(56), &awake, &one);
-        looks.look(at(57), &awake, &one);
-        assert_eq!(looks.wrong, None);
-        assert_eq!(looks.report.longest_woken, Duration::from_secs(3));
-        assert_eq!(looks.report.longest, Duration::from_secs(1));
-        looks.look(at(100), &awake, &one);
-        assert!(looks.wrong.is_some());
+        checks.record(at(0), &awake, &none);
+        checks.record(at(1), &sleeping, &one);
+        checks.record(at(50), &sleeping, &one);
+        checks.record(at(51), &awake, &one);
+        checks.record(at(54), &awake, &one);
+        checks.record(at(55), &awake, &none);
+        checks.record(at(56), &awake, &one);
+        checks.record(at(57), &awake, &one);
+        assert_eq!(checks.wrong, None);
+        assert_eq!(checks.report.longest_after_reconnect, Duration::from_secs(3));
+        assert_eq!(checks.report.longest, Duration::from_secs(1));
+        checks.record(at(100), &awake, &one);
+        assert!(checks.wrong.is_some());
     }
 
     #[test]

@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 use weft_rig::Host;
 use weft_tests::Cluster;
 
-/// Workers beside the managers, for tasks.
+/// Number of workers, which run the tasks.
 const WORKERS: usize = 2;
 
 /// Events of a run without faults.
@@ -20,7 +20,7 @@ pub struct LeaderStability {
     /// Number of leaders elected after the first one.
     pub elections: usize,
     /// Number of pre-votes: a member suspected that there is no leader.
-    pub doubts: usize,
+    pub pre_votes: usize,
     /// Number of times that a leader paused its control loops because its lease had expired,
     /// without an election.
     pub pauses: usize,
@@ -33,23 +33,23 @@ pub struct LeaderStability {
 pub enum Work {
     /// Threads that only compute.
     Spinning(usize),
-    /// Tasks that all start and end, again and again.
+    /// Tasks that all start and stop repeatedly.
     Tasks(usize),
 }
 
 impl Work {
-    /// Goes on for this time.
+    /// Keeps the machine busy for this time.
     fn run(self, cluster: &Cluster, time: Duration) -> anyhow::Result<()> {
-        let begun = Instant::now();
+        let started = Instant::now();
         match self {
             Self::Spinning(threads) => spin(threads, time),
             Self::Tasks(count) => {
                 let count = count.to_string();
                 let create = ["service", "create", "--name", "many", "--replicas", &count];
                 let create = [&create[..], &["--", "sleep", "1000000"]].concat();
-                while begun.elapsed() < time {
-                    cluster.founder().weft_ok(&create)?;
-                    cluster.founder().weft_ok(&["service", "rm", "many"])?;
+                while started.elapsed() < time {
+                    cluster.first_manager().weft_ok(&create)?;
+                    cluster.first_manager().weft_ok(&["service", "rm", "many"])?;
                 }
             }
         }
@@ -97,7 +97,7 @@ pub fn measure_leader_stability(
     cluster.down()?;
     Ok(LeaderStability {
         elections: after.elected - before.elected,
-        doubts: after.asked - before.asked,
+        pre_votes: after.asked - before.asked,
         pauses: (after.led - before.led) - (after.elected - before.elected),
         written: recorder.acknowledged(),
     })
@@ -114,8 +114,8 @@ pub(crate) struct ElectionLog {
 impl ElectionLog {
     pub(crate) fn of(hosts: &[Host]) -> ElectionLog {
         let logs: Vec<String> = hosts.iter().map(Host::log).collect();
-        let count = |words: &str| -> usize {
-            logs.iter().flat_map(|log| log.lines()).filter(|line| line.contains(words)).count()
+        let count = |args: &str| -> usize {
+            logs.iter().flat_map(|log| log.lines()).filter(|line| line.contains(args)).count()
         };
         let terms: std::collections::BTreeSet<&str> = logs
             .iter()

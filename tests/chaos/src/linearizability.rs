@@ -7,9 +7,9 @@ use weft_history::{ClientId, History, OpId, Problem, Summary};
 /// Checks that the history is linearizable by its values alone, without their versions.
 ///
 /// Unknown writes would make the search exponential, since each may take effect at any later time.
-/// But values are unique, so a write whose value was never read can be left out, and any other took
-/// effect before the first answer that contains its value, which becomes its end. Rejected
-/// compare-and-swaps tell little and are left out.
+/// But values are unique, so a write whose value was never read can be omitted, and any other took
+/// effect before the first response that contains its value, which becomes its end. Rejected
+/// compare-and-swaps carry little information and are omitted.
 ///
 /// # Errors
 /// The first register that is not linearizable.
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_write_is_placed_by_who_saw_it() {
+    fn an_unknown_write_is_ordered_by_the_reads_that_saw_it() {
         let operations = [
             op(Action::Write(1), Outcome::Unknown, 0, 5),
             op(Action::Write(2), Outcome::Done, 10, 11),

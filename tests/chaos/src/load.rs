@@ -53,16 +53,16 @@ impl Load {
         for key in 0..options.keys {
             let action = Action::Create(unique(0, u64::from(key)));
             let maker =
-                Client { number: 0, place: 0, nodes: nodes.clone(), recorder: recorder.clone() };
+                Client { number: 0, index: 0, nodes: nodes.clone(), recorder: recorder.clone() };
             let outcome = maker.act(key, action, MAX_ATTEMPTS * 4).await;
             anyhow::ensure!(outcome == Outcome::Done, "register {key}: {outcome:?}");
         }
         let stop = CancellationToken::new();
         let mut clients = JoinSet::new();
-        for place in 0..sockets.len() {
+        for index in 0..sockets.len() {
             for _ in 0..options.clients {
                 let number = u32::try_from(clients.len() + 1)?;
-                let client = Client { number, place, nodes: connect(), recorder: recorder.clone() };
+                let client = Client { number, index, nodes: connect(), recorder: recorder.clone() };
                 let rng = rng.fork(1000 + u64::from(number));
                 clients.spawn(client.run(options, rng, stop.clone()));
             }
@@ -88,7 +88,7 @@ pub struct Client {
     /// Client number, part of all values it writes.
     pub number: u32,
     /// Index of its manager.
-    pub place: usize,
+    pub index: usize,
     /// All managers.
     pub nodes: Vec<ManagerClient>,
     /// Recorder of its operations.
@@ -101,11 +101,11 @@ impl Client {
     pub async fn act(&self, key: u32, action: Action, times: u32) -> Outcome {
         let request = action.value().map(|value| format!("v{value}")).unwrap_or_default();
         let invoked = self.recorder.now();
-        let nodes = self.nodes.iter().cycle().skip(self.place);
+        let nodes = self.nodes.iter().cycle().skip(self.index);
         let mut last = None;
         for (sent, node) in (1..=times.max(1)).zip(nodes) {
-            let told = node.act(key, action, &request).await;
-            let outcome = match (last, told.outcome) {
+            let reported = node.act(key, action, &request).await;
+            let outcome = match (last, reported.outcome) {
                 // After a retry, a rejection does not mean that the earlier attempt had no effect.
                 (Some(Outcome::Unknown), Outcome::Failed | Outcome::Mismatch) => Outcome::Unknown,
                 (_, outcome) => outcome,
@@ -114,13 +114,13 @@ impl Client {
             if outcome != Outcome::Unknown || sent == times.max(1) {
                 self.recorder.add(Operation {
                     client: self.number,
-                    node: self.place,
+                    node: self.index,
                     key,
                     action,
                     invoked,
                     returned: self.recorder.now(),
                     outcome,
-                    revision: told.revision,
+                    revision: reported.revision,
                     sent,
                 });
                 break;

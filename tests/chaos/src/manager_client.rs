@@ -53,7 +53,7 @@ impl ManagerClient {
     }
 
     /// Like [`ManagerClient::new`], with another timeout.
-    pub fn with_timeout(socket: &Path, patience: Duration) -> ManagerClient {
+    pub fn with_timeout(socket: &Path, timeout: Duration) -> ManagerClient {
         let socket: PathBuf = socket.to_owned();
         let connector = service_fn(move |_| {
             let socket = socket.clone();
@@ -61,7 +61,7 @@ impl ManagerClient {
         });
         // The name is never resolved: the connector uses the socket.
         let channel = Endpoint::from_static("http://weft.invalid")
-            .timeout(patience)
+            .timeout(timeout)
             .connect_with_connector_lazy(connector);
         ManagerClient { channel }
     }
@@ -111,14 +111,17 @@ impl ManagerClient {
             Action::Read => {
                 let read = None;
                 control.list_services(wire::ListServicesRequest { target, read }).await.map(
-                    |answer| {
-                        let answer = answer.into_inner();
-                        let service =
-                            answer.services.into_iter().next().and_then(|listing| listing.service);
+                    |response| {
+                        let response = response.into_inner();
+                        let service = response
+                            .services
+                            .into_iter()
+                            .next()
+                            .and_then(|listing| listing.service);
                         let content = service.and_then(|service| seen(&service));
                         CallResult {
                             outcome: content.map_or(Outcome::Unknown, Outcome::Read),
-                            revision: answer.shown.map_or(0, |shown| shown.revision),
+                            revision: response.shown.map_or(0, |shown| shown.revision),
                         }
                     },
                 )
@@ -133,8 +136,8 @@ impl ManagerClient {
     /// The call failed.
     pub async fn all(&self) -> Result<Vec<(u32, VersionedValue)>, Status> {
         let request = wire::ListServicesRequest::default();
-        let answer = self.control().list_services(request).await?.into_inner();
-        Ok(answer
+        let response = self.control().list_services(request).await?.into_inner();
+        Ok(response
             .services
             .into_iter()
             .filter_map(|l| l.service)
@@ -211,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_register_is_a_service_and_back() {
+    fn a_register_round_trips_through_a_service() {
         let service = wire::Service {
             meta: Some(wire::Meta { version: 9, ..wire::Meta::default() }),
             spec: Some(spec_of(4, 77)),
@@ -231,9 +234,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_call_that_nobody_heard_has_failed() {
+    async fn a_call_that_was_never_sent_has_failed() {
         let node = ManagerClient::new(Path::new("/nonexistent/weft.sock"));
-        let told = node.act(1, Action::Write(1), "").await;
-        assert_eq!(told.outcome, Outcome::Failed);
+        let reported = node.act(1, Action::Write(1), "").await;
+        assert_eq!(reported.outcome, Outcome::Failed);
     }
 }

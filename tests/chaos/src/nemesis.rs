@@ -50,11 +50,11 @@ pub struct Nemesis {
     hosts: Vec<Host>,
     nodes: Vec<ManagerClient>,
     /// Node IDs of the managers.
-    places: BTreeMap<String, usize>,
+    indexes: BTreeMap<String, usize>,
     runtime: Handle,
     recorder: Recorder,
     /// Statistics so far.
-    pub figures: Measurements,
+    pub stats: Measurements,
 }
 
 impl Nemesis {
@@ -71,29 +71,32 @@ impl Nemesis {
         let mut nemesis = Nemesis {
             hosts: hosts.to_vec(),
             nodes,
-            places: BTreeMap::new(),
+            indexes: BTreeMap::new(),
             runtime: runtime.clone(),
             recorder: recorder.clone(),
-            figures: Measurements::default(),
+            stats: Measurements::default(),
         };
-        for place in 0..hosts.len() {
+        for index in 0..hosts.len() {
             let id = nemesis.wait("a daemon's name", || {
-                let info = nemesis.runtime.block_on(nemesis.nodes[place].info()).ok()?;
+                let info = nemesis.runtime.block_on(nemesis.nodes[index].info()).ok()?;
                 (!info.node_id.is_empty()).then_some(info.node_id)
             })?;
-            nemesis.places.insert(id, place);
+            nemesis.indexes.insert(id, index);
         }
         Ok(nemesis)
     }
 
-    fn wait<T>(&self, what: &str, mut look: impl FnMut() -> Option<T>) -> anyhow::Result<T> {
+    fn wait<T>(&self, what: &str, mut check: impl FnMut() -> Option<T>) -> anyhow::Result<T> {
         let start = Instant::now();
         loop {
-            if let Some(found) = look() {
+            if let Some(found) = check() {
                 return Ok(found);
             }
             self.check_alive()?;
-            ensure!(start.elapsed() < PROGRESS_TIMEOUT, "{what}: not within {PROGRESS_TIMEOUT:?}");
+            ensure!(
+                start.elapsed() < PROGRESS_TIMEOUT,
+                "{what}: timed out after {PROGRESS_TIMEOUT:?}"
+            );
             std::thread::sleep(POLL_INTERVAL);
         }
     }
@@ -105,11 +108,11 @@ impl Nemesis {
             let Ok(info) = self.runtime.block_on(node.info()) else {
                 continue;
             };
-            if let Some(place) = self.places.get(&info.leader_node_id) {
-                *votes.entry(*place).or_default() += 1;
+            if let Some(index) = self.indexes.get(&info.leader_node_id) {
+                *votes.entry(*index).or_default() += 1;
             }
         }
-        votes.into_iter().max_by_key(|(_, count)| *count).map(|(place, _)| place)
+        votes.into_iter().max_by_key(|(_, count)| *count).map(|(index, _)| index)
     }
 
     /// Waits for a leader; returns its index.
@@ -129,9 +132,9 @@ impl Nemesis {
         self.measure();
         let leader = self.leader();
         let victims = step.resolve(leader, self.hosts.len());
-        self.figures.steps += 1;
-        let began = self.recorder.now();
-        self.recorder.mark(began);
+        self.stats.steps += 1;
+        let started = self.recorder.now();
+        self.recorder.mark(started);
         match step.fault {
             Fault::Kill => self.kill(&victims, leader, step)?,
             Fault::Stop => self.stop(&victims, step.outage)?,
@@ -142,10 +145,10 @@ impl Nemesis {
             Settle::Write(pause) => {
                 let first = self
                     .wait("a write after the fault", || self.recorder.first_after_mark())
-                    .with_context(|| format!("step {}: {step}", self.figures.steps))?;
+                    .with_context(|| format!("step {}: {step}", self.stats.steps))?;
                 let led = leader.is_some() && victims == leader.into_iter().collect::<Vec<_>>();
                 if led && step.fault == Fault::Kill {
-                    self.figures.failovers.push(first);
+                    self.stats.failovers.push(first);
                 }
                 std::thread::sleep(pause);
             }
@@ -159,23 +162,23 @@ impl Nemesis {
         leader: Option<usize>,
         step: &Step,
     ) -> anyhow::Result<()> {
-        for &place in victims {
-            if let DaemonState::Running(id) = self.hosts[place].daemon() {
+        for &index in victims {
+            if let DaemonState::Running(id) = self.hosts[index].daemon() {
                 id.signal(Signal::SIGKILL)?;
-                self.figures.kills += 1;
-                self.figures.leaders += u64::from(Some(place) == leader);
+                self.stats.kills += 1;
+                self.stats.leaders += u64::from(Some(index) == leader);
             }
         }
-        self.figures.blackouts += u64::from(victims.len() == self.hosts.len());
-        for &place in victims {
-            self.hosts[place].kill_daemon()?;
+        self.stats.blackouts += u64::from(victims.len() == self.hosts.len());
+        for &index in victims {
+            self.hosts[index].kill_daemon()?;
         }
         std::thread::sleep(step.outage);
-        for (nth, &place) in victims.iter().enumerate() {
+        for (nth, &index) in victims.iter().enumerate() {
             if nth > 0 {
                 std::thread::sleep(step.stagger);
             }
-            self.hosts[place].start_daemon()?;
+            self.hosts[index].start_daemon()?;
         }
         Ok(())
     }
@@ -185,28 +188,31 @@ impl Nemesis {
     ///
     /// # Errors
     /// There is no leader, no write succeeds, or the killed manager does not recover.
-    pub fn depose(&mut self) -> anyhow::Result<Duration> {
+    pub fn kill_leader(&mut self) -> anyhow::Result<Duration> {
         self.check_alive()?;
         let leader = self.wait_leader()?;
         let host = self.hosts[leader].clone();
         self.recorder.mark(self.recorder.now());
         if let DaemonState::Running(id) = host.daemon() {
             id.signal(Signal::SIGKILL)?;
-            self.figures.kills += 1;
+            self.stats.kills += 1;
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         let first = loop {
             match self.recorder.first_after_mark() {
                 Some(first) => break first,
                 None => {
-                    ensure!(begun.elapsed() < PROGRESS_TIMEOUT, "no write after a leader's death")
+                    ensure!(
+                        started.elapsed() < PROGRESS_TIMEOUT,
+                        "no write after the leader was killed"
+                    )
                 }
             }
             std::thread::sleep(POLL_INTERVAL);
         };
         host.kill_daemon()?;
         host.start_daemon()?;
-        self.wait("an answer of the manager that was dead", || {
+        self.wait("a response from the restarted manager", || {
             self.runtime.block_on(self.nodes[leader].all()).ok()
         })?;
         Ok(first)
@@ -214,14 +220,14 @@ impl Nemesis {
 
     fn stop(&mut self, victims: &[usize], outage: Duration) -> anyhow::Result<()> {
         self.signal(victims, Signal::SIGSTOP)?;
-        self.figures.stops += victims.len() as u64;
+        self.stats.stops += victims.len() as u64;
         std::thread::sleep(outage);
         self.signal(victims, Signal::SIGCONT)
     }
 
     fn signal(&self, victims: &[usize], signal: Signal) -> anyhow::Result<()> {
-        for &place in victims {
-            if let DaemonState::Running(id) = self.hosts[place].daemon() {
+        for &index in victims {
+            if let DaemonState::Running(id) = self.hosts[index].daemon() {
                 id.signal(signal)?;
             }
         }
@@ -234,13 +240,13 @@ impl Nemesis {
         direction: Direction,
         outage: Duration,
     ) -> anyhow::Result<()> {
-        for &place in victims {
-            self.isolate(place, direction)?;
+        for &index in victims {
+            self.isolate(index, direction)?;
         }
-        self.figures.cuts += victims.len() as u64;
+        self.stats.cuts += victims.len() as u64;
         std::thread::sleep(outage);
-        for &place in victims {
-            self.join_again(place)?;
+        for &index in victims {
+            self.heal_partition(index)?;
         }
         Ok(())
     }
@@ -249,12 +255,12 @@ impl Nemesis {
     ///
     /// # Errors
     /// The firewall rules cannot be created.
-    pub fn isolate(&self, place: usize, direction: Direction) -> anyhow::Result<()> {
+    pub fn isolate(&self, index: usize, direction: Direction) -> anyhow::Result<()> {
         let addrs: Vec<String> = self
             .hosts
             .iter()
             .enumerate()
-            .filter(|(n, _)| *n != place)
+            .filter(|(n, _)| *n != index)
             .map(|(_, host)| host.addr().to_string())
             .collect();
         let addrs = addrs.join(", ");
@@ -266,35 +272,35 @@ impl Nemesis {
         );
         let chains = match direction {
             Direction::Both => input + &output,
-            Direction::Deaf => input,
-            Direction::Mute => output,
+            Direction::Inbound => input,
+            Direction::Outbound => output,
         };
         let rules = format!("table ip {TABLE} {{ {chains} }}");
-        self.nft(place, &[&rules])
+        self.nft(index, &[&rules])
     }
 
     /// Heals the partition of a manager.
     ///
     /// # Errors
     /// The firewall rules cannot be removed.
-    pub fn join_again(&self, place: usize) -> anyhow::Result<()> {
-        self.nft(place, &["delete", "table", "ip", TABLE])
+    pub fn heal_partition(&self, index: usize) -> anyhow::Result<()> {
+        self.nft(index, &["delete", "table", "ip", TABLE])
     }
 
-    fn nft(&self, place: usize, words: &[&str]) -> anyhow::Result<()> {
-        let all: Vec<&str> = std::iter::once("nft").chain(words.iter().copied()).collect();
-        let output = self.hosts[place].sh(&all)?;
-        ensure!(output.success(), "{all:?}: {}", output.said());
+    fn nft(&self, index: usize, args: &[&str]) -> anyhow::Result<()> {
+        let all: Vec<&str> = std::iter::once("nft").chain(args.iter().copied()).collect();
+        let output = self.hosts[index].sh(&all)?;
+        ensure!(output.success(), "{all:?}: {}", output.combined());
         Ok(())
     }
 
-    /// Checks that no daemon crashed by itself.
+    /// Checks that no daemon exited unexpectedly.
     fn check_alive(&self) -> anyhow::Result<()> {
         for host in &self.hosts {
             match host.daemon() {
                 DaemonState::Running(_) => {}
-                DaemonState::Absent | DaemonState::Ended(_) => {
-                    bail!("a daemon ended by itself:\n{}", host.log_tail())
+                DaemonState::Absent | DaemonState::Exited(_) => {
+                    bail!("a daemon exited unexpectedly:\n{}", host.log_tail())
                 }
             }
         }
@@ -306,7 +312,7 @@ impl Nemesis {
         for host in &self.hosts {
             if let DaemonState::Running(id) = host.daemon() {
                 let rss = resident_kib(id.pid).unwrap_or(0);
-                self.figures.rss_kib = self.figures.rss_kib.max(rss);
+                self.stats.rss_kib = self.stats.rss_kib.max(rss);
             }
         }
     }

@@ -45,9 +45,9 @@ pub enum Direction {
     /// Both directions.
     Both,
     /// Incoming packets are dropped.
-    Deaf,
+    Inbound,
     /// Outgoing packets are dropped.
-    Mute,
+    Outbound,
 }
 
 /// Condition to wait for before the next step.
@@ -105,7 +105,7 @@ impl Plan {
             10..16 => Victims::Follower,
             16..18 => {
                 let most = self.managers.saturating_sub(1).max(2);
-                Victims::Several(2 + self.rng.place(most - 1))
+                Victims::Several(2 + self.rng.index(most - 1))
             }
             _ => Victims::All,
         }
@@ -125,20 +125,17 @@ impl Iterator for Plan {
     type Item = Step;
 
     fn next(&mut self) -> Option<Step> {
-        let family = self.families[self.rng.place(self.families.len())];
+        let family = self.families[self.rng.index(self.families.len())];
         let roll = self.rng.roll();
-        let one = match self.rng.percent(70) {
-            true => Victims::Leader,
-            false => Victims::Follower,
-        };
+        let one = if self.rng.percent(70) { Victims::Leader } else { Victims::Follower };
         let (fault, victims, outage) = match family {
             Family::Kill => (Fault::Kill, self.victims(), self.rng.millis(0..=600)),
             // More than twice the longest possible lease.
             Family::Stop => (Fault::Stop, one, self.rng.millis(300..=2500)),
             Family::Cut => {
                 let direction = match self.rng.below(4) {
-                    0 => Direction::Deaf,
-                    1 => Direction::Mute,
+                    0 => Direction::Inbound,
+                    1 => Direction::Outbound,
                     _ => Direction::Both,
                 };
                 (Fault::Cut(direction), one, self.rng.millis(300..=3500))
@@ -159,19 +156,19 @@ impl Step {
     /// Indexes of the victims, in their order of recovery.
     pub fn resolve(&self, leader: Option<usize>, managers: usize) -> Vec<usize> {
         let all: Vec<usize> = (0..managers).collect();
-        let place = |len: usize| SeededRng::new(self.roll).place(len);
+        let index = |len: usize| SeededRng::new(self.roll).index(len);
         match self.victims {
-            Victims::Leader => vec![leader.unwrap_or_else(|| place(managers))],
+            Victims::Leader => vec![leader.unwrap_or_else(|| index(managers))],
             Victims::Follower => {
                 let others: Vec<usize> = all.into_iter().filter(|n| Some(*n) != leader).collect();
-                others.get(place(others.len())).copied().into_iter().collect()
+                others.get(index(others.len())).copied().into_iter().collect()
             }
             Victims::Several(count) => {
-                let from = place(managers);
+                let from = index(managers);
                 (0..managers).map(|n| (from + n) % managers.max(1)).take(count).collect()
             }
             Victims::All => {
-                let from = place(managers);
+                let from = index(managers);
                 (0..managers).map(|n| (from + n) % managers.max(1)).collect()
             }
         }
@@ -183,9 +180,9 @@ impl fmt::Display for Step {
         let what = match self.fault {
             Fault::Kill => "kill",
             Fault::Stop => "stop",
-            Fault::Cut(Direction::Both) => "cut off",
-            Fault::Cut(Direction::Deaf) => "deafen",
-            Fault::Cut(Direction::Mute) => "mute",
+            Fault::Cut(Direction::Both) => "partition",
+            Fault::Cut(Direction::Inbound) => "deafen",
+            Fault::Cut(Direction::Outbound) => "mute",
         };
         let whom = match self.victims {
             Victims::Leader => "the leader".to_owned(),
@@ -207,13 +204,13 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_is_a_plan() {
+    fn a_seed_determines_the_plan() {
         assert_eq!(steps(5), steps(5));
         assert_ne!(steps(5), steps(6));
     }
 
     #[test]
-    fn every_kind_of_victim_has_its_turn() {
+    fn every_kind_of_victim_occurs() {
         let steps: Vec<Step> = Plan::new(1, &[], 3).take(200).collect();
         for victims in [Victims::Leader, Victims::Follower, Victims::Several(2), Victims::All] {
             assert!(steps.iter().any(|s| s.victims == victims), "{victims:?}");

@@ -14,7 +14,7 @@ pub struct Done {
     /// Duration of the fault phase.
     pub took: Duration,
     /// Statistics of the faults.
-    pub figures: Measurements,
+    pub stats: Measurements,
     /// Result of the watch streams.
     pub watched: Watched,
     /// Result of comparing the managers' states.
@@ -30,7 +30,7 @@ pub struct Report {
     done: Done,
     /// Number of acknowledged writes.
     pub written: usize,
-    /// Number of answered reads.
+    /// Number of successful reads.
     pub read: usize,
     /// Number of writes with an unknown outcome.
     pub unknown: usize,
@@ -65,8 +65,8 @@ impl Report {
     }
 
     /// Statistics of the faults.
-    pub fn figures(&self) -> &Measurements {
-        &self.done.figures
+    pub fn stats(&self) -> &Measurements {
+        &self.done.stats
     }
 }
 
@@ -83,8 +83,8 @@ fn longest_gap(operations: &[Operation]) -> Duration {
 pub fn percentile(values: &[Duration], percent: usize) -> Duration {
     let mut sorted = values.to_vec();
     sorted.sort_unstable();
-    let place = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
-    sorted.get(place).copied().unwrap_or_default()
+    let index = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
+    sorted.get(index).copied().unwrap_or_default()
 }
 
 /// Formats the number, median, 99th percentile and maximum.
@@ -97,7 +97,7 @@ pub fn spread(values: &[Duration]) -> String {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Measurements { steps, kills, leaders, blackouts, stops, cuts, failovers, rss_kib } =
-            &self.done.figures;
+            &self.done.stats;
         let (watched, compared) = (&self.done.watched, self.done.compared);
         writeln!(
             f,
@@ -109,20 +109,20 @@ impl fmt::Display for Report {
         )?;
         writeln!(
             f,
-            "{} writes acknowledged, {} with unknown outcome, {} swaps beaten, {} calls refused or \
-             unheard, {} reads; {} calls were sent again elsewhere",
+            "{} writes acknowledged, {} with unknown outcome, {} swaps mismatched, {} calls \
+             rejected or never sent, {} reads; {} calls were retried on another manager",
             self.written, self.unknown, self.mismatched, self.failed, self.read, self.repeated
         )?;
         writeln!(f, "no acknowledged write is lost, and the history is linearizable")?;
         writeln!(
             f,
-            "{} watchers were told the same {} changes without a gap; they resumed {} times, {} of \
-             them from a whole state",
+            "{} watchers received the same {} changes without a gap; they resumed {} times, {} of \
+             them from a snapshot",
             watched.watchers, watched.changes, watched.resumed, watched.resyncs
         )?;
         writeln!(
             f,
-            "all managers have one state at revision {}; {} hashes of equal revisions were equal",
+            "all managers have the same state at revision {}; {} hash comparisons matched",
             compared.revision, compared.times
         )?;
         writeln!(

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// SplitMix64 (Steele, Lea, Flood 2014). Not a library's generator, whose sequence may change
-/// between versions: a reported seed must reproduce the same run for ever.
+/// between versions: a reported seed must always reproduce the same run.
 #[derive(Clone, Debug)]
 pub struct SeededRng(u64);
 
@@ -37,13 +37,13 @@ impl SeededRng {
     }
 
     /// An index into a list of `len`; 0 if it is empty.
-    pub fn place(&mut self, len: usize) -> usize {
+    pub fn index(&mut self, len: usize) -> usize {
         usize::try_from(self.below(len as u64)).unwrap_or(0)
     }
 
     /// `true` with this probability, in percent.
-    pub fn percent(&mut self, chance: u64) -> bool {
-        self.below(100) < chance
+    pub fn percent(&mut self, rng: u64) -> bool {
+        self.below(100) < rng
     }
 
     /// A duration in this range of milliseconds.
@@ -58,14 +58,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_means_the_same_numbers_for_ever() {
+    fn the_sequence_of_a_seed_never_changes() {
         let mut rng = SeededRng::new(0);
         assert_eq!(rng.roll(), 0xE220_A839_7B1D_CDAF);
         assert_eq!(rng.roll(), 0x6E78_9E6A_A1B9_65F4);
     }
 
     #[test]
-    fn whoever_forks_rolls_his_own_numbers() {
+    fn forks_have_independent_sequences() {
         let rng = SeededRng::new(7);
         assert_ne!(rng.fork(1).roll(), rng.fork(2).roll());
         assert_eq!(rng.fork(1).roll(), rng.fork(1).roll());

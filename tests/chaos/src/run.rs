@@ -1,6 +1,6 @@
 //! Runs a chaos test: starts a cluster and its clients, injects faults, and checks the results.
 
-use crate::checker::{ObservedVersions, judge};
+use crate::checker::{ObservedVersions, check_versions};
 use crate::history::{Action, Operation, Outcome, Recorder, VersionedValue, write_lines};
 use crate::linearizability::check_linearizable;
 use crate::load::{Client, Load, LoadOptions};
@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use weft_rig::Host;
-use weft_tests::{CEILING, Cluster};
+use weft_tests::{Cluster, TIMEOUT};
 
 /// Budget of the linearizability search, in steps per register. A valid history takes about two per
 /// operation.
@@ -69,7 +69,7 @@ pub fn run(options: &Options) -> anyhow::Result<Report> {
             let kept = keep(options, &cluster, &recorder.operations());
             let kept = match &kept {
                 Ok(dir) => format!("history and logs are in {}", dir.display()),
-                Err(err) => format!("nothing could be kept: {err:#}"),
+                Err(err) => format!("cannot save the history and logs: {err:#}"),
             };
             drop(cluster);
             Err(error.context(format!("{kept}; repeat with: {}", options.command())))
@@ -103,28 +103,28 @@ fn under_load(options: &Options, cluster: &Cluster, recorder: &Recorder) -> anyh
     let load = runtime.block_on(load)?;
     let mut nemesis = Nemesis::new(hosts, runtime.handle(), recorder)?;
     let began = Instant::now();
-    let mut said = Instant::now();
+    let mut output = Instant::now();
     let plan = Plan::new(options.seed, &options.families, options.managers);
     for step in plan {
-        let figures = &nemesis.figures;
-        let done = figures.kills + figures.stops + figures.cuts;
+        let stats = &nemesis.stats;
+        let done = stats.kills + stats.stops + stats.cuts;
         if done >= options.faults || options.limit.is_some_and(|limit| began.elapsed() >= limit) {
             break;
         }
-        if options.progress.is_some_and(|every| said.elapsed() >= every) {
-            said = Instant::now();
+        if options.progress.is_some_and(|every| output.elapsed() >= every) {
+            output = Instant::now();
             let written = recorder.acknowledged();
             println!(
                 "{:>5} s: {done} of {} faults, {written} writes acknowledged, {} KiB at most",
                 began.elapsed().as_secs(),
                 options.faults,
-                figures.rss_kib
+                stats.rss_kib
             );
         }
         nemesis.apply(&step)?;
     }
     for host in hosts {
-        host.wait_ready(CEILING)?;
+        host.wait_ready(TIMEOUT)?;
     }
     cluster.wait_for_voters(options.managers)?;
     let took = began.elapsed();
@@ -133,17 +133,17 @@ fn under_load(options: &Options, cluster: &Cluster, recorder: &Recorder) -> anyh
     let compared = runtime.block_on(replicas.finish())?;
     let begun = Instant::now();
     while watchers.position() < compared.revision {
-        ensure!(begun.elapsed() < CEILING, "a watcher is not told the rest");
+        ensure!(begun.elapsed() < TIMEOUT, "a watcher did not catch up");
         std::thread::sleep(POLL_INTERVAL);
     }
     let operations = recorder.operations();
-    judge_history(&operations)?;
+    check_history(&operations)?;
     let watched = runtime.block_on(watchers.finish())?;
     check(&operations, &watched, &last)?;
     check_logs(hosts)?;
-    let figures = nemesis.figures.clone();
-    ensure!(figures.rss_kib <= RSS_MAX_KIB, "a daemon grew to {} KiB", figures.rss_kib);
-    let done = Done { took, figures, watched, compared };
+    let stats = nemesis.stats.clone();
+    ensure!(stats.rss_kib <= RSS_MAX_KIB, "a daemon grew to {} KiB", stats.rss_kib);
+    let done = Done { took, stats, watched, compared };
     Ok(Report::new(options, done, &operations))
 }
 
@@ -155,29 +155,29 @@ async fn read_everything(
 ) -> anyhow::Result<BTreeMap<u32, VersionedValue>> {
     let nodes: Vec<ManagerClient> =
         sockets.iter().map(|socket| ManagerClient::new(socket)).collect();
-    for place in 0..nodes.len() {
+    for index in 0..nodes.len() {
         let reader =
-            Client { number: u32::MAX, place, nodes: nodes.clone(), recorder: recorder.clone() };
+            Client { number: u32::MAX, index, nodes: nodes.clone(), recorder: recorder.clone() };
         for key in 0..keys {
-            let begun = Instant::now();
+            let started = Instant::now();
             while !matches!(reader.act(key, Action::Read, 1).await, Outcome::Read(_)) {
-                ensure!(begun.elapsed() < CEILING, "register {key} cannot be read");
+                ensure!(started.elapsed() < TIMEOUT, "register {key} cannot be read");
             }
         }
     }
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         for node in &nodes {
-            told.push(node.all().await.context("a list of all registers")?);
+            reported.push(node.all().await.context("a list of all registers")?);
         }
-        let differ = told.windows(2).find(|pair| pair[0] != pair[1]);
+        let differ = reported.windows(2).find(|pair| pair[0] != pair[1]);
         let Some(pair) = differ else {
-            return Ok(told.pop().into_iter().flatten().collect());
+            return Ok(reported.pop().into_iter().flatten().collect());
         };
         // Writes that timed out may still take effect.
-        if begun.elapsed() > CEILING {
-            bail!("two managers tell different things: {pair:?}");
+        if started.elapsed() > TIMEOUT {
+            bail!("two managers report different values: {pair:?}");
         }
     }
 }
@@ -186,7 +186,7 @@ async fn read_everything(
 ///
 /// # Errors
 /// The first violations found.
-pub fn judge_history(operations: &[Operation]) -> anyhow::Result<()> {
+pub fn check_history(operations: &[Operation]) -> anyhow::Result<()> {
     // The last reads show the final state.
     let mut last = BTreeMap::new();
     for op in operations {
@@ -196,7 +196,7 @@ pub fn judge_history(operations: &[Operation]) -> anyhow::Result<()> {
     }
     check(operations, &Watched::default(), &last)?;
     check_linearizable(operations, SEARCH_BUDGET)
-        .context("the values alone cannot be explained")?;
+        .context("the history of values is not linearizable")?;
     Ok(())
 }
 
@@ -217,9 +217,9 @@ fn check(
         value.is_some_and(|value| observed.version(op.key, value).is_none())
     });
     if let Some(op) = unseen {
-        bail!("acknowledged, and no watcher was told: {op:?}");
+        bail!("no watcher received an acknowledged write: {op:?}");
     }
-    let violations = judge(operations, observed, last);
+    let violations = check_versions(operations, observed, last);
     let shown: Vec<String> = violations.iter().take(5).map(ToString::to_string).collect();
     ensure!(
         violations.is_empty(),
@@ -234,11 +234,11 @@ fn check(
 ///
 /// # Errors
 /// The file is invalid, or the history has a violation.
-pub fn judge_file(path: &Path) -> anyhow::Result<usize> {
+pub fn check_file(path: &Path) -> anyhow::Result<usize> {
     let text = fs::read_to_string(path).with_context(|| format!("{}", path.display()))?;
     let operations: Vec<Operation> =
         text.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
-    judge_history(&operations)?;
+    check_history(&operations)?;
     Ok(operations.len())
 }
 

@@ -26,17 +26,17 @@ struct KnownHashes {
 }
 
 impl KnownHashes {
-    fn add(&mut self, told: wire::StateHashResponse) {
-        let revision = told.revision;
+    fn add(&mut self, reported: wire::StateHashResponse) {
+        let revision = reported.revision;
         let Some(known) = self.hashes.get(&revision) else {
-            self.hashes.insert(revision, told.sha256);
+            self.hashes.insert(revision, reported.sha256);
             return;
         };
         self.compared += 1;
-        if *known != told.sha256 {
+        if *known != reported.sha256 {
             let differs = format!(
                 "revision {revision} is {known} on one manager and {} on {}",
-                told.sha256, told.node_id
+                reported.sha256, reported.node_id
             );
             self.differs.get_or_insert(differs);
         }
@@ -83,24 +83,24 @@ impl HashMonitor {
     pub async fn finish(self) -> anyhow::Result<HashComparison> {
         self.stop.cancel();
         drop(self.task.await);
-        let begun = Instant::now();
+        let started = Instant::now();
         let revision = loop {
             let mut revisions = Vec::new();
             for node in &self.nodes {
                 let request = wire::StateHashRequest { revision: 0 };
-                let told = node
+                let reported = node
                     .control()
                     .state_hash(request)
                     .await
                     .context("the hash of a manager's state")?
                     .into_inner();
-                revisions.push(told.revision);
-                self.known.lock().add(told);
+                revisions.push(reported.revision);
+                self.known.lock().add(reported);
             }
             match revisions.first() {
                 Some(first) if revisions.iter().all(|revision| revision == first) => break *first,
-                _ if begun.elapsed() > CONVERGENCE_TIMEOUT => {
-                    bail!("managers stay apart: {revisions:?}")
+                _ if started.elapsed() > CONVERGENCE_TIMEOUT => {
+                    bail!("managers do not converge: {revisions:?}")
                 }
                 _ => tokio::time::sleep(POLL_INTERVAL).await,
             }
@@ -115,11 +115,11 @@ impl HashMonitor {
 
 async fn ask(nodes: Vec<ManagerClient>, known: Arc<Mutex<KnownHashes>>) {
     for node in nodes.iter().cycle() {
-        // Asks for the newest known revision, so that the same revision is compared.
+        // Requests the newest known revision, so that the same revision is compared.
         let newest = known.lock().hashes.keys().next_back().copied();
         let request = wire::StateHashRequest { revision: newest.unwrap_or(0) };
-        if let Ok(told) = node.control().state_hash(request).await {
-            known.lock().add(told.into_inner());
+        if let Ok(reported) = node.control().state_hash(request).await {
+            known.lock().add(reported.into_inner());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -1,4 +1,4 @@
-//! Upgrades the nodes of a cluster one after the other under load, and then tries the way back.
+//! Upgrades the nodes of a cluster one at a time under load, and then tests a downgrade.
 
 use crate::leader_stability::ElectionLog;
 use crate::state_hashes::HashMonitor;
@@ -15,53 +15,53 @@ use weft_tests::{Cluster, LoadOptions, Machines};
 const MANAGERS: usize = 3;
 const WORKERS: usize = 2;
 
-/// Number of tasks that answer requests: as many as nodes.
+/// Number of tasks that serve requests: as many as nodes.
 const TASKS: usize = MANAGERS + WORKERS;
 
 /// Port of the service under load, on every node.
 const PORT: u16 = 8000;
 
 /// Pause of a client between two requests: two clients for each node send 200 requests a second.
-const REST: Duration = Duration::from_millis(45);
+const PAUSE: Duration = Duration::from_millis(45);
 
-/// Calls the service from a task on each node, through the overlay network and its virtual IP. A daemon that
-/// restarts answers no questions for names; resolvers ask again after 5 s.
+/// Calls the service from a task on each node, through the overlay network and its virtual IP. A
+/// restarting daemon does not respond to DNS queries; resolvers retry after 5 s.
 const CALL: &str = "exec 2>&1; while :; do \
     curl -fsS --max-time 20 -o /dev/null http://web:8000/ || date +'failed at %T'; sleep 0.5; done";
 
-/// Time for a manager to notice that the state has come to need its release.
-const GUARD: Duration = Duration::from_secs(10);
+/// Time for a manager to notice that the state now requires its release.
+const FEATURE_DETECTION_TIME: Duration = Duration::from_secs(10);
 
-/// File that keeps older programs from a manager's log.
-const MARK: &str = "00000000.log";
+/// Marker file that prevents older binaries from opening a manager's log.
+const MARKER_FILE: &str = "00000000.log";
 
-/// The programs of an upgrade.
+/// The binaries of an upgrade.
 #[derive(Clone, Debug)]
-pub struct Programs {
-    /// What the cluster runs first.
+pub struct Binaries {
+    /// The binary that the cluster starts with.
     pub old: PathBuf,
-    /// What replaces it.
+    /// The binary that replaces it.
     pub new: PathBuf,
 }
 
-/// What happened when a manager got the old program back, after something new had been used.
+/// Result of downgrading a manager after a new feature has been used.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum WayBack {
-    /// The old program did not start, for this reason, and changed nothing in the log.
+pub enum Downgrade {
+    /// The old binary refused to start, for this reason, and did not change the log.
     Refused(String),
-    /// The old program knows everything that is in use.
+    /// The old binary supports all features in use.
     Open,
 }
 
-/// Figures of an upgrade.
+/// Results of an upgrade.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// Names of the nodes, in the order of their upgrade.
     pub order: Vec<String>,
     /// Duration of the upgrade.
     pub took: Duration,
-    /// Number of answered requests from outside.
-    pub answered: usize,
+    /// Number of successful requests from outside.
+    pub succeeded: usize,
     /// Errors of failed requests from outside.
     pub failed: Vec<String>,
     /// Failed calls between tasks, with the node of the caller and the time.
@@ -70,16 +70,16 @@ pub struct Report {
     pub replaced: Vec<String>,
     /// Number of elections.
     pub elections: usize,
-    /// Result of the way back, or what went wrong after the upgrade.
-    pub way_back: Result<WayBack, String>,
+    /// Result of the downgrade, or what went wrong after the upgrade.
+    pub downgrade: Result<Downgrade, String>,
 }
 
 impl Report {
-    /// Checks that users noticed nothing, and that the cluster is sound afterwards.
+    /// Checks that users noticed nothing, and that the cluster is healthy afterwards.
     pub fn is_clean(&self) -> bool {
         let unnoticed =
             self.failed.is_empty() && self.failed_calls.is_empty() && self.replaced.is_empty();
-        unnoticed && self.way_back.is_ok()
+        unnoticed && self.downgrade.is_ok()
     }
 }
 
@@ -87,9 +87,9 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.took.as_secs_f64();
         writeln!(f, "upgraded {} in {seconds:.0} s", self.order.join(", "))?;
-        let rate = self.answered as f64 / seconds.max(1.0);
-        let (answered, failed) = (self.answered, self.failed.len());
-        writeln!(f, "requests from outside: {answered} answered ({rate:.0}/s), {failed} failed")?;
+        let rate = self.succeeded as f64 / seconds.max(1.0);
+        let (succeeded, failed) = (self.succeeded, self.failed.len());
+        writeln!(f, "requests from outside: {succeeded} succeeded ({rate:.0}/s), {failed} failed")?;
         for why in &self.failed {
             writeln!(f, "  {why}")?;
         }
@@ -102,34 +102,35 @@ impl fmt::Display for Report {
             writeln!(f, "  {task}")?;
         }
         writeln!(f, "elections: {}", self.elections)?;
-        match &self.way_back {
-            Ok(WayBack::Refused(why)) => write!(f, "the old program is refused: {why}"),
-            Ok(WayBack::Open) => {
-                write!(f, "the old program knows all that is in use, and runs again")
+        match &self.downgrade {
+            Ok(Downgrade::Refused(why)) => write!(f, "the old binary refuses to start: {why}"),
+            Ok(Downgrade::Open) => {
+                write!(f, "the old binary supports all features in use, and runs again")
             }
             Err(why) => write!(f, "after the upgrade: {why}"),
         }
     }
 }
 
-/// Upgrades a new cluster while requests come from outside and from tasks, and changes it through old and
-/// new managers meanwhile. Followers come first, then the leader, then the workers; or the workers first.
+/// Upgrades a new cluster under load from outside and from tasks, and meanwhile changes it through
+/// old and new managers. Followers come first, then the leader, then the workers; or the workers
+/// first.
 ///
 /// # Errors
-/// The cluster does not come back after a step, or a change fails. All else is in the report.
-pub fn upgrade(programs: &Programs, workers_first: bool) -> anyhow::Result<Report> {
-    let rig = Rig::new("upgrade", &programs.old)?;
-    let cluster = Cluster::found(rig, &Machines::Namespaces, MANAGERS, WORKERS, &[])?;
+/// The cluster does not recover after a step, or a change fails. Everything else is in the report.
+pub fn upgrade(binaries: &Binaries, workers_first: bool) -> anyhow::Result<Report> {
+    let rig = Rig::new("upgrade", &binaries.old)?;
+    let cluster = Cluster::start_on_rig(rig, &Machines::Namespaces, MANAGERS, WORKERS, &[])?;
     deploy(&cluster)?;
     let tasks = cluster.wait_running("web", TASKS)?;
     let processes = cluster.processes(&tasks)?;
     let calls = failed_calls(&cluster)?.len();
     let elections = ElectionLog::of(&cluster.managers).elected;
     let targets: Vec<SocketAddr> = cluster.nodes().map(|node| (node.addr(), PORT).into()).collect();
-    let options = LoadOptions { rest: REST, ..LoadOptions::default() };
+    let options = LoadOptions { pause: PAUSE, ..LoadOptions::default() };
     let load = weft_tests::Load::start(cluster.client.netns(), &targets, options)?;
 
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut order = Vec::new();
     let (managers, workers) = (names(&cluster.managers), names(&cluster.workers));
     loop {
@@ -139,45 +140,45 @@ pub fn upgrade(programs: &Programs, workers_first: bool) -> anyhow::Result<Repor
         };
         let node = cluster.node(node)?;
         let (step, elected) = (Instant::now(), ElectionLog::of(&cluster.managers).elected);
-        replace(&cluster, node, &programs.new)?;
+        replace(&cluster, node, &binaries.new)?;
         order.push(node.name().to_owned());
         change(&cluster, order.len())?;
         let elected = ElectionLog::of(&cluster.managers).elected - elected;
         eprintln!(
-            "{}: {} runs the new program after {:.1} s, {elected} elections",
+            "{}: {} runs the new binary after {:.1} s, {elected} elections",
             chrono::Utc::now().format("%T"),
             node.name(),
             step.elapsed().as_secs_f64()
         );
     }
-    let took = begun.elapsed();
+    let took = started.elapsed();
     let load = load.stop()?;
     let elections = ElectionLog::of(&cluster.managers).elected - elections;
     let after = cluster.processes(&cluster.wait_running("web", TASKS)?)?;
     let replaced = processes.into_iter().filter(|task| !after.contains(task)).collect();
     let failed_calls = failed_calls(&cluster)?.split_off(calls);
-    let afterwards = same_states(&cluster).and_then(|()| way_back(&cluster, programs));
+    let afterwards = same_states(&cluster).and_then(|()| downgrade(&cluster, binaries));
     cluster.down()?;
     Ok(Report {
         order,
         took,
-        answered: load.answered,
+        succeeded: load.succeeded,
         failed: load.failed,
         failed_calls,
         replaced,
         elections,
-        way_back: afterwards.map_err(|error| format!("{error:#}")),
+        downgrade: afterwards.map_err(|error| format!("{error:#}")),
     })
 }
 
 /// Creates what the upgrade must not touch, and a service to change meanwhile.
 fn deploy(cluster: &Cluster) -> anyhow::Result<()> {
-    let founder = cluster.founder();
-    let secret = founder.dir().join("secret");
+    let first_manager = cluster.first_manager();
+    let secret = first_manager.dir().join("secret");
     fs::write(&secret, "kept")?;
-    let secret = secret.to_str().context("a path in words")?;
-    founder.weft_ok(&["network", "create", "backend"])?;
-    founder.weft_ok(&["secret", "create", "password", secret])?;
+    let secret = secret.to_str().context("the path is not UTF-8")?;
+    first_manager.weft_ok(&["network", "create", "backend"])?;
+    first_manager.weft_ok(&["secret", "create", "password", secret])?;
     let create = ["service", "create", "--network", "backend", "--name"];
     let replicas = TASKS.to_string();
     let publish = format!("{PORT}:8000");
@@ -210,9 +211,9 @@ fn deploy(cluster: &Cluster) -> anyhow::Result<()> {
             "infinity",
         ],
     ] {
-        founder.weft_ok_within(cluster.ceiling(), &[&create[..], options].concat())?;
+        first_manager.weft_ok_within(cluster.timeout(), &[&create[..], options].concat())?;
     }
-    cluster.wait_answers(cluster.nodes(), PORT)
+    cluster.wait_for_responses(cluster.nodes(), PORT)
 }
 
 fn names(hosts: &[Host]) -> Vec<String> {
@@ -233,17 +234,18 @@ fn next<'a>(
     if workers_first { worker.or(manager) } else { manager.or(worker) }
 }
 
-/// Replaces the program of a node, as its package does, and waits until the cluster is whole again.
+/// Replaces the binary of a node, as a package upgrade does, and waits until the cluster is healthy
+/// again.
 fn replace(cluster: &Cluster, node: &Host, program: &Path) -> anyhow::Result<()> {
     node.stop_daemon()?;
     node.install(program);
     node.start_daemon()?;
-    whole(cluster, node)
+    wait_until_healthy(cluster, node)
 }
 
-/// Waits for what an operator waits for between two nodes.
-fn whole(cluster: &Cluster, node: &Host) -> anyhow::Result<()> {
-    node.wait_ready(cluster.ceiling())?;
+/// Waits until the cluster is healthy, as an operator does between two nodes.
+fn wait_until_healthy(cluster: &Cluster, node: &Host) -> anyhow::Result<()> {
+    node.wait_ready(cluster.timeout())?;
     cluster.wait_for_nodes(MANAGERS + WORKERS)?;
     cluster.wait_for_voters(MANAGERS)?;
     cluster.wait("managers that reach each other", || {
@@ -264,7 +266,7 @@ fn change(cluster: &Cluster, step: usize) -> anyhow::Result<()> {
     let through = &cluster.managers[step % MANAGERS];
     let env = format!("STEP={step}");
     let update = ["service", "update", "--env-add", &env, "changing"];
-    through.weft_ok_within(cluster.ceiling(), &update)?;
+    through.weft_ok_within(cluster.timeout(), &update)?;
     for (task, _) in cluster.wait_running("changing", MANAGERS + WORKERS)? {
         let secret = cluster.in_task_ok(&task, &["cat", "/run/secrets/password"])?;
         ensure!(secret == "kept", "{task} read {secret:?} from its secret");
@@ -272,9 +274,9 @@ fn change(cluster: &Cluster, step: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns what the callers wrote: curl its reason, and then the time of the failure.
+/// Returns the callers' output: curl's error, followed by the time of the failure.
 fn failed_calls(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
-    let log = cluster.founder().weft_ok(&["service", "logs", "callers"])?;
+    let log = cluster.first_manager().weft_ok(&["service", "logs", "callers"])?;
     Ok(log.lines().map(str::to_owned).collect())
 }
 
@@ -286,38 +288,38 @@ fn same_states(cluster: &Cluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Gives a manager the old program again: once while nothing new is in use, then after something is.
-fn way_back(cluster: &Cluster, programs: &Programs) -> anyhow::Result<WayBack> {
+/// Downgrades a manager twice: before and after a new feature is used.
+fn downgrade(cluster: &Cluster, binaries: &Binaries) -> anyhow::Result<Downgrade> {
     let manager = &cluster.managers[MANAGERS - 1];
-    replace(cluster, manager, &programs.old).context("back while nothing new is in use")?;
-    replace(cluster, manager, &programs.new)?;
+    replace(cluster, manager, &binaries.old).context("downgrade before a new feature is used")?;
+    replace(cluster, manager, &binaries.new)?;
     same_states(cluster)?;
 
     manager.weft_ok(&["volume", "create", "data"])?;
     let log = manager.state_dir().join("raft/wal");
-    let guarded = || log.join(MARK).exists().then_some(());
-    let guarded = poll::until(GUARD, guarded).is_some();
+    let guarded = || log.join(MARKER_FILE).exists().then_some(());
+    let guarded = poll::until(FEATURE_DETECTION_TIME, guarded).is_some();
     manager.stop_daemon()?;
     let before = contents(&log)?;
-    manager.install(&programs.old);
+    manager.install(&binaries.old);
     manager.start_daemon()?;
-    if manager.wait_ready(cluster.ceiling()).is_ok() {
-        whole(cluster, manager)?;
-        return Ok(WayBack::Open);
+    if manager.wait_ready(cluster.timeout()).is_ok() {
+        wait_until_healthy(cluster, manager)?;
+        return Ok(Downgrade::Open);
     }
-    let said = manager.log();
-    ensure!(guarded, "the old program ended by itself: {said}");
-    ensure!(contents(&log)? == before, "the old program changed the log before it ended");
-    let why = said
+    let output = manager.log();
+    ensure!(guarded, "the old binary exited unexpectedly: {output}");
+    ensure!(contents(&log)? == before, "the old binary changed the log before it exited");
+    let why = output
         .lines()
         .rev()
         .find(|line| !line.trim().is_empty())
         .unwrap_or_default()
         .trim()
         .to_owned();
-    replace(cluster, manager, &programs.new)?;
+    replace(cluster, manager, &binaries.new)?;
     same_states(cluster)?;
-    Ok(WayBack::Refused(why))
+    Ok(Downgrade::Refused(why))
 }
 
 fn contents(dir: &Path) -> anyhow::Result<BTreeMap<PathBuf, Vec<u8>>> {
@@ -347,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn every_node_has_its_turn_and_the_leader_is_the_last_manager() {
+    fn every_node_is_upgraded_and_the_leader_is_the_last_manager() {
         assert_eq!(order(false), ["n2", "n3", "n1", "n4", "n5"]);
         assert_eq!(order(true), ["n4", "n5", "n2", "n3", "n1"]);
     }

@@ -21,7 +21,7 @@ use weft_proto::wire::watch_event::Kind as Event;
 use weft_proto::wire::watch_step::Kind as Step;
 
 /// Delay before a watcher reconnects.
-const AGAIN: Duration = Duration::from_millis(50);
+const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 
 /// Events received by one watcher so far.
 #[derive(Debug, Default)]
@@ -68,18 +68,18 @@ impl Watchers {
         let nodes: Vec<ManagerClient> =
             sockets.iter().map(|socket| ManagerClient::new(socket)).collect();
         let first = nodes.first().context("no manager")?;
-        let base = base(first).await.context("what there is at first")?;
+        let base = base(first).await.context("the initial state")?;
         let stop = CancellationToken::new();
         let mut tasks = JoinSet::new();
         let mut books = Vec::new();
         let homes = nodes.iter().map(|node| vec![node.clone()]);
         for homes in homes.chain([nodes.clone()]) {
-            let book = Arc::new(Mutex::new(RecordedEvents {
+            let recorded = Arc::new(Mutex::new(RecordedEvents {
                 position: base.0,
                 ..RecordedEvents::default()
             }));
-            books.push(Arc::clone(&book));
-            let watcher = follow(homes, book);
+            books.push(Arc::clone(&recorded));
+            let watcher = follow(homes, recorded);
             let stop = stop.clone();
             tasks.spawn(async move {
                 stop.run_until_cancelled(watcher).await;
@@ -90,7 +90,7 @@ impl Watchers {
 
     /// The smallest revision that all watchers have reached.
     pub fn position(&self) -> u64 {
-        let positions = self.books.iter().map(|book| book.lock().position);
+        let positions = self.books.iter().map(|recorded| recorded.lock().position);
         positions.min().unwrap_or(0)
     }
 
@@ -103,29 +103,32 @@ impl Watchers {
         while self.tasks.join_next().await.is_some() {}
         let mut watched = Watched { watchers: self.books.len(), ..Watched::default() };
         let mut streams = Vec::new();
-        for (number, book) in (0..).zip(&self.books) {
-            let mut book = book.lock();
-            if let Some(wrong) = book.wrong.take() {
+        for (number, recorded) in (0..).zip(&self.books) {
+            let mut recorded = recorded.lock();
+            if let Some(wrong) = recorded.wrong.take() {
                 bail!("watcher {number}: {wrong}");
             }
-            watched.contents.append(&mut book.contents);
-            watched.resumed += book.resumed;
-            watched.resyncs += book.resyncs;
-            let (watcher, seen) = (WatcherId(number), std::mem::take(&mut book.seen));
+            watched.contents.append(&mut recorded.contents);
+            watched.resumed += recorded.resumed;
+            watched.resyncs += recorded.resyncs;
+            let (watcher, seen) = (WatcherId(number), std::mem::take(&mut recorded.seen));
             streams.push(Stream { watcher, seen });
         }
-        watched.changes = judge(self.base, &streams)?;
+        watched.changes = check_streams(self.base, &streams)?;
         Ok(watched)
     }
 }
 
 /// Checks every stream against the merged log of all streams. Returns its length.
-fn judge(base: (u64, BTreeMap<String, String>), streams: &[Stream]) -> anyhow::Result<usize> {
+fn check_streams(
+    base: (u64, BTreeMap<String, String>),
+    streams: &[Stream],
+) -> anyhow::Result<usize> {
     let (revision, state) = base;
-    let made = state.into_iter().map(|(key, value)| Change { key, value: Some(value) });
+    let created = state.into_iter().map(|(key, value)| Change { key, value: Some(value) });
     let mut truth = ChangeLog::new();
     let mut revisions = std::collections::BTreeSet::new();
-    drop(truth.enter(revision, made.collect()));
+    drop(truth.enter(revision, created.collect()));
     for stream in streams {
         for seen in &stream.seen {
             let WatchEvent::Changes { revision, changes } = seen else {
@@ -133,7 +136,7 @@ fn judge(base: (u64, BTreeMap<String, String>), streams: &[Stream]) -> anyhow::R
             };
             revisions.insert(*revision);
             if let Err(other) = truth.enter(*revision, changes.clone()) {
-                bail!("revision {revision} was told as {changes:?} and as {other:?}");
+                bail!("revision {revision} was received as {changes:?} and as {other:?}");
             }
         }
     }
@@ -150,7 +153,7 @@ async fn base(node: &ManagerClient) -> anyhow::Result<(u64, BTreeMap<String, Str
     let mut state = BTreeMap::new();
     while let Some(event) = events.message().await? {
         let Some(Event::Snapshot(portion)) = event.kind else {
-            bail!("a watch began without a snapshot: {event:?}");
+            bail!("a watch started without a snapshot: {event:?}");
         };
         state.extend(portion.objects.iter().filter_map(entry));
         if portion.last {
@@ -161,46 +164,46 @@ async fn base(node: &ManagerClient) -> anyhow::Result<(u64, BTreeMap<String, Str
 }
 
 /// Follows the changes after the last known revision, on one manager after the other.
-async fn follow(nodes: Vec<ManagerClient>, book: Arc<Mutex<RecordedEvents>>) {
+async fn follow(nodes: Vec<ManagerClient>, recorded: Arc<Mutex<RecordedEvents>>) {
     for node in nodes.iter().cycle() {
-        let after = book.lock().position;
+        let after = recorded.lock().position;
         let request = wire::WatchRequest { since_revision: after, ..wire::WatchRequest::default() };
-        if let Ok(answer) = node.control().watch(request).await {
+        if let Ok(response) = node.control().watch(request).await {
             {
-                let mut book = book.lock();
-                book.seen.push(WatchEvent::Began { after });
-                book.resumed += 1;
+                let mut recorded = recorded.lock();
+                recorded.seen.push(WatchEvent::Began { after });
+                recorded.resumed += 1;
             }
-            listen(answer.into_inner(), &book).await;
+            listen(response.into_inner(), &recorded).await;
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RECONNECT_DELAY).await;
     }
 }
 
 /// Records the events of one connection until it breaks.
-async fn listen(mut events: Streaming<wire::WatchEvent>, book: &Mutex<RecordedEvents>) {
+async fn listen(mut events: Streaming<wire::WatchEvent>, recorded: &Mutex<RecordedEvents>) {
     let mut snapshot = BTreeMap::new();
     while let Ok(Some(event)) = events.message().await {
-        let mut book = book.lock();
+        let mut recorded = recorded.lock();
         match event.kind {
             Some(Event::Snapshot(portion)) => {
                 let contents = portion.objects.iter().filter_map(content);
-                book.contents.extend(contents);
+                recorded.contents.extend(contents);
                 snapshot.extend(portion.objects.iter().filter_map(entry));
                 if portion.last {
                     let (revision, state) = (portion.revision, std::mem::take(&mut snapshot));
-                    book.seen.push(WatchEvent::Snapshot { revision, state });
-                    book.position = revision;
+                    recorded.seen.push(WatchEvent::Snapshot { revision, state });
+                    recorded.position = revision;
                 }
             }
-            Some(Event::Change(change)) => book.change(&change),
+            Some(Event::Change(change)) => recorded.change(&change),
             Some(Event::Progress(progress)) => {
                 let revision = progress.revision;
-                book.seen.push(WatchEvent::Progress { revision });
-                book.position = revision;
+                recorded.seen.push(WatchEvent::Progress { revision });
+                recorded.position = revision;
             }
-            Some(Event::Resync(_)) => book.resyncs += 1,
-            None => book.wrong = Some("an event of an unknown kind".to_owned()),
+            Some(Event::Resync(_)) => recorded.resyncs += 1,
+            None => recorded.wrong = Some("an event of an unknown kind".to_owned()),
         }
     }
 }
@@ -209,7 +212,9 @@ impl RecordedEvents {
     fn change(&mut self, change: &wire::WatchChange) {
         let (revision, previous, position) = (change.revision, change.previous, self.position);
         if previous > position {
-            let gap = format!("revision {revision} follows {previous}, but {position} was told");
+            let gap = format!(
+                "revision {revision} follows {previous}, but the last one received was {position}"
+            );
             self.wrong.get_or_insert(gap);
         }
         let mut changes = Vec::new();

@@ -10,7 +10,7 @@ use weft_pki::{PrivateKey, Root, UserIdentity, certificate_request, issue_user};
 use weft_proto::time::{Clock, SystemClock};
 use weft_rig::Host;
 use weft_tests::released::{Release, Shell};
-use weft_tests::{CEILING, Cluster};
+use weft_tests::{Cluster, TIMEOUT};
 
 const YEAR_SECONDS: u64 = 365 * 24 * 3600;
 /// Longer than the lifetime of any root, which limits the certificates that it issues.
@@ -29,7 +29,7 @@ pub(crate) fn rotate_to_known_root(manager: &Host) -> anyhow::Result<Root> {
     fs::write(&cert, root.cert().to_pem())?;
     fs::write(&key, root.key_pem())?;
     manager
-        .weft_ok_within(CEILING, &["cluster", "ca", "--rotate", "--cert", &cert, "--key", &key])?;
+        .weft_ok_within(TIMEOUT, &["cluster", "ca", "--rotate", "--cert", &cert, "--key", &key])?;
     Ok(root)
 }
 
@@ -71,7 +71,7 @@ impl AcmeServer {
         }});
         fs::write(shell.dir().join("pebble.json"), config.to_string())?;
         let mut command = Command::new("pebble");
-        // Without validation it needs no name server. By default it also delays and rejects requests
+        // Without validation it needs no DNS server. By default it also delays and rejects requests
         // at random.
         command
             .args(["-config", "pebble.json"])
@@ -95,7 +95,7 @@ impl AcmeServer {
 
 impl Drop for AcmeServer {
     fn drop(&mut self) {
-        // If this fails, the rig ends the process with its host.
+        // If this fails, the rig kills the process together with its host.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

@@ -30,7 +30,7 @@ pub(crate) fn store(release: &Release, weft: &Path) -> anyhow::Result<()> {
     let vxlan_port = worker.netns().run(|| UdpSocket::bind("0.0.0.0:4789"))??;
     let containers = Containers::start(&rig, &manager)?;
     containers.store_image(release)?;
-    let cluster = Cluster::found(rig, &Machines::Namespaces, 2, 2, &[])?;
+    let cluster = Cluster::start_on_rig(rig, &Machines::Namespaces, 2, 2, &[])?;
     let root = certificates::rotate_to_known_root(&manager)?;
     cluster.node("n4")?.kill_all()?;
 
@@ -62,7 +62,13 @@ pub(crate) fn store(release: &Release, weft: &Path) -> anyhow::Result<()> {
 /// Gives the nodes certificates that expire within seconds. Tests then find expired certificates
 /// from the first day on, and behave the same years later.
 fn shorten_node_certificates(cluster: &Cluster) -> anyhow::Result<()> {
-    cluster.founder().weft_ok(&["cluster", "update", "--cert-ttl", "20s", "--development"])?;
+    cluster.first_manager().weft_ok(&[
+        "cluster",
+        "update",
+        "--cert-ttl",
+        "20s",
+        "--development",
+    ])?;
     for host in cluster.nodes().filter(|host| host.name() != "n4") {
         cluster.wait("a short-lived certificate", || {
             let info = host.weft_json(&["cluster", "info", "--format", "json"]).ok()?;

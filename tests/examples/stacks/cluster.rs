@@ -1,8 +1,9 @@
-//! Deploys stacks on a cluster of four nodes that share a container engine, and looks at what they do.
+//! Deploys stacks on a cluster of four nodes that share a container engine, and checks that they
+//! work.
 
-use crate::needs::{Needs, STACK};
 use crate::node_paths;
-use crate::stand_in::PORTS;
+use crate::prepare::{PreparedStack, STACK};
+use crate::stub_server::PORTS;
 use anyhow::ensure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -13,32 +14,32 @@ use weft_proto::wire;
 use weft_rig::contract;
 use weft_tests::{Cluster, Docker, get_from};
 
-/// How long a stack may take to run. Nothing has to be pulled.
-const PATIENCE: &str = "60s";
-/// Time for a whole command, which waits for several services.
-const LIMIT: Duration = Duration::from_secs(300);
-/// Ends when it is asked to, which the first process of a container has to say.
+/// Timeout for a stack to start. No images have to be pulled.
+const TIMEOUT: &str = "60s";
+/// Timeout of a whole command, which waits for several services.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
+/// Traps the stop signals, since PID 1 of a container ignores signals without a handler.
 const SERVE: &str = "#!/bin/sh\ntrap exit TERM INT QUIT USR1\nstacks &\nwait\n";
-/// Programs of health checks that BusyBox has.
+/// BusyBox applets that health checks use.
 const BUSYBOX: [&str; 3] = ["sh", "wget", "cat"];
 
-/// The cluster.
+/// A cluster to deploy stacks on.
 pub(crate) struct Stacks {
     cluster: Cluster,
     docker: Docker,
 }
 
 impl Stacks {
-    /// Starts a manager and three workers, since some files want three tasks on as many nodes.
+    /// Starts a manager and three workers, since some files require three tasks on separate nodes.
     pub(crate) fn start() -> anyhow::Result<Stacks> {
         let cluster = Cluster::start("stacks", 1, 3)?;
-        let docker = Docker::start(&cluster.rig, cluster.founder())?;
+        let docker = Docker::start(&cluster.rig, cluster.first_manager())?;
         node_paths::link_socket(&docker.socket())?;
         let socket = docker.socket().display().to_string();
         for node in cluster.nodes() {
             node.stop_daemon()?;
             node.start_daemon_with(&["--container-engine", &socket])?;
-            node.wait_ready(cluster.ceiling())?;
+            node.wait_ready(cluster.timeout())?;
         }
         cluster.wait_for_nodes(4)?;
         Ok(Stacks { cluster, docker })
@@ -48,11 +49,12 @@ impl Stacks {
         self.cluster.down()
     }
 
-    /// Makes one image with everything that the files expect of theirs, and gives it all their names.
-    pub(crate) fn make_images(&self, needs: &[Needs]) -> anyhow::Result<()> {
-        let specs = needs
+    /// Builds one image with everything that the files expect in their images, and tags it with all
+    /// their names.
+    pub(crate) fn build_images(&self, prepared: &[PreparedStack]) -> anyhow::Result<()> {
+        let specs = prepared
             .iter()
-            .filter_map(|needs| needs.stack.as_ref())
+            .filter_map(|prepared| prepared.stack.as_ref())
             .flat_map(|stack| stack.services.iter().map(|service| &service.spec));
         let (mut names, mut ports) = (BTreeSet::new(), BTreeSet::new());
         let (mut users, mut programs) = (BTreeSet::from(["root"]), BTreeSet::new());
@@ -101,48 +103,52 @@ impl Stacks {
         Ok(())
     }
 
-    /// Deploys a stack, looks at it, and removes it. Returns what it does, or why it does not run.
-    pub(crate) fn deploy(&self, needs: &Needs) -> anyhow::Result<Result<String, String>> {
-        self.make_external(needs)?;
-        let result = match self.weft_deploy(needs) {
-            Ok(_) => self.look(needs).map_err(|error| format!("{error:#}")),
-            Err(said) => Err(said),
+    /// Deploys a stack, checks it, and removes it. Returns a summary, or why it does not run.
+    pub(crate) fn deploy(
+        &self,
+        prepared: &PreparedStack,
+    ) -> anyhow::Result<Result<String, String>> {
+        self.create_external(prepared)?;
+        let result = match self.weft_deploy(prepared) {
+            Ok(_) => self.verify(prepared).map_err(|error| format!("{error:#}")),
+            Err(output) => Err(output),
         };
         let removed = self.weft(&["stack", "rm", "--volumes", STACK]);
         Ok(match (result, removed) {
-            (Ok(_), Err(said)) => Err(format!("cannot be removed: {said}")),
-            (result, _) => result.and_then(|text| self.left().map(|()| text)),
+            (Ok(_), Err(output)) => Err(format!("cannot be removed: {output}")),
+            (result, _) => result.and_then(|text| self.check_leftovers().map(|()| text)),
         })
     }
 
-    fn weft(&self, words: &[&str]) -> Result<String, String> {
-        self.cluster.founder().weft_ok_within(LIMIT, words).map_err(|error| {
+    fn weft(&self, args: &[&str]) -> Result<String, String> {
+        self.cluster.first_manager().weft_ok_within(COMMAND_TIMEOUT, args).map_err(|error| {
             let text = error.to_string();
-            if let weft_rig::RigError::Failed { said, .. } = error {
-                return said;
+            if let weft_rig::RigError::Failed { output, .. } = error {
+                return output;
             }
             text
         })
     }
 
-    fn weft_deploy(&self, needs: &Needs) -> Result<String, String> {
+    fn weft_deploy(&self, prepared: &PreparedStack) -> Result<String, String> {
         let files: Vec<String> =
-            needs.files.iter().map(|file| file.display().to_string()).collect();
-        let mut words = vec!["stack", "deploy", "--quiet", "--wait-timeout", PATIENCE];
-        words.extend(files.iter().flat_map(|file| ["-c", file.as_str()]));
-        words.push(STACK);
-        self.weft(&words)
+            prepared.files.iter().map(|file| file.display().to_string()).collect();
+        let mut args = vec!["stack", "deploy", "--quiet", "--wait-timeout", TIMEOUT];
+        args.extend(files.iter().flat_map(|file| ["-c", file.as_str()]));
+        args.push(STACK);
+        self.weft(&args)
     }
 
-    /// Creates what belongs to others in the files, and labels the nodes as their services want.
-    fn make_external(&self, needs: &Needs) -> anyhow::Result<()> {
-        let Some(stack) = &needs.stack else {
+    /// Creates the external objects of the files, and adds the node labels that their services
+    /// require.
+    fn create_external(&self, prepared: &PreparedStack) -> anyhow::Result<()> {
+        let Some(stack) = &prepared.stack else {
             return Ok(());
         };
-        let word = self.cluster.founder().dir().join("word");
+        let word = self.cluster.first_manager().dir().join("word");
         fs::write(&word, "made up\n")?;
         let word = word.display().to_string();
-        // What is there from an earlier file is as good.
+        // Objects that exist from an earlier file are reused.
         for network in stack.networks.iter().filter(|network| network.external) {
             let _ = self.weft(&["network", "create", &network.spec.name]);
         }
@@ -162,17 +168,17 @@ impl Stacks {
         for (key, value) in labels.filter_map(|text| text.split_once("==")) {
             for node in self.cluster.nodes() {
                 let label = format!("{}={}", key.trim(), value.trim());
-                node_label(self.cluster.founder(), node.name(), &label)?;
+                node_label(self.cluster.first_manager(), node.name(), &label)?;
             }
         }
         Ok(())
     }
 
-    /// Checks that a stack answers, and that neither tool would change it.
-    fn look(&self, needs: &Needs) -> anyhow::Result<String> {
-        let listed = self.cluster.ask(&["stack", "services", STACK, "--format", "json"])?;
+    /// Checks that a stack responds, and that redeploying it with either tool changes nothing.
+    fn verify(&self, prepared: &PreparedStack) -> anyhow::Result<String> {
+        let listed = self.cluster.query_json(&["stack", "services", STACK, "--format", "json"])?;
         let count = contract::rows(&listed).len();
-        let stack = needs.stack.iter().flat_map(|stack| &stack.services);
+        let stack = prepared.stack.iter().flat_map(|stack| &stack.services);
         let mut ports = 0;
         for service in stack.map(|service| &service.spec) {
             let host = service.task.iter().flat_map(|task| &task.host_ports);
@@ -182,45 +188,45 @@ impl Stacks {
             };
             for port in service.ports.iter().chain(host).filter(tcp) {
                 let (name, from, to) = (&service.name, port.published, port.target);
-                let said = format!("port {to}\n");
-                self.cluster.wait(&format!("an answer of {name} on port {from}"), || {
-                    let answers = |node: &weft_rig::Host| {
+                let output = format!("port {to}\n");
+                self.cluster.wait(&format!("a response from {name} on port {from}"), || {
+                    let responses = |node: &weft_rig::Host| {
                         get_from(&self.cluster.client, &format!("http://{}:{from}/", node.addr()))
                     };
                     self.cluster
                         .nodes()
-                        .filter_map(|node| answers(node).ok())
-                        .any(|text| text == said)
+                        .filter_map(|node| responses(node).ok())
+                        .any(|text| text == output)
                         .then_some(())
                 })?;
                 ports += 1;
             }
         }
-        let again = self.weft_deploy(needs).map_err(anyhow::Error::msg)?;
+        let again = self.weft_deploy(prepared).map_err(anyhow::Error::msg)?;
         ensure!(again.trim().is_empty(), "a second deployment changes it: {again}");
-        let docker = self.docker_deploy(needs)?;
-        Ok(format!("{count} services, {ports} published ports answer; {docker}"))
+        let docker = self.docker_deploy(prepared)?;
+        Ok(format!("{count} services, {ports} published ports respond; {docker}"))
     }
 
-    /// Deploys the same files by Docker's command line, which must not restart anything.
-    fn docker_deploy(&self, needs: &Needs) -> anyhow::Result<String> {
+    /// Deploys the same files with the Docker CLI, which must not restart anything.
+    fn docker_deploy(&self, prepared: &PreparedStack) -> anyhow::Result<String> {
         let before = self.tasks()?;
-        let manager = self.cluster.founder();
+        let manager = self.cluster.first_manager();
         let mut command = Command::new("docker");
         let socket = manager.run_dir().join("docker.sock");
         command
             .env("DOCKER_HOST", format!("unix://{}", socket.display()))
             .env("DOCKER_CONFIG", manager.run_dir())
-            .envs(&needs.variables)
+            .envs(&prepared.variables)
             .args(["stack", "deploy", "--detach=true", "--resolve-image=never"]);
-        for file in &needs.files {
+        for file in &prepared.files {
             command.arg("-c").arg(file);
         }
         command.arg(STACK);
-        let done = manager.run_within(LIMIT, command)?;
+        let done = manager.run_within(COMMAND_TIMEOUT, command)?;
         if !done.success() {
-            let said = done.stderr.trim().lines().last().unwrap_or_default().to_owned();
-            return Ok(format!("docker refuses it: {said}"));
+            let output = done.stderr.trim().lines().last().unwrap_or_default().to_owned();
+            return Ok(format!("docker rejects it: {output}"));
         }
         let after = self.tasks()?;
         let new: Vec<&str> = after
@@ -228,35 +234,37 @@ impl Stacks {
             .filter(|(id, _)| !before.contains_key(*id))
             .map(|(_, name)| name.as_str())
             .collect();
-        Ok(match new.is_empty() {
-            true => "the same by docker".to_owned(),
-            false => format!("docker restarts {}", new.join(", ")),
+        Ok(if new.is_empty() {
+            "unchanged by docker".to_owned()
+        } else {
+            format!("docker restarts {}", new.join(", "))
         })
     }
 
-    /// Returns the names of all tasks, by their IDs.
+    /// Returns the names of all tasks, by ID.
     fn tasks(&self) -> anyhow::Result<BTreeMap<String, String>> {
-        let tasks = self.cluster.ask(&["stack", "ps", STACK, "--format", "json"])?;
+        let tasks = self.cluster.query_json(&["stack", "ps", STACK, "--format", "json"])?;
         let rows = contract::rows(&tasks).iter();
         let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
         Ok(rows.map(|task| (text(&task["id"]), text(&task["name"]))).collect())
     }
 
     /// Checks that nothing of the stack is left.
-    fn left(&self) -> Result<(), String> {
+    fn check_leftovers(&self) -> Result<(), String> {
         for kind in ["service", "network", "secret", "config"] {
             let listed = self.weft(&[kind, "ls"])?;
             if let Some(line) = listed.lines().find(|line| line.contains("demo_")) {
                 return Err(format!("{kind} is left behind: {line}"));
             }
         }
-        // The nodes share the engine, and some have not looked since another one deleted a volume.
+        // The nodes share the engine, and some have not yet noticed that another node deleted a
+        // volume.
         let volumes = || {
-            let left = self.docker.run(&["volume", "ls", "-q"]).ok()?;
-            (!left.contains("demo_")).then_some(())
+            let check_leftovers = self.docker.run(&["volume", "ls", "-q"]).ok()?;
+            (!check_leftovers.contains("demo_")).then_some(())
         };
         self.cluster
-            .wait("the end of all volumes", volumes)
+            .wait("all volumes to be removed", volumes)
             .map_err(|error| format!("a volume is left behind: {error}"))
     }
 }

@@ -1,5 +1,5 @@
-//! Gives this program and its children the paths of a usual node with Docker, which files mount: its socket,
-//! and the folder of its data. Nobody else on the machine sees them.
+//! Gives this process and its children the standard Docker paths that stack files mount: the socket
+//! and the data directory. They are in a private mount namespace.
 
 use anyhow::Context;
 use nix::mount::{MsFlags, mount};
@@ -7,12 +7,13 @@ use nix::sched::{CloneFlags, unshare};
 use std::fs;
 use std::path::Path;
 
-/// Where rigs keep what the next one removes, if this program is killed.
+/// Directory where rigs record their state, so that the next rig can clean up if this process is
+/// killed.
 const RIGS: &str = "/run/weft-rig";
 
-/// Leaves the mounts of the machine, and lays empty folders over `/run` and `/var/lib`.
-pub(crate) fn make() -> anyhow::Result<()> {
-    unshare(CloneFlags::CLONE_NEWNS).context("stacks are deployed by root")?;
+/// Enters a new mount namespace, and mounts empty directories over `/run` and `/var/lib`.
+pub(crate) fn isolate() -> anyhow::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS).context("deploying stacks requires root")?;
     let none: Option<&str> = None;
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none)?;
     fs::create_dir_all(RIGS)?;
@@ -29,7 +30,7 @@ pub(crate) fn make() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes the engine's socket the one of the machine.
+/// Links the standard Docker socket path to the engine's socket.
 pub(crate) fn link_socket(socket: &Path) -> anyhow::Result<()> {
     Ok(std::os::unix::fs::symlink(socket, "/run/docker.sock")?)
 }

@@ -47,12 +47,12 @@ impl ChangeLog {
         for stream in streams {
             for seen in &stream.seen {
                 if let WatchEvent::Changes { revision, changes } = seen {
-                    log.enter(*revision, changes.clone()).map_err(|truth| {
+                    log.enter(*revision, changes.clone()).map_err(|expected| {
                         StreamProblem::Differs {
                             watcher: stream.watcher,
                             revision: *revision,
-                            told: changes.clone(),
-                            truth,
+                            received: changes.clone(),
+                            expected,
                         }
                     })?;
                 }

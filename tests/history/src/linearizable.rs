@@ -1,18 +1,19 @@
 //! Checks linearizability: searches for an order of the operations that a single register could
 //! have executed.
 //!
-//! The algorithm of Wing and Gong, with Lowe's cache of visited states: walk along invocations and
-//! answers in time; an operation may be linearized next if the register allows it; an answer whose
-//! operation is not linearized yet means that the last choice was wrong, and the search backtracks.
-//! A combination of linearized operations and state that was visited before is not tried again.
+//! This is the algorithm of Wing and Gong, with Lowe's cache of visited states. It walks through
+//! invocations and responses in time order. An operation may be linearized next if the register
+//! allows it. A response whose operation is not linearized yet means that the last choice was
+//! wrong, and the search backtracks. A combination of linearized operations and state that was
+//! visited before is not tried again.
 
 use crate::history::History;
 use crate::operation::{Operation, Outcome, Shown, Value};
 use crate::register::{Step, ValueId, ValueInterner};
 use crate::visited::VisitedStates;
 
-/// Steps of the search per key. A legal history takes about two per operation; this
-/// many take some seconds, and some hundred MiB to remember them.
+/// Search steps per key. A valid history takes about two per operation; this many take a few
+/// seconds, and a few hundred MiB for the cache.
 pub const DEFAULT_BUDGET: u64 = 5_000_000;
 
 /// Statistics of a successful search.
@@ -31,7 +32,8 @@ pub struct Summary {
 pub enum Problem {
     /// Not linearizable.
     #[error(
-        "key {key} is not linearizable: after the longest explicable prefix of {explained} operations the value is {}, and nothing explains {stuck}; under way at that time: {}",
+        "key {key} is not linearizable: after the longest valid prefix of {explained} operations \
+         the value is {}, and {stuck} cannot be linearized; concurrent operations: {}",
         Shown(value),
         list(concurrent)
     )]
@@ -42,13 +44,13 @@ pub enum Problem {
         explained: usize,
         /// The value after it.
         value: Value,
-        /// An operation that had to have its effect by then, and could not.
+        /// An operation that had to take effect by then, and could not.
         stuck: Box<Operation>,
-        /// Operations under way with it that were not put in order either.
+        /// Concurrent operations that were not linearized either.
         concurrent: Vec<Operation>,
     },
     /// The search exceeded its budget, without a result.
-    #[error("key {key}: no answer within {steps} steps for {operations} operations")]
+    #[error("key {key}: no result within {steps} steps for {operations} operations")]
     GaveUp {
         /// The register.
         key: String,
@@ -61,10 +63,7 @@ pub enum Problem {
 
 fn list(operations: &[Operation]) -> String {
     let shown: Vec<String> = operations.iter().map(Operation::to_string).collect();
-    match shown.is_empty() {
-        true => "nothing".to_owned(),
-        false => shown.join("; "),
-    }
+    if shown.is_empty() { "nothing".to_owned() } else { shown.join("; ") }
 }
 
 /// Checks that a history of registers, which are absent at first, is linearizable.
@@ -80,7 +79,7 @@ pub fn linearizable(history: &History, budget: u64) -> Result<Summary, Problem> 
     Ok(summary)
 }
 
-/// An invocation or an answer on the way along time.
+/// An invocation or a response on the timeline.
 #[derive(Clone, Copy, Debug)]
 struct Event {
     at: u64,
@@ -88,7 +87,7 @@ struct Event {
     kind: Kind,
 }
 
-/// Invocations sort before answers of the same time: those two operations overlap.
+/// Invocations sort before responses of the same time, so the two operations overlap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     Invoke,
@@ -100,7 +99,7 @@ const HEAD: usize = 0;
 
 struct Search<'a> {
     key: &'a str,
-    /// Those with an effect or an observation.
+    /// The operations that have an effect or an observation.
     operations: Vec<&'a Operation>,
     steps: Vec<Step>,
     interner: ValueInterner<'a>,
@@ -108,11 +107,11 @@ struct Search<'a> {
     events: Vec<Event>,
     next: Vec<usize>,
     prev: Vec<usize>,
-    /// Positions of each operation's events; an unknown one has no answer.
+    /// Positions of each operation's events; an unknown operation has no response.
     invoke: Vec<usize>,
-    answer: Vec<Option<usize>>,
+    response: Vec<Option<usize>>,
     visited: VisitedStates,
-    /// Operations with an answer that are not put yet.
+    /// Number of operations with a response that are not linearized yet.
     missing: usize,
 }
 
@@ -139,11 +138,11 @@ impl<'a> Search<'a> {
         }
         events.sort_by_key(|event| (event.at, event.kind, event.op));
         let mut invoke = vec![HEAD; operations.len()];
-        let mut answer = vec![None; operations.len()];
+        let mut response = vec![None; operations.len()];
         for (place, event) in events.iter().enumerate() {
             match event.kind {
                 Kind::Invoke => invoke[event.op] = place + 1,
-                Kind::Return => answer[event.op] = Some(place + 1),
+                Kind::Return => response[event.op] = Some(place + 1),
             }
         }
         let ring = events.len() + 1;
@@ -155,7 +154,7 @@ impl<'a> Search<'a> {
             next: (0..ring).map(|place| (place + 1) % ring).collect(),
             prev: (0..ring).map(|place| (place + ring - 1) % ring).collect(),
             invoke,
-            answer,
+            response,
             missing: required.iter().filter(|required| **required).count(),
             visited: VisitedStates::new(required),
             operations,
@@ -163,7 +162,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The number of steps it took.
+    /// Runs the search, and returns the number of steps.
     fn run(mut self, budget: u64) -> Result<u64, Problem> {
         let mut state: ValueId = 0;
         let mut put: Vec<(usize, ValueId)> = Vec::new();
@@ -179,7 +178,8 @@ impl<'a> Search<'a> {
                     steps: budget,
                 });
             }
-            // The ring has an answer while one is missing, so the head is never reached.
+            // The ring contains a response as long as an operation is missing, so the head is never
+            // reached.
             let event = self.events[at - 1];
             match event.kind {
                 Kind::Invoke => {
@@ -207,7 +207,7 @@ impl<'a> Search<'a> {
         Ok(taken)
     }
 
-    /// Takes an operation out of the ring, unless that was tried.
+    /// Linearizes an operation and unlinks it from the ring, unless that state was visited before.
     fn try_put(&mut self, op: usize, after: ValueId) -> bool {
         self.visited.put(op);
         if !self.visited.is_new(after) {
@@ -215,8 +215,8 @@ impl<'a> Search<'a> {
             return false;
         }
         self.unlink(self.invoke[op]);
-        if let Some(answer) = self.answer[op] {
-            self.unlink(answer);
+        if let Some(response) = self.response[op] {
+            self.unlink(response);
             self.missing -= 1;
         }
         true
@@ -224,8 +224,8 @@ impl<'a> Search<'a> {
 
     fn take_back(&mut self, op: usize) {
         self.visited.take_back(op);
-        if let Some(answer) = self.answer[op] {
-            self.link(answer);
+        if let Some(response) = self.response[op] {
+            self.link(response);
             self.missing += 1;
         }
         self.link(self.invoke[op]);
@@ -237,7 +237,7 @@ impl<'a> Search<'a> {
         self.prev[next] = prev;
     }
 
-    /// Undoes [`Search::unlink`], in the opposite order of those.
+    /// Undoes [`Search::unlink`]. Must be called in reverse order.
     fn link(&mut self, place: usize) {
         let (prev, next) = (self.prev[place], self.next[place]);
         self.next[prev] = place;
@@ -298,7 +298,7 @@ fn answered(op: &Operation) -> Option<u64> {
     }
 }
 
-/// The longest prefix that was explained, for the message.
+/// The longest valid prefix, for the error message.
 #[derive(Debug, Default)]
 struct Furthest {
     put: Vec<usize>,

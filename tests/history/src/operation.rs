@@ -1,4 +1,4 @@
-//! Defines an operation on a register, with its invocation and its answer.
+//! Defines an operation on a register, with its invocation and its response.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -39,18 +39,18 @@ pub enum Action {
 pub enum Outcome {
     /// A write, or a compare-and-set that found what it expected, was acknowledged.
     Done,
-    /// A read was answered.
+    /// A read returned this value.
     Read(Value),
     /// A compare-and-set found another value and changed nothing.
     Mismatch,
     /// Failed definitely: it never had and never will have an effect.
     Failed,
-    /// No answer: it may take effect at any time after its invocation, or never.
+    /// No response: it may take effect at any time after its invocation, or never.
     Unknown,
 }
 
-/// An operation and its end. Times are of one monotonic clock for all clients; the unit is the
-/// recorder's choice.
+/// An operation and its result. Times are from one monotonic clock for all clients, in a unit of
+/// the recorder's choice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
     /// Operation ID.
@@ -63,7 +63,7 @@ pub struct Operation {
     pub action: Action,
     /// Time of the invocation, before it could take effect.
     pub invoked: u64,
-    /// Time of the answer, after it took effect; `None`: no answer, and `outcome` is unknown.
+    /// Time of the response, after it took effect; `None`: no response, and `outcome` is unknown.
     pub returned: Option<u64>,
     /// Result.
     pub outcome: Outcome,

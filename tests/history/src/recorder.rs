@@ -27,9 +27,9 @@ impl Record {
     }
 }
 
-/// An operation in progress. If dropped without an answer, its outcome is unknown.
+/// An operation in progress. If dropped without a response, its outcome is unknown.
 #[derive(Debug)]
-#[must_use = "an operation without an answer is recorded as one whose effect is unknown"]
+#[must_use = "an operation without a response is recorded with an unknown outcome"]
 pub struct Pending {
     record: Arc<Mutex<Record>>,
     place: usize,
@@ -74,14 +74,14 @@ impl Recorder {
         self.len() == 0
     }
 
-    /// The history as a recording that can be written down.
+    /// Returns the history as a recording that can be stored.
     pub fn recording(&self) -> Recording {
         Recording { history: self.history(), streams: Vec::new() }
     }
 }
 
 impl Pending {
-    /// Records the answer. Must be called after it has arrived.
+    /// Records the response. Must be called after it has arrived.
     pub fn returned(self, now: u64, outcome: Outcome) {
         let mut record = self.record.lock();
         let returned = record.stamp(now);

@@ -55,7 +55,7 @@ pub enum LineError {
         source: io::Error,
     },
     /// The line is not a valid event.
-    #[error("line {line}: is not an event")]
+    #[error("line {line}: not a valid event")]
     Parse {
         /// Line number.
         line: usize,
@@ -65,7 +65,7 @@ pub enum LineError {
     },
     /// The event ends an operation that was not started or has ended, or its result does not match
     /// the operation.
-    #[error("line {line}: this cannot be the end of operation {op:?}")]
+    #[error("line {line}: unexpected result for operation {op:?}")]
     Stray {
         /// Line number.
         line: usize,

@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashSet};
 /// all up to some number and a few beyond it; so only that number and the exceptions are kept.
 #[derive(Debug)]
 pub(crate) struct VisitedStates {
-    /// Those that have to be done in the end; the others may never happen.
+    /// Operations that must be linearized; the others may never take effect.
     required: Vec<bool>,
     /// The first required one that is not done.
     base: usize,
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_set_is_known_whatever_the_way_to_it() {
+    fn a_set_is_recognized_regardless_of_the_order_of_its_steps() {
         let mut visited = VisitedStates::new(vec![true, false, true, true]);
         visited.put(2);
         visited.put(0);

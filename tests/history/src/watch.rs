@@ -62,7 +62,7 @@ pub struct Stream {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StreamProblem {
     /// A revision at or before one that the watcher already had.
-    #[error("watcher {watcher:?}: revision {revision} was told after revision {position}", watcher = watcher.0)]
+    #[error("watcher {watcher:?}: revision {revision} was received after revision {position}", watcher = watcher.0)]
     OutOfOrder {
         /// Watcher.
         watcher: WatcherId,
@@ -72,7 +72,7 @@ pub enum StreamProblem {
         position: u64,
     },
     /// A duplicate revision.
-    #[error("watcher {watcher:?}: revision {revision} was told twice", watcher = watcher.0)]
+    #[error("watcher {watcher:?}: revision {revision} was received twice", watcher = watcher.0)]
     Duplicate {
         /// Watcher.
         watcher: WatcherId,
@@ -80,7 +80,7 @@ pub enum StreamProblem {
         revision: u64,
     },
     /// A missing revision.
-    #[error("watcher {watcher:?}: revision {missing} was left out before {revision}", watcher = watcher.0)]
+    #[error("watcher {watcher:?}: revision {missing} is missing before {revision}", watcher = watcher.0)]
     Gap {
         /// Watcher.
         watcher: WatcherId,
@@ -100,19 +100,20 @@ pub enum StreamProblem {
         position: u64,
     },
     /// A revision that is not in the history, or with other changes.
-    #[error("watcher {watcher:?}: revision {revision} was told as {told:?}, in truth it is {truth:?}", watcher = watcher.0)]
+    #[error("watcher {watcher:?}: revision {revision} was received as {received:?}, expected {expected:?}", watcher = watcher.0)]
     Differs {
         /// Watcher.
         watcher: WatcherId,
         /// Revision.
         revision: u64,
         /// Received.
-        told: Vec<Change>,
+        received: Vec<Change>,
         /// Expected, by the log.
-        truth: Vec<Change>,
+        expected: Vec<Change>,
     },
     /// A snapshot that is not the state of its revision.
-    #[error("watcher {watcher:?}: the snapshot of revision {revision} has {key} as {told:?}, in truth it is {truth:?}", watcher = watcher.0)]
+    #[error("watcher {watcher:?}: the snapshot of revision {revision} has {key} as {received:?}, expected \
+         {expected:?}", watcher = watcher.0)]
     SnapshotDiffers {
         /// Watcher.
         watcher: WatcherId,
@@ -121,13 +122,13 @@ pub enum StreamProblem {
         /// The first object that differs.
         key: String,
         /// Received.
-        told: Option<String>,
+        received: Option<String>,
         /// Expected, by the log.
-        truth: Option<String>,
+        expected: Option<String>,
     },
     /// An event before the start of the stream.
-    #[error("watcher {watcher:?}: was told of revision {revision} before it began", watcher = watcher.0)]
-    NotBegun {
+    #[error("watcher {watcher:?}: received revision {revision} before it started", watcher = watcher.0)]
+    NotStarted {
         /// Watcher.
         watcher: WatcherId,
         /// Revision.
@@ -140,8 +141,8 @@ pub enum StreamProblem {
 ///
 /// # Errors
 /// The first violation.
-pub fn check_stream(stream: &Stream, truth: &ChangeLog) -> Result<u64, StreamProblem> {
-    let mut reader = Reader { watcher: stream.watcher, truth, position: None, told: None };
+pub fn check_stream(stream: &Stream, expected: &ChangeLog) -> Result<u64, StreamProblem> {
+    let mut reader = Reader { watcher: stream.watcher, expected, position: None, received: None };
     for seen in &stream.seen {
         reader.take(seen)?;
     }
@@ -150,11 +151,11 @@ pub fn check_stream(stream: &Stream, truth: &ChangeLog) -> Result<u64, StreamPro
 
 struct Reader<'a> {
     watcher: WatcherId,
-    truth: &'a ChangeLog,
+    expected: &'a ChangeLog,
     /// Last revision of the watcher; `None` before it started.
     position: Option<u64>,
     /// The last revision with changes that it received.
-    told: Option<u64>,
+    received: Option<u64>,
 }
 
 impl Reader<'_> {
@@ -177,7 +178,7 @@ impl Reader<'_> {
                     return Err(self.out_of_order(*revision, position));
                 }
                 self.no_gap(position, *revision)?;
-                let left_out = self.truth.at(*revision).is_some() && *revision > position;
+                let left_out = self.expected.at(*revision).is_some() && *revision > position;
                 if left_out {
                     return Err(self.gap(*revision, *revision));
                 }
@@ -196,7 +197,7 @@ impl Reader<'_> {
             // Resuming earlier is allowed: the watcher then receives the same changes again.
             _ => {
                 self.position = Some(after);
-                self.told = None;
+                self.received = None;
                 Ok(())
             }
         }
@@ -205,35 +206,35 @@ impl Reader<'_> {
     fn changes(&mut self, revision: u64, changes: &[Change]) -> Result<(), StreamProblem> {
         let watcher = self.watcher;
         let position = self.begun(revision)?;
-        if self.told == Some(revision) {
+        if self.received == Some(revision) {
             return Err(StreamProblem::Duplicate { watcher, revision });
         }
         if revision <= position {
             return Err(self.out_of_order(revision, position));
         }
         self.no_gap(position, revision)?;
-        let truth = self.truth.at(revision).unwrap_or_default();
-        if truth != changes {
+        let expected = self.expected.at(revision).unwrap_or_default();
+        if expected != changes {
             return Err(StreamProblem::Differs {
                 watcher,
                 revision,
-                told: changes.to_vec(),
-                truth: truth.to_vec(),
+                received: changes.to_vec(),
+                expected: expected.to_vec(),
             });
         }
         self.position = Some(revision);
-        self.told = Some(revision);
+        self.received = Some(revision);
         Ok(())
     }
 
     fn begun(&self, revision: u64) -> Result<u64, StreamProblem> {
         let watcher = self.watcher;
-        self.position.ok_or(StreamProblem::NotBegun { watcher, revision })
+        self.position.ok_or(StreamProblem::NotStarted { watcher, revision })
     }
 
     /// Checks that the log has no revision between two others (exclusive).
     fn no_gap(&self, position: u64, revision: u64) -> Result<(), StreamProblem> {
-        match self.truth.first_between(position, revision) {
+        match self.expected.first_between(position, revision) {
             Some(missing) => Err(self.gap(missing, revision)),
             None => Ok(()),
         }
@@ -247,17 +248,21 @@ impl Reader<'_> {
         StreamProblem::OutOfOrder { watcher: self.watcher, revision, position }
     }
 
-    fn compare(&self, revision: u64, told: &BTreeMap<String, String>) -> Result<(), StreamProblem> {
-        let truth = self.truth.state(revision);
-        let differs = |key: &&String| told.get(*key) != truth.get(*key);
-        match told.keys().chain(truth.keys()).find(differs) {
+    fn compare(
+        &self,
+        revision: u64,
+        received: &BTreeMap<String, String>,
+    ) -> Result<(), StreamProblem> {
+        let expected = self.expected.state(revision);
+        let differs = |key: &&String| received.get(*key) != expected.get(*key);
+        match received.keys().chain(expected.keys()).find(differs) {
             None => Ok(()),
             Some(key) => Err(StreamProblem::SnapshotDiffers {
                 watcher: self.watcher,
                 revision,
                 key: key.clone(),
-                told: told.get(key).cloned(),
-                truth: truth.get(key).cloned(),
+                received: received.get(key).cloned(),
+                expected: expected.get(key).cloned(),
             }),
         }
     }

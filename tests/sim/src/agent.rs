@@ -2,7 +2,7 @@
 //! speak the real protocol with managers.
 #![allow(
     clippy::needless_update,
-    reason = "messages get more fields, which are to have their defaults here"
+    reason = "fields that are added to messages later get their defaults here"
 )]
 
 use crate::net::{Incarnation, Net, SimAddr};
@@ -28,12 +28,12 @@ use weft_proto::{TaskId, wire};
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum time for draining a task before it stops, as in real agents.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(6);
-/// Timeout of a silent manager, which normally answers every heartbeat.
+/// Timeout of an unresponsive manager, which normally responds to every heartbeat.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Behaviour and statistics shared by all agents of a run.
+/// Behavior and statistics shared by all agents of a run.
 #[derive(Debug, Default)]
-pub struct AgentBehaviour {
+pub struct AgentBehavior {
     /// Probability that a task fails at a step, in thousandths.
     pub failing: AtomicU64,
     /// Number of tasks started.
@@ -49,7 +49,7 @@ pub struct Agent {
     pub place: SimAddr,
     tasks: Arc<Mutex<BTreeMap<TaskId, LocalTask>>>,
     managers: Vec<SimAddr>,
-    behaviour: Arc<AgentBehaviour>,
+    behavior: Arc<AgentBehavior>,
     net: Net,
     rng: SimRng,
     running: Option<JoinHandle<()>>,
@@ -70,7 +70,7 @@ impl Agent {
     pub fn new(
         place: SimAddr,
         managers: Vec<SimAddr>,
-        behaviour: Arc<AgentBehaviour>,
+        behavior: Arc<AgentBehavior>,
         net: Net,
         rng: &SimRng,
     ) -> Agent {
@@ -78,7 +78,7 @@ impl Agent {
             place,
             tasks: Arc::default(),
             managers,
-            behaviour,
+            behavior,
             net,
             rng: rng.fork(),
             running: None,
@@ -92,7 +92,7 @@ impl Agent {
             life: self.net.begin(self.place),
             tasks: Arc::clone(&self.tasks),
             managers: self.managers.clone(),
-            behaviour: Arc::clone(&self.behaviour),
+            behavior: Arc::clone(&self.behavior),
             rng: self.rng.clone(),
             restarted: AtomicBool::new(true),
         };
@@ -130,7 +130,7 @@ struct AgentLoop {
     life: Incarnation,
     tasks: Arc<Mutex<BTreeMap<TaskId, LocalTask>>>,
     managers: Vec<SimAddr>,
-    behaviour: Arc<AgentBehaviour>,
+    behavior: Arc<AgentBehavior>,
     rng: SimRng,
     restarted: AtomicBool,
 }
@@ -149,31 +149,31 @@ impl AgentLoop {
     async fn session(&self, manager: SimAddr) -> Result<(), Status> {
         let mut client = DispatcherClient::new(self.life.channel(manager));
         let (up, words) = mpsc::channel(64);
-        say(&up, Up::Hello(self.hello())).await?;
+        send(&up, Up::Hello(self.hello())).await?;
         let mut down = timeout(TIMEOUT, client.session(ReceiverStream::new(words)))
             .await
             .map_err(|_| silent())??
             .into_inner();
-        let Some(Down::Welcome(welcome)) = hear(&mut down).await? else {
+        let Some(Down::Welcome(welcome)) = receive(&mut down).await? else {
             return Err(Status::internal("no welcome"));
         };
-        self.behaviour.sessions.fetch_add(1, Ordering::Relaxed);
+        self.behavior.sessions.fetch_add(1, Ordering::Relaxed);
         let period = Duration::from_millis(welcome.heartbeat_period_ms);
         let (mut beat, mut applied) = (Instant::now(), 0);
         // A new session starts with a full report.
-        let mut unsaid: Vec<TaskId> = self.tasks.lock().keys().copied().collect();
+        let mut unreported: Vec<TaskId> = self.tasks.lock().keys().copied().collect();
         self.restarted.store(false, Ordering::Relaxed);
         let mut heard = Instant::now();
         loop {
-            unsaid.extend(self.move_on());
-            if let Some(report) = self.report(&unsaid) {
-                say(&up, Up::Status(report)).await?;
-                unsaid.clear();
+            unreported.extend(self.advance());
+            if let Some(report) = self.report(&unreported) {
+                send(&up, Up::Status(report)).await?;
+                unreported.clear();
             }
             let now = Instant::now();
             if now >= beat {
                 let applied_revision = applied;
-                say(&up, Up::Heartbeat(wire::Heartbeat { applied_revision })).await?;
+                send(&up, Up::Heartbeat(wire::Heartbeat { applied_revision })).await?;
                 beat = now + period;
             }
             if now >= heard + SILENCE_TIMEOUT {
@@ -189,7 +189,7 @@ impl AgentLoop {
                             let step = Assignments::try_from(step)
                                 .map_err(|error| Status::internal(error.to_string()))?;
                             applied = step.revision;
-                            unsaid.extend(self.take(step));
+                            unreported.extend(self.take(step));
                         }
                     }
                 },
@@ -252,9 +252,9 @@ impl AgentLoop {
     }
 
     /// Advances tasks that are due; returns those that changed.
-    fn move_on(&self) -> Vec<TaskId> {
+    fn advance(&self) -> Vec<TaskId> {
         let now = Instant::now();
-        let failing = self.behaviour.failing.load(Ordering::Relaxed);
+        let failing = self.behavior.failing.load(Ordering::Relaxed);
         let mut moved = Vec::new();
         for (id, mine) in self.tasks.lock().iter_mut() {
             if !mine.moves() || mine.next > now {
@@ -282,7 +282,7 @@ impl AgentLoop {
             mine.next = now + wait;
             if mine.state != before {
                 moved.push(*id);
-                self.behaviour.ran.fetch_add(u64::from(running), Ordering::Relaxed);
+                self.behavior.ran.fetch_add(u64::from(running), Ordering::Relaxed);
             }
         }
         moved
@@ -308,7 +308,7 @@ impl AgentLoop {
 }
 
 impl LocalTask {
-    /// Checks whether it will change by itself; a running task may fail.
+    /// Checks whether its state will change on its own; a running task may fail.
     fn moves(&self) -> bool {
         self.state >= TaskState::Assigned && !self.state.is_terminal()
     }
@@ -327,16 +327,16 @@ pub fn description(place: SimAddr) -> wire::NodeDescription {
     }
 }
 
-async fn say(up: &mpsc::Sender<wire::AgentMessage>, kind: Up) -> Result<(), Status> {
+async fn send(up: &mpsc::Sender<wire::AgentMessage>, kind: Up) -> Result<(), Status> {
     let message = wire::AgentMessage { kind: Some(kind) };
     timeout(TIMEOUT, up.send(message)).await.map_err(|_| silent())?.map_err(|_| silent())
 }
 
-async fn hear(down: &mut Streaming<wire::ManagerMessage>) -> Result<Option<Down>, Status> {
+async fn receive(down: &mut Streaming<wire::ManagerMessage>) -> Result<Option<Down>, Status> {
     let message = timeout(TIMEOUT, down.message()).await.map_err(|_| silent())??;
     Ok(message.and_then(|message| message.kind))
 }
 
 fn silent() -> Status {
-    Status::deadline_exceeded("the manager is silent")
+    Status::deadline_exceeded("the manager does not respond")
 }

@@ -1,7 +1,7 @@
 //! Creates the initial state of a simulated cluster.
 #![allow(
     clippy::needless_update,
-    reason = "messages get more fields, which are to have their defaults here"
+    reason = "fields that are added to messages later get their defaults here"
 )]
 
 use crate::agent::description;

@@ -28,7 +28,7 @@ pub struct Client {
     /// Cluster that it uses.
     pub cluster: Cluster,
     /// Recorder of its operations.
-    pub book: Recorder,
+    pub recorder: Recorder,
     /// Random source of its operations.
     pub rng: SimRng,
 }
@@ -71,7 +71,7 @@ impl Client {
         for number in 0_u64.. {
             let managers = self.cluster.all_running();
             if let Some(manager) = self.rng.pick(&managers) {
-                // The manager may die before it answers.
+                // The manager may die before it responds.
                 tokio::select! {
                     biased;
                     () = manager.dead.cancelled() => {}
@@ -130,7 +130,7 @@ impl Client {
             Ok(_) | Err(ProposeError::Unseen) => Outcome::Done,
             // Another version may hold the same value, so this says nothing about the value.
             Err(ProposeError::Conflict(_) | ProposeError::TooLarge(_)) => Outcome::Failed,
-            // Dropped without an answer, the outcome stays unknown.
+            // Dropped without a response, so the outcome stays unknown.
             Err(ProposeError::NoLeader(_) | ProposeError::Behind | ProposeError::Stopping) => {
                 return;
             }
@@ -139,10 +139,10 @@ impl Client {
     }
 
     fn begin(&self, key: u64, action: Action) -> weft_history::Pending {
-        self.book.invoke(self.now(), self.id, &name(key), action)
+        self.recorder.invoke(self.now(), self.id, &name(key), action)
     }
 
-    /// Microseconds since the run began.
+    /// Microseconds since the start of the run.
     fn now(&self) -> u64 {
         let elapsed: Duration = Instant::now() - self.cluster.env.begun;
         u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX)

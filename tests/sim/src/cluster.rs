@@ -1,6 +1,6 @@
 //! Manages all simulated machines of a run.
 
-use crate::agent::{Agent, AgentBehaviour};
+use crate::agent::{Agent, AgentBehavior};
 use crate::bootstrap::bootstrap_changes;
 use crate::manager::{ManagerHost, RunningManager, SimEnv};
 use crate::net::SimAddr;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// Timeout for forming the cluster, in simulated time.
 const FORMING_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Syncs that may follow each other until all managers have joined.
+/// Maximum number of sequential syncs until all managers have joined.
 const SYNCS_TO_FORM: u32 = 60;
 
 /// The simulated machines. Clones share them.
@@ -21,8 +21,8 @@ const SYNCS_TO_FORM: u32 = 60;
 pub struct Cluster {
     /// Shared environment.
     pub env: SimEnv,
-    /// Behaviour of agents.
-    pub behaviour: Arc<AgentBehaviour>,
+    /// Behavior of agents.
+    pub behavior: Arc<AgentBehavior>,
     hosts: Arc<Vec<tokio::sync::Mutex<ManagerHost>>>,
     running: Arc<Vec<Mutex<Option<RunningManager>>>>,
     agents: Arc<Vec<Mutex<Agent>>>,
@@ -35,16 +35,16 @@ impl Cluster {
         let places: Vec<SimAddr> = (1..=managers).map(SimAddr).collect();
         let hosts =
             places.iter().map(|place| tokio::sync::Mutex::new(ManagerHost::new(*place, &env, rng)));
-        let behaviour = Arc::new(AgentBehaviour::default());
+        let behavior = Arc::new(AgentBehavior::default());
         let agent = |number| {
-            let (behaviour, net) = (Arc::clone(&behaviour), env.net.clone());
-            Agent::new(SimAddr(100 + number), places.clone(), behaviour, net, rng)
+            let (behavior, net) = (Arc::clone(&behavior), env.net.clone());
+            Agent::new(SimAddr(100 + number), places.clone(), behavior, net, rng)
         };
         Cluster {
             hosts: Arc::new(hosts.collect()),
             running: Arc::new(places.iter().map(|_| Mutex::default()).collect()),
             agents: Arc::new((1..=workers).map(|n| Mutex::new(agent(n))).collect()),
-            behaviour,
+            behavior,
             places,
             env,
         }
@@ -152,7 +152,7 @@ impl Cluster {
             let fatal = running.raft.status().borrow().fatal.clone();
             if let Some(reason) = fatal {
                 if !reason.contains("the disk fails") {
-                    let what = format!("{} cannot go on: {reason} (I9)", running.who);
+                    let what = format!("{} failed: {reason} (I9)", running.who);
                     self.env.violations.add(what);
                 }
                 self.kill(number).await;

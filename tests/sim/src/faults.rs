@@ -222,8 +222,8 @@ impl FaultInjector {
 
     async fn storm(&self) {
         let link_quality = LinkQuality {
-            least_ms: self.rng.below(20),
-            most_ms: self.rng.between(20, 200),
+            min_ms: self.rng.below(20),
+            max_ms: self.rng.between(20, 200),
             lost: self.rng.below(150),
         };
         self.cluster.env.net.set_link_quality(link_quality);

@@ -76,7 +76,7 @@ pub fn disagreement(cluster: &Cluster) -> Option<String> {
         if status.is_leader
             && let Some(other) = leaders.insert((status.term, status.me.raft_id), &running.who)
         {
-            return Some(format!("{other} and {} lead in one term", running.who));
+            return Some(format!("{other} and {} are leaders in the same term", running.who));
         }
     }
     let newest = statuses

@@ -6,21 +6,21 @@
 //! clocks with injected faults. Invariants are checked at every step; when the faults end, the
 //! cluster must converge to the desired state within a time limit.
 //!
-//! # What repeats, and what does not
+//! # Determinism
 //!
-//! Faults, delays, what clients do, identifiers, election timeouts and the order of tasks follow
-//! from the seed, and time is tokio's paused one: it stands still while anything can be done, so
-//! the speed of the machine does not matter. There is one thread.
+//! The seed determines faults, delays, client operations, identifiers, election timeouts and the
+//! order of tasks. There is one thread, and tokio's clock is paused: it advances only when all
+//! tasks are idle, so the speed of the machine does not matter.
 //!
-//! Not decided by the seed: the hashing of maps inside the transport; and, in an ordinary build, in
-//! which order `tokio::select!` looks at branches that are ready at the same instant and which of
-//! the waiters for a watched value wakes first, because tokio seeds that from the system and lets
-//! only builds with `tokio_unstable` say otherwise (`make sim` is one). Where those matter, two runs
-//! of one seed drift apart: in ordinary builds they do, within the first seconds.
-//! [`Report::fingerprint`] says whether they did; a failing seed is repeated some times.
+//! The seed does not determine the hashing of maps inside the transport. In a normal build it also
+//! does not determine the order in which `tokio::select!` polls ready branches, or which waiter on
+//! a watch channel wakes first: tokio seeds those from the system, and only builds with
+//! `tokio_unstable` (such as `make sim`) can override that. Where these matter, two runs of one
+//! seed diverge; in normal builds they do within the first seconds. [`Report::fingerprint`] shows
+//! whether they did, and a failing seed is repeated several times.
 //!
-//! Not simulated: TLS, joining by token, the kernel, torn records (the log's own tests do those),
-//! and the death of a member leaves its tasks behind for a moment, cut off from everything.
+//! Not simulated: TLS, joining by token, the kernel, and torn records (the log's own tests cover
+//! those). The tokio tasks of a killed member linger for a moment, disconnected from everything.
 #![forbid(unsafe_code)]
 
 pub mod agent;

@@ -60,7 +60,7 @@ pub fn addr(place: SimAddr) -> SocketAddr {
 }
 
 /// The inverse of [`addr`].
-pub fn place_of(addr: SocketAddr) -> Option<SimAddr> {
+pub fn sim_addr_of(addr: SocketAddr) -> Option<SimAddr> {
     match addr {
         SocketAddr::V4(v4) => Some(SimAddr(v4.ip().octets()[3].into())),
         SocketAddr::V6(_) => None,
@@ -204,10 +204,10 @@ impl ManagerHost {
         host
     }
 
-    /// Makes each sync of the disk take between half of `most_ms` and all of it, in milliseconds.
-    pub fn slow_disk(&self, most_ms: u64) {
+    /// Makes each sync of the disk take between half of `max_ms` and all of it, in milliseconds.
+    pub fn slow_disk(&self, max_ms: u64) {
         let pace = self.rng.fork();
-        self.disk.set_sync_time(Box::new(move || pace.millis(most_ms / 2, most_ms)));
+        self.disk.set_sync_time(Box::new(move || pace.millis(max_ms / 2, max_ms)));
     }
 
     /// Ends all faults of the disk.
@@ -326,7 +326,7 @@ impl ManagerHost {
         })
     }
 
-    /// Kills the manager: its connections are dead. Either its process ended, or power failed and
+    /// Kills the manager and its connections. Either only its process exits, or power fails and
     /// unsynced writes may be lost.
     pub fn kill(&mut self) {
         let Some(running) = self.running.take() else {
@@ -342,7 +342,7 @@ impl ManagerHost {
             self.disk.cut_power(keep);
         }
         running.tasks.lock().abort_all();
-        // openraft's tasks cannot be aborted from outside; without a network and a disk they end.
+        // openraft's tasks cannot be aborted from outside; they exit without a network and a disk.
         tokio::spawn(async move { running.raft.shutdown().await });
     }
 }
@@ -351,12 +351,12 @@ fn copy_snapshot(from: &Path, to: &Path) {
     let name = Path::new("snapshot").join("current");
     let copied = fs::create_dir_all(to.join("snapshot"))
         .and_then(|()| fs::copy(from.join(&name), to.join(&name)));
-    // There is none before the first one was built.
+    // There may be no snapshot yet.
     drop(copied);
 }
 
 /// Adds the caller's identity to the request, in place of the TLS listener.
-#[expect(clippy::unnecessary_wraps, reason = "the shape of an interceptor")]
+#[expect(clippy::unnecessary_wraps, reason = "the signature of an interceptor")]
 fn identified(mut request: Request<()>) -> Result<Request<()>, tonic::Status> {
     let place = request.extensions().get::<SimAddr>().copied();
     let node = place.map(|place| NodeIdentity {

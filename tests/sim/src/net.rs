@@ -37,15 +37,15 @@ const RESENT: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy, Debug)]
 pub struct LinkQuality {
     /// Minimum latency in milliseconds.
-    pub least_ms: u64,
+    pub min_ms: u64,
     /// Maximum latency in milliseconds.
-    pub most_ms: u64,
+    pub max_ms: u64,
     /// Packet loss in thousandths; lost packets are retransmitted.
     pub lost: u64,
 }
 
 /// A healthy local network.
-pub const HEALTHY: LinkQuality = LinkQuality { least_ms: 0, most_ms: 2, lost: 0 };
+pub const HEALTHY: LinkQuality = LinkQuality { min_ms: 0, max_ms: 2, lost: 0 };
 
 /// The network. Clones share it.
 #[derive(Clone, Debug)]
@@ -140,10 +140,10 @@ impl Net {
     fn delay(&self) -> Duration {
         let mut state = self.0.lock();
         state.packets += 1;
-        let LinkQuality { least_ms, most_ms, lost } = state.link_quality;
+        let LinkQuality { min_ms, max_ms, lost } = state.link_quality;
         let lost = state.rng.per_mille(lost);
         state.lost += u64::from(lost);
-        let delay = state.rng.millis(least_ms, most_ms);
+        let delay = state.rng.millis(min_ms, max_ms);
         if lost { delay + RESENT } else { delay }
     }
 

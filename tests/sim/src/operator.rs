@@ -1,7 +1,7 @@
 //! Simulates an operator who creates, updates and removes services through the API of any manager.
 #![allow(
     clippy::needless_update,
-    reason = "messages get more fields, which are to have their defaults here"
+    reason = "fields that are added to messages later get their defaults here"
 )]
 
 use crate::cluster::Cluster;
@@ -23,7 +23,7 @@ const SERVICES: u64 = 4;
 /// Number of networks.
 const NETWORKS: u64 = 2;
 
-/// Expected number of replicas of a service; `Err`: unknown, after a change without an answer.
+/// Expected number of replicas of a service; `Err`: unknown, after a change without a response.
 type ExpectedReplicas = Result<Option<u32>, ()>;
 
 /// An operator. Clones share its knowledge.
@@ -32,9 +32,9 @@ pub struct Operator {
     cluster: Cluster,
     rng: SimRng,
     known: Arc<Mutex<BTreeMap<String, ExpectedReplicas>>>,
-    /// Services whose creation was not answered. It may still take effect, even after an
+    /// Services whose creation had no response. It may still take effect, even after an
     /// acknowledged removal, so nothing is expected of them any more.
-    haunted: Arc<Mutex<BTreeSet<String>>>,
+    unconfirmed: Arc<Mutex<BTreeSet<String>>>,
     calls: Arc<Mutex<Calls>>,
 }
 
@@ -45,7 +45,7 @@ pub struct Calls {
     pub done: u64,
     /// Rejected.
     pub refused: u64,
-    /// Without an answer.
+    /// Without a response.
     pub unknown: u64,
 }
 
@@ -56,7 +56,7 @@ impl Operator {
             cluster,
             rng,
             known: Arc::default(),
-            haunted: Arc::default(),
+            unconfirmed: Arc::default(),
             calls: Arc::default(),
         }
     }
@@ -93,9 +93,9 @@ impl Operator {
         let number = self.rng.below(SERVICES);
         let target = format!("web-{number}");
         let replicas = u32::try_from(self.rng.between(1, 4)).unwrap_or(1);
-        let asked = self.rng.below(10);
-        let wanted: Option<u32> = (asked != 9).then_some(replicas);
-        if asked == 0 {
+        let requested = self.rng.below(10);
+        let wanted: Option<u32> = (requested != 9).then_some(replicas);
+        if requested == 0 {
             let spec = wire::NetworkSpec {
                 name: format!("net-{}", self.rng.below(NETWORKS)),
                 ..wire::NetworkSpec::default()
@@ -104,29 +104,29 @@ impl Operator {
                 spec: Some(spec),
                 ..wire::CreateNetworkRequest::default()
             };
-            let answer = api.create_network(Request::new(request)).await;
-            self.count(&answer.map(drop));
+            let reply = api.create_network(Request::new(request)).await;
+            self.count(&reply.map(drop));
             return;
         }
-        // Unknown until it is answered.
+        // Unknown until the response arrives.
         let before = self.known.lock().insert(target.clone(), Err(()));
-        let answer = match (asked, before) {
+        let reply = match (requested, before) {
             (9, _) => self.remove(&api, &target).await,
             (_, Some(Ok(Some(_)))) | (1..5, Some(Err(()))) => {
                 self.update(&api, &target, replicas).await
             }
             (_, None | Some(Ok(None) | Err(()))) => {
-                let fresh = self.haunted.lock().insert(target.clone());
-                let answer = self.create(&api, &target, replicas).await;
-                if fresh && answer.as_ref().map_or_else(refused, |()| true) {
-                    self.haunted.lock().remove(&target);
+                let fresh = self.unconfirmed.lock().insert(target.clone());
+                let reply = self.create(&api, &target, replicas).await;
+                if fresh && reply.as_ref().map_or_else(refused, |()| true) {
+                    self.unconfirmed.lock().remove(&target);
                 }
-                answer
+                reply
             }
         };
-        self.count(&answer);
+        self.count(&reply);
         let mut known = self.known.lock();
-        match answer {
+        match reply {
             Ok(()) => _ = known.insert(target, Ok(wanted)),
             Err(status) if refused(&status) => {
                 // A rejected call changes nothing. "Exists" and "not found" resolve an unknown
@@ -210,9 +210,9 @@ impl Operator {
         api.remove_service(Request::new(request)).await.map(drop)
     }
 
-    fn count(&self, answer: &Result<(), Status>) {
+    fn count(&self, reply: &Result<(), Status>) {
         let mut calls = self.calls.lock();
-        match answer {
+        match reply {
             Ok(()) => calls.done += 1,
             Err(status) if refused(status) => calls.refused += 1,
             Err(_) => calls.unknown += 1,
@@ -222,8 +222,8 @@ impl Operator {
     /// The first service that differs from its last acknowledged change: a lost update.
     pub fn lost(&self, state: &State) -> Option<String> {
         let known = self.known.lock();
-        let haunted = self.haunted.lock();
-        known.iter().filter(|(name, _)| !haunted.contains(*name)).into_iter().find_map(
+        let unconfirmed = self.unconfirmed.lock();
+        known.iter().filter(|(name, _)| !unconfirmed.contains(*name)).into_iter().find_map(
             |(name, known)| {
                 let wanted = (*known).ok()?;
                 let service = state.services().find(|one| one.spec.name.as_str() == name);
@@ -233,7 +233,8 @@ impl Operator {
                 });
                 (found != wanted).then(|| {
                     format!(
-                        "service {name} has {found:?} replicas, acknowledged were {wanted:?} (I1)"
+                        "service {name} has {found:?} replicas, but {wanted:?} were acknowledged \
+                         (I1)"
                     )
                 })
             },

@@ -26,7 +26,7 @@ struct ReplicaLog {
     entries: BTreeMap<u64, u64>,
     /// Hash of the state after each entry.
     states: BTreeMap<u64, u64>,
-    ledger: ChangeLog,
+    change_log: ChangeLog,
     /// The last acknowledged revision.
     acknowledged: u64,
     applied: u64,
@@ -39,8 +39,8 @@ impl ReplicaCheck {
     }
 
     /// The changes of all revisions, for checking watch streams.
-    pub fn ledger(&self) -> ChangeLog {
-        self.known.lock().ledger.clone()
+    pub fn change_log(&self) -> ChangeLog {
+        self.known.lock().change_log.clone()
     }
 
     /// Number of entries applied by all replicas together.
@@ -48,7 +48,7 @@ impl ReplicaCheck {
         self.known.lock().applied
     }
 
-    /// Notes an acknowledged change.
+    /// Records an acknowledged change.
     pub fn acknowledge(&self, revision: u64) {
         let mut known = self.known.lock();
         known.acknowledged = known.acknowledged.max(revision);
@@ -69,7 +69,7 @@ impl ReplicaCheck {
         let found = hash(command);
         let known = *self.known.lock().entries.entry(index).or_insert(found);
         if known != found {
-            let what = format!("{who} applied another entry {index} than others (log, I1)");
+            let what = format!("{who} applied a different entry {index} than the others (log, I1)");
             self.violations.add(what);
         }
     }
@@ -80,14 +80,15 @@ impl ReplicaCheck {
         let mut known = self.known.lock();
         known.applied += 1;
         if *known.states.entry(index).or_insert(found) != found {
-            let what = format!("{who} has another state after entry {index} than others (I7)");
+            let what =
+                format!("{who} has a different state after entry {index} than the others (I7)");
             self.violations.add(what);
         }
     }
 
     /// Checks the changes that a replica reports for a revision.
     fn changes(&self, who: &str, revision: u64, changes: Vec<Change>) {
-        let entered = self.known.lock().ledger.enter(revision, changes);
+        let entered = self.known.lock().change_log.enter(revision, changes);
         if entered.is_err() {
             let what = format!("{who} changed other objects at revision {revision} (I3)");
             self.violations.add(what);
@@ -134,15 +135,15 @@ impl CheckedMachine {
             self.replica_check.violations.add(what);
         }
         self.replica_check.state(&self.who, index, &after);
-        let mut told = BTreeSet::new();
+        let mut reported = BTreeSet::new();
         for set in self.store.changes_since(before.revision()).unwrap_or_default() {
-            told.extend(set.changed.iter().copied());
+            reported.extend(set.changed.iter().copied());
             let changes = set.changed.iter().map(|key| touched(*key)).collect();
             self.replica_check.changes(&self.who, set.revision, changes);
         }
-        if let Some(key) = changed(before, &after).find(|key| !told.contains(key)) {
+        if let Some(key) = changed(before, &after).find(|key| !reported.contains(key)) {
             let who = &self.who;
-            let what = format!("{who} changed {key} with entry {index} and tells nobody (I3)");
+            let what = format!("{who} changed {key} with entry {index} without reporting it (I3)");
             self.replica_check.violations.add(what);
         }
     }
@@ -188,9 +189,9 @@ impl StateMachine for CheckedMachine {
         if !self.dead.is_cancelled() {
             self.replica_check.entry(&self.who, index, command);
         }
-        let answer = self.inner.apply(index, command);
+        let reply = self.inner.apply(index, command);
         self.tell(&before, index);
-        answer
+        reply
     }
 
     fn advance(&self, index: u64) {

@@ -33,8 +33,8 @@ const FAULT_PHASE: Duration = Duration::from_secs(6);
 /// Time limit for convergence after the faults. A disconnected worker is down for some seconds, its
 /// tasks are replaced after a delay, and slots are updated one by one.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Syncs that may follow each other until the cluster has converged: a task takes some changes to
-/// run, and slots are updated one by one.
+/// Maximum number of sequential syncs until the cluster has converged: a task takes several changes
+/// to run, and slots are updated one by one.
 const SYNCS_TO_CONVERGE: u32 = 240;
 /// Seconds of real time without progress of simulated time after which the run is stuck, and not
 /// just slow.
@@ -48,7 +48,7 @@ pub struct Plan {
     /// Seed, which determines everything else.
     pub seed: u64,
     /// Duration of the fault phase, in simulated time.
-    pub trouble: Duration,
+    pub fault_phase: Duration,
     /// Injected bug.
     pub bug: InjectedBug,
     /// Kinds of faults; `None`: chosen by the seed.
@@ -62,7 +62,7 @@ impl Plan {
     pub fn of(seed: u64) -> Plan {
         Plan {
             seed,
-            trouble: FAULT_PHASE,
+            fault_phase: FAULT_PHASE,
             bug: InjectedBug::None,
             faults: None,
             slowest_sync: Duration::from_millis(3),
@@ -79,15 +79,15 @@ pub struct Report {
     pub log: Vec<String>,
     /// Number of faults of each kind.
     pub faults: Counts,
-    /// Operations on registers, and how many of them were answered.
+    /// Operations on registers, and how many of them had a response.
     pub operations: (usize, usize),
-    /// Calls of the operator: done, refused, not answered.
+    /// Calls of the operator: successful, rejected, without a response.
     pub calls: (u64, u64, u64),
     /// Log entries applied by all replicas together.
     pub applied: u64,
     /// Packets sent, and lost.
     pub packets: (u64, u64),
-    /// Tasks that began to run.
+    /// Tasks that started.
     pub ran: u64,
     /// Restarts after a disk failed.
     pub failed_disks: u64,
@@ -97,7 +97,7 @@ pub struct Report {
     pub converged: Duration,
     /// Duration of the run, in simulated time.
     pub lasted: Duration,
-    /// Equal for two runs only if they applied the same.
+    /// Equal for two runs only if they applied the same entries.
     pub fingerprint: u64,
     /// Recorded history of clients and watchers.
     pub recording: Recording,
@@ -111,7 +111,7 @@ pub fn simulate(plan: Plan) -> std::io::Result<Report> {
     weft_raft::sim::begin(plan.seed);
     panics::count();
     let progress = Arc::new(AtomicU64::new(0));
-    watch_over(plan.seed, Arc::downgrade(&progress));
+    start_watchdog(plan.seed, Arc::downgrade(&progress));
     let mut builder = tokio::runtime::Builder::new_current_thread();
     builder.enable_time().start_paused(true);
     #[cfg(tokio_unstable)]
@@ -123,9 +123,9 @@ pub fn simulate(plan: Plan) -> std::io::Result<Report> {
     Ok(report)
 }
 
-/// Watchdog: ends the process when simulated time stands still because a task spins, which the run
+/// Watchdog: exits the process when simulated time stalls because a task spins, which the run
 /// cannot detect on the same thread.
-fn watch_over(seed: u64, progress: Weak<AtomicU64>) {
+fn start_watchdog(seed: u64, progress: Weak<AtomicU64>) {
     std::thread::spawn(move || {
         let (mut last, mut still) = (0, 0);
         while let Some(progress) = progress.upgrade() {
@@ -135,7 +135,8 @@ fn watch_over(seed: u64, progress: Weak<AtomicU64>) {
             drop(progress);
             if still > STUCK_AFTER_SECONDS {
                 eprintln!(
-                    "seed {seed}: simulated time stands still; repeat it with: make sim SEEDS=1 SEED={seed}"
+                    "seed {seed}: simulated time has stalled; repeat it with: make sim SEEDS=1 \
+                     SEED={seed}"
                 );
                 std::process::abort();
             }
@@ -154,14 +155,14 @@ struct Simulation {
     plan: Plan,
     rng: SimRng,
     cluster: Cluster,
-    book: Recorder,
+    recorder: Recorder,
     violations: Violations,
     replica_check: ReplicaCheck,
     failed_disks: u64,
     /// Increases with simulated time.
     progress: Arc<AtomicU64>,
     /// Revisions whose state was checked.
-    looked: Mutex<BTreeSet<u64>>,
+    checked: Mutex<BTreeSet<u64>>,
 }
 
 impl Simulation {
@@ -184,12 +185,12 @@ impl Simulation {
             plan,
             rng,
             cluster,
-            book: Recorder::new(),
+            recorder: Recorder::new(),
             violations,
             replica_check,
             failed_disks: 0,
             progress,
-            looked: Mutex::default(),
+            checked: Mutex::default(),
         }
     }
 
@@ -203,13 +204,13 @@ impl Simulation {
             Err(problem) => self.violations.add(problem),
             Ok(()) => {
                 converged = self.live(&injector, &operator, &watchers).await;
-                self.judge(&operator, &watchers);
+                self.check_results(&operator, &watchers);
             }
         }
         let streams = watchers.iter().flat_map(Watcher::streams).collect();
-        let history = self.book.history();
+        let history = self.recorder.history();
         let calls = operator.calls();
-        let behaviour = &self.cluster.behaviour;
+        let behavior = &self.cluster.behavior;
         let term = |running: &crate::manager::RunningManager| running.raft.status().borrow().term;
         Report {
             violations: self.violations.all(),
@@ -219,7 +220,7 @@ impl Simulation {
             calls: (calls.done, calls.refused, calls.unknown),
             applied: self.replica_check.applied(),
             packets: self.cluster.env.net.packets(),
-            ran: behaviour.ran.load(Ordering::Relaxed),
+            ran: behavior.ran.load(Ordering::Relaxed),
             failed_disks: self.failed_disks,
             term: self.cluster.all_running().iter().map(term).max().unwrap_or(0),
             converged,
@@ -245,22 +246,22 @@ impl Simulation {
             working.spawn(self.client(number).run());
         }
         working.spawn(operator.clone().run());
-        self.cluster.behaviour.failing.store(20, Ordering::Relaxed);
-        let mut trouble = JoinSet::new();
-        trouble.spawn(injector.clone().run());
-        trouble.spawn(injector.clone().run());
+        self.cluster.behavior.failing.store(20, Ordering::Relaxed);
+        let mut fault_phase = JoinSet::new();
+        fault_phase.spawn(injector.clone().run());
+        fault_phase.spawn(injector.clone().run());
         if self.rng.per_mille(300) {
-            trouble.spawn(injector.clone().run());
+            fault_phase.spawn(injector.clone().run());
         }
-        let end = Instant::now() + self.plan.trouble;
+        let end = Instant::now() + self.plan.fault_phase;
         while Instant::now() < end && !self.violations.any() {
             sleep(CHECK_INTERVAL).await;
             self.failed_disks += self.cluster.restart_failed().await;
-            self.look();
+            self.check_invariants();
         }
-        trouble.shutdown().await;
+        fault_phase.shutdown().await;
         injector.heal().await;
-        self.cluster.behaviour.failing.store(0, Ordering::Relaxed);
+        self.cluster.behavior.failing.store(0, Ordering::Relaxed);
         working.shutdown().await;
         if self.violations.any() {
             return Duration::ZERO;
@@ -268,7 +269,7 @@ impl Simulation {
         let cluster = self.cluster.clone();
         let limit = CONVERGENCE_TIMEOUT + self.plan.slowest_sync * SYNCS_TO_CONVERGE;
         let converged = cluster.within(limit, |cluster| {
-            self.look();
+            self.check_invariants();
             invariants::unconverged(cluster)
         });
         let took = match converged.await {
@@ -287,13 +288,13 @@ impl Simulation {
         Client {
             id: ClientId(number),
             cluster: self.cluster.clone(),
-            book: self.book.clone(),
+            recorder: self.recorder.clone(),
             rng: self.rng.fork(),
         }
     }
 
     /// Checks the invariants.
-    fn look(&self) {
+    fn check_invariants(&self) {
         self.progress.fetch_add(1, Ordering::Relaxed);
         if panics::seen() > 0 {
             self.violations.add("something panicked, see above (I9)");
@@ -305,7 +306,7 @@ impl Simulation {
             let view = running.store.view();
             // States are checked once per revision, since all replicas are compared with each
             // other.
-            if self.looked.lock().insert(view.revision())
+            if self.checked.lock().insert(view.revision())
                 && let Some(what) = invariants::broken(&view)
             {
                 self.violations.add(format!("{}: {what}", running.who));
@@ -323,13 +324,13 @@ impl Simulation {
         }
     }
 
-    fn judge(&self, operator: &Operator, watchers: &[Watcher]) {
-        if let Err(problem) = linearizable(&self.book.history(), DEFAULT_BUDGET) {
+    fn check_results(&self, operator: &Operator, watchers: &[Watcher]) {
+        if let Err(problem) = linearizable(&self.recorder.history(), DEFAULT_BUDGET) {
             self.violations.add(format!("{problem} (I1, I2)"));
         }
-        let ledger = self.replica_check.ledger();
+        let change_log = self.replica_check.change_log();
         for stream in watchers.iter().flat_map(Watcher::streams) {
-            if let Err(problem) = check_stream(&stream, &ledger) {
+            if let Err(problem) = check_stream(&stream, &change_log) {
                 self.violations.add(format!("{problem} (I3)"));
             }
         }

@@ -68,7 +68,8 @@ impl fmt::Display for Summary {
         )?;
         writeln!(
             f,
-            "{} operations ({} answered), {} calls done, {} entries applied, {} packets ({} lost), {} tasks ran, converged within {:?}",
+            "{} operations ({} completed), {} calls done, {} entries applied, {} packets ({} \
+             lost), {} tasks ran, converged within {:?}",
             sums.operations,
             sums.answered,
             sums.calls,
@@ -86,7 +87,8 @@ impl Report {
     /// Formats a run: one line, or several with its violations.
     pub fn line(&self, seed: u64) -> String {
         let mut text = format!(
-            "seed {seed}: {} operations, {} faults, {} entries applied, term {}, converged after {:?}, print {:016x}",
+            "seed {seed}: {} operations, {} faults, {} entries applied, term {}, converged after \
+             {:?}, fingerprint {:016x}",
             self.operations.0,
             self.faults.values().sum::<u64>(),
             self.applied,
@@ -102,7 +104,7 @@ impl Report {
             text.push_str("\n  ");
             text.push_str(violation);
         }
-        text.push_str("\n  what was done to it:");
+        text.push_str("\n  injected faults:");
         for fault in &self.log {
             text.push_str("\n    ");
             text.push_str(fault);

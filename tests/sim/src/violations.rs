@@ -22,7 +22,7 @@ impl Violations {
         !self.0.lock().is_empty()
     }
 
-    /// All of them, the first one first.
+    /// All violations, oldest first.
     pub fn all(&self) -> Vec<String> {
         self.0.lock().clone()
     }

@@ -14,7 +14,7 @@ use weft_manager::store::{ChangeSet, Delta, Lagged};
 /// Polling interval of a watcher.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum number of changes per request, which may be fewer than there are.
-const AT_ONCE: usize = 64;
+const BATCH_SIZE: usize = 64;
 
 /// A watcher. Clones share its streams.
 #[derive(Clone, Debug)]
@@ -60,9 +60,9 @@ impl Watcher {
         let mut views = manager.store.subscribe();
         while Instant::now() < until {
             views.borrow_and_update();
-            match self.news(manager, *position) {
-                Ok(news) => {
-                    for (revision, changes) in news {
+            match self.changes_since(manager, *position) {
+                Ok(changes_since) => {
+                    for (revision, changes) in changes_since {
                         *position = revision;
                         self.note(WatchEvent::Changes { revision, changes });
                     }
@@ -73,31 +73,31 @@ impl Watcher {
                 }
             }
             let left = until.saturating_duration_since(Instant::now());
-            // After a limited request it asks again in any case.
+            // After a limited request it always polls again.
             drop(timeout(left.min(POLL_INTERVAL), views.changed()).await);
         }
     }
 
     /// Changes after a revision. There are two APIs for this; watchers alternate between them.
-    fn news(
+    fn changes_since(
         &self,
         manager: &RunningManager,
         after: u64,
     ) -> Result<Vec<(u64, Vec<Change>)>, Lagged> {
         if self.number.is_multiple_of(2) {
             let sets = manager.store.changes_since(after)?;
-            let told = |set: &Arc<ChangeSet>| {
+            let reported = |set: &Arc<ChangeSet>| {
                 let changes = set.changed.iter().map(|key| touched(*key));
                 (set.revision, changes.collect())
             };
-            return Ok(sets.iter().map(told).collect());
+            return Ok(sets.iter().map(reported).collect());
         }
-        let deltas = manager.store.deltas_since(after, AT_ONCE)?;
-        let told = |delta: &Arc<Delta>| {
+        let deltas = manager.store.deltas_since(after, BATCH_SIZE)?;
+        let reported = |delta: &Arc<Delta>| {
             let changes = delta.steps.iter().map(|step| touched(step.key()));
             (delta.revision, changes.collect())
         };
-        Ok(deltas.iter().map(told).collect())
+        Ok(deltas.iter().map(reported).collect())
     }
 
     fn begin(&self, after: u64) {

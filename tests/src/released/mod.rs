@@ -12,7 +12,7 @@ pub use objects::Objects;
 pub use script::Script;
 pub use shell::Shell;
 
-use crate::CEILING;
+use crate::TIMEOUT;
 use anyhow::{Context, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -95,7 +95,7 @@ impl Release {
     /// The daemon does not start, or rejects the backup.
     pub fn restore_backup(&self, host: &Host) -> anyhow::Result<()> {
         host.start_daemon()?;
-        host.wait_ready(CEILING)?;
+        host.wait_ready(TIMEOUT)?;
         let backup = self.file("cluster.backup").display().to_string();
         let addr = host.addr().to_string();
         host.weft_ok(&["cluster", "restore", "--advertise-addr", &addr, &backup])?;

@@ -1,6 +1,6 @@
 //! Runs the command lines in the files of a release.
 
-use crate::CEILING;
+use crate::TIMEOUT;
 use crate::released::Release;
 use anyhow::{Context, ensure};
 use std::fs;
@@ -78,7 +78,7 @@ impl<'a> Shell<'a> {
         for line in command_lines(text) {
             match line.strip_prefix("eventually ") {
                 Some(line) => {
-                    if poll::until(CEILING, || self.run_ok(line).ok()).is_none() {
+                    if poll::until(TIMEOUT, || self.run_ok(line).ok()).is_none() {
                         self.run_ok(line).context("timed out")?;
                     }
                 }

@@ -1,19 +1,19 @@
-//! A manager's disk is of no use without the unlock key, and tasks do not mind.
+//! Autolock: a manager's disk is useless without the unlock key, and tasks are not affected.
 
 use std::io::Write;
 use std::process::Command;
 use weft_rig::{Host, contract};
-use weft_tests::{CEILING, Cluster};
+use weft_tests::{Cluster, TIMEOUT};
 
 const LINE: [&str; 3] = ["service", "create", "--name"];
 
-/// The key that managers are unlocked with, as a manager that runs shows it.
+/// Returns the unlock key, as a running manager reports it.
 fn unlock_key(host: &Host) -> anyhow::Result<String> {
     let shown = host.weft_ok(&["cluster", "unlock-key", "--quiet"])?;
     Ok(shown.trim().to_owned())
 }
 
-/// What `weft cluster unlock` says to a key.
+/// Runs `weft cluster unlock` with a key.
 fn unlock(host: &Host, key: &str) -> anyhow::Result<weft_rig::Output> {
     let mut file = tempfile::NamedTempFile::new()?;
     file.write_all(key.as_bytes())?;
@@ -24,11 +24,11 @@ fn unlock(host: &Host, key: &str) -> anyhow::Result<weft_rig::Output> {
 fn restart(host: &Host) -> anyhow::Result<()> {
     host.kill_daemon()?;
     host.start_daemon()?;
-    Ok(host.wait_ready(CEILING)?)
+    Ok(host.wait_ready(TIMEOUT)?)
 }
 
-/// Whether a private key of TLS can be read on the host's disk.
-fn shows_a_key(host: &Host) -> anyhow::Result<bool> {
+/// Checks whether the host's disk has an unencrypted TLS private key.
+fn has_plaintext_key(host: &Host) -> anyhow::Result<bool> {
     let found = Command::new("grep")
         .args(["-rlE", "BEGIN (EC )?PRIVATE KEY| plain "])
         .arg(host.state_dir())
@@ -38,27 +38,26 @@ fn shows_a_key(host: &Host) -> anyhow::Result<bool> {
 
 fn waits_sealed(cluster: &Cluster, host: &Host) -> anyhow::Result<()> {
     let what = format!("sealed keys on {}", host.name());
-    cluster.wait(&what, || shows_a_key(host).ok().filter(|shown| !shown).map(drop))
+    cluster.wait(&what, || has_plaintext_key(host).ok().filter(|shown| !shown).map(drop))
 }
 
 #[test]
-fn a_locked_manager_takes_no_part_until_it_gets_the_key_and_its_tasks_go_on() -> anyhow::Result<()>
-{
+fn a_locked_manager_waits_for_the_unlock_key_while_its_tasks_keep_running() -> anyhow::Result<()> {
     let cluster = Cluster::start("autolock", 3, 0)?;
-    let founder = cluster.founder();
-    founder.weft_ok(&["network", "create", "demo"])?;
+    let first_manager = cluster.first_manager();
+    first_manager.weft_ok(&["network", "create", "demo"])?;
     let mut create: Vec<&str> = LINE.to_vec();
     create.extend(["whoami", "--replicas", "3", "--network", "demo"]);
     create.extend(["--publish", "8000:8000", "--", "weft", "whoami"]);
-    founder.weft_ok(&create)?;
-    cluster.wait_answers(cluster.nodes(), 8000)?;
-    let none = founder.weft(&["cluster", "unlock-key"])?;
+    first_manager.weft_ok(&create)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
+    let none = first_manager.weft(&["cluster", "unlock-key"])?;
     assert!(none.stderr.contains("--autolock=true"), "{}", none.stderr);
-    assert!(shows_a_key(founder)?, "the test can see keys");
+    assert!(has_plaintext_key(first_manager)?, "the test can see keys");
 
-    let told = founder.weft_ok(&["cluster", "update", "--autolock=true"])?;
-    let old = unlock_key(founder)?;
-    assert!(old.starts_with("WFLK_1_") && told.contains(&old), "{told}");
+    let reported = first_manager.weft_ok(&["cluster", "update", "--autolock=true"])?;
+    let old = unlock_key(first_manager)?;
+    assert!(old.starts_with("WFLK_1_") && reported.contains(&old), "{reported}");
     for manager in &cluster.managers {
         let keys = std::fs::read_to_string(manager.state_dir().join("raft.key"))?;
         assert!(!keys.contains(" plain "), "{} is not locked", manager.name());
@@ -78,10 +77,10 @@ fn a_locked_manager_takes_no_part_until_it_gets_the_key_and_its_tasks_go_on() ->
         "{}",
         refused.stderr
     );
-    cluster.wait_answers(cluster.nodes(), 8000)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
     assert_eq!(cluster.processes(&tasks)?, alive, "no task was touched");
-    cluster.wait("the others to miss it", || {
-        let nodes = founder.weft_json(&["node", "ls", "--format", "json"]).ok()?;
+    cluster.wait("the others to notice its absence", || {
+        let nodes = first_manager.weft_json(&["node", "ls", "--format", "json"]).ok()?;
         let rows = contract::rows(&nodes);
         rows.iter()
             .find(|node| {
@@ -93,7 +92,7 @@ fn a_locked_manager_takes_no_part_until_it_gets_the_key_and_its_tasks_go_on() ->
 
     let mistyped = unlock(&away, &old.replacen("WFLK_1_", "WFLK_1_0", 1))?;
     assert!(mistyped.stderr.contains("characters"), "{}", mistyped.stderr);
-    let rotated = founder.weft_ok(&["cluster", "unlock-key", "--rotate", "--quiet"])?;
+    let rotated = first_manager.weft_ok(&["cluster", "unlock-key", "--rotate", "--quiet"])?;
     let new = rotated.trim().to_owned();
     assert_ne!(new, old);
     let wrong = unlock(&away, &new)?;
@@ -105,8 +104,8 @@ fn a_locked_manager_takes_no_part_until_it_gets_the_key_and_its_tasks_go_on() ->
     cluster.wait_for_voters(3)?;
     cluster.wait_for_nodes(3)?;
 
-    // It takes the new key by itself, and the old one is of no use then.
-    cluster.wait("keys that are locked anew", || {
+    // It picks up the new key automatically, after which the old one no longer works.
+    cluster.wait("keys that are locked with the new key", || {
         keys().ok().filter(|now| *now != with_old).map(drop)
     })?;
     restart(&away)?;
@@ -116,10 +115,10 @@ fn a_locked_manager_takes_no_part_until_it_gets_the_key_and_its_tasks_go_on() ->
     assert!(opened.success(), "{}", opened.stderr);
     cluster.wait_for_nodes(3)?;
 
-    founder.weft_ok(&["cluster", "update", "--autolock=false"])?;
+    first_manager.weft_ok(&["cluster", "update", "--autolock=false"])?;
     for manager in &cluster.managers {
-        cluster.wait("keys that open by themselves", || {
-            shows_a_key(manager).ok().filter(|shown| *shown).map(drop)
+        cluster.wait("keys that need no unlock key", || {
+            has_plaintext_key(manager).ok().filter(|shown| *shown).map(drop)
         })?;
     }
     restart(&away)?;
@@ -129,47 +128,47 @@ fn a_locked_manager_takes_no_part_until_it_gets_the_key_and_its_tasks_go_on() ->
 }
 
 #[test]
-fn a_cluster_that_is_locked_from_the_beginning_never_shows_a_key() -> anyhow::Result<()> {
+fn a_cluster_with_autolock_from_the_start_never_stores_a_plaintext_key() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with("locked", 1, 1, &["--autolock"])?;
-    let founder = cluster.founder().clone();
-    assert!(!shows_a_key(&founder)?);
-    let key = unlock_key(&founder)?;
-    let joined = cluster.join("n3", "manager", &founder)?;
-    assert!(!shows_a_key(&joined)?, "it was told the key when it joined");
+    let first_manager = cluster.first_manager().clone();
+    assert!(!has_plaintext_key(&first_manager)?);
+    let key = unlock_key(&first_manager)?;
+    let joined = cluster.join("n3", "manager", &first_manager)?;
+    assert!(!has_plaintext_key(&joined)?, "it received the key when it joined");
     cluster.wait_for_voters(2)?;
-    founder.weft_ok(&["node", "promote", "n2"])?;
+    first_manager.weft_ok(&["node", "promote", "n2"])?;
     let promoted = cluster.workers[0].clone();
     cluster.managers.push(promoted.clone());
     cluster.wait_for_voters(3)?;
     waits_sealed(&cluster, &promoted)?;
 
-    // All at once, and then one after the other.
-    for host in [&founder, &joined, &promoted] {
+    // Kill all of them together, then start and unlock them one at a time.
+    for host in [&first_manager, &joined, &promoted] {
         host.kill_daemon()?;
     }
-    for host in [&founder, &joined, &promoted] {
+    for host in [&first_manager, &joined, &promoted] {
         host.start_daemon()?;
-        host.wait_ready(CEILING)?;
+        host.wait_ready(TIMEOUT)?;
         assert_eq!(cluster.state_of(host).as_deref(), Some("locked"));
     }
-    for host in [&founder, &joined, &promoted] {
+    for host in [&first_manager, &joined, &promoted] {
         let opened = unlock(host, &key)?;
         assert!(opened.success(), "{}", opened.stderr);
     }
     cluster.wait_for_voters(3)?;
     cluster.wait_for_nodes(3)?;
 
-    // A demoted manager has nothing to hide, and needs no key.
-    founder.weft_ok(&["node", "demote", "n2"])?;
+    // A demoted manager has no cluster state, and needs no key.
+    first_manager.weft_ok(&["node", "demote", "n2"])?;
     cluster.wait("a worker with its own key", || {
         let raft = promoted.state_dir().join("raft.key").exists();
-        (!raft && shows_a_key(&promoted).ok()?).then_some(())
+        (!raft && has_plaintext_key(&promoted).ok()?).then_some(())
     })?;
     restart(&promoted)?;
     cluster.wait_for_nodes(3)?;
     assert_eq!(cluster.state_of(&promoted).as_deref(), Some("worker"));
 
-    // Whoever lost the key can still leave.
+    // A node whose unlock key was lost can still leave.
     restart(&joined)?;
     let refused = joined.weft(&["cluster", "leave"])?;
     assert!(refused.stderr.contains("--force"), "{}", refused.stderr);

@@ -1,5 +1,5 @@
-//! Other people's balancers: in front of the cluster, asking its nodes whether they should get traffic,
-//! and inside, as services that find others by name, or that are told who calls as other balancers do it.
+//! Third-party load balancers: in front of the cluster, using the nodes' health checks; inside it,
+//! as services that discover backends by DNS; and tasks that expect the PROXY protocol.
 
 use anyhow::{Context, bail, ensure};
 use std::net::{IpAddr, SocketAddr};
@@ -9,12 +9,12 @@ use weft_tests::{Cluster, Report};
 
 const FRONT: u16 = 9000;
 
-/// Ends with the test, however that ends.
-struct Running(Child);
+/// A child process that is killed when dropped.
+struct KillOnDrop(Child);
 
-impl Drop for Running {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -22,7 +22,7 @@ impl Drop for Running {
 
 fn with_target(name: &str) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(name, 3, 1)?;
-    cluster.founder().weft_ok(&["network", "create", "demo"])?;
+    cluster.first_manager().weft_ok(&["network", "create", "demo"])?;
     service(&cluster, "target", "8000:8000", &[], &["weft", "whoami"])?;
     Ok(cluster)
 }
@@ -34,39 +34,39 @@ fn service(
     more: &[&str],
     command: &[&str],
 ) -> anyhow::Result<()> {
-    let mut words = vec!["service", "create", "--name", name, "--replicas", "2"];
-    words.extend(["--network", "demo", "--publish", publish]);
-    words.extend(more);
-    words.push("--");
-    words.extend(command);
-    cluster.founder().weft_ok(&words)?;
+    let mut args = vec!["service", "create", "--name", name, "--replicas", "2"];
+    args.extend(["--network", "demo", "--publish", publish]);
+    args.extend(more);
+    args.push("--");
+    args.extend(command);
+    cluster.first_manager().weft_ok(&args)?;
     Ok(())
 }
 
 const UPDATE: &[&str] = &["service", "update", "target", "--force", "--update-monitor", "1s"];
 const DRAIN: &[&str] = &["node", "update", "--availability", "drain", "n4"];
 
-/// Load on `targets` while `target` is rolled over twice and a node is drained.
+/// Sends load to `targets` while `target` is updated twice and a node is drained.
 fn under_load(cluster: &Cluster, targets: &[SocketAddr]) -> anyhow::Result<Report> {
     let load = cluster.load(targets)?;
     let start_first = [UPDATE, &["--update-order", "start-first"]].concat();
     let done = [UPDATE, &start_first, DRAIN].into_iter().try_for_each(|change| {
-        cluster.founder().weft_ok_within(4 * cluster.ceiling(), change).map(drop)
+        cluster.first_manager().weft_ok_within(4 * cluster.timeout(), change).map(drop)
     });
     let report = load.stop()?;
     done?;
-    println!("{} requests were answered", report.answered);
-    ensure!(report.answered > 100, "only {}", report.answered);
+    println!("{} requests succeeded", report.succeeded);
+    ensure!(report.succeeded > 100, "only {}", report.succeeded);
     Ok(report)
 }
 
-/// A health page of a node, and with which status.
+/// Returns the status and body of a node's health endpoint.
 fn health(cluster: &Cluster, node: &str, page: &str) -> anyhow::Result<String> {
     let url = format!("http://{}:{HEALTH_PORT}/{page}", cluster.node(node)?.addr());
-    let words = ["curl", "-sS", "--max-time", "3", "-w", "%{http_code}", &url];
-    let said = cluster.client.sh(&words)?;
-    ensure!(said.success(), "{}", said.said());
-    Ok(said.stdout)
+    let args = ["curl", "-sS", "--max-time", "3", "-w", "%{http_code}", &url];
+    let output = cluster.client.sh(&args)?;
+    ensure!(output.success(), "{}", output.combined());
+    Ok(output.stdout)
 }
 
 const HAPROXY: &str = "\
@@ -98,15 +98,15 @@ fn haproxy_in_front_sends_nothing_to_a_drained_node_and_loses_no_request() -> an
     let mut haproxy = Command::new("haproxy");
     haproxy.arg("-db").arg("-f").arg(&file);
     haproxy.stdout(Stdio::null()).stderr(Stdio::null());
-    let haproxy = Running(cluster.client.spawn(&mut haproxy)?.context("haproxy")?);
+    let haproxy = KillOnDrop(cluster.client.spawn(&mut haproxy)?.context("haproxy")?);
     let front: SocketAddr = (cluster.client.addr(), FRONT).into();
     let url = format!("http://{front}/");
     cluster
-        .wait("an answer through haproxy", || weft_tests::get_from(&cluster.client, &url).ok())?;
+        .wait("a response through haproxy", || weft_tests::get_from(&cluster.client, &url).ok())?;
 
     let report = under_load(&cluster, &[front])?;
     assert_eq!(report.failed, Vec::<String>::new());
-    let drained = cluster.wait("the drained node's word", || {
+    let drained = cluster.wait("the drained node's health status", || {
         let page = health(&cluster, "n4", "readyz").ok()?;
         page.ends_with("503").then_some(page)
     })?;
@@ -117,8 +117,9 @@ fn haproxy_in_front_sends_nothing_to_a_drained_node_and_loses_no_request() -> an
     cluster.down()
 }
 
-/// Finds the tasks of a service by name, and checks each of them. What has ended leaves the names first, so
-/// checks need not be quick to judge: with one task left, a single late answer would close the door.
+/// Discovers the tasks of a service by DNS, and health-checks each. Stopping tasks leave DNS first,
+/// so the checks can be lenient: with one task left, a single late response would otherwise take
+/// down the whole backend.
 const INSIDE_HAPROXY: &str = "\
 resolvers weft
   nameserver dns 127.0.0.11:53
@@ -132,7 +133,7 @@ backend tasks
   server-template task 10 tasks.target:8000 check inter 1s fall 2 rise 1 resolvers weft init-addr none
 ";
 
-/// HAProxy listens before it has found anybody to ask, and refuses until then.
+/// HAProxy listens before it has found a backend, and rejects requests until then.
 const PROXY_IS_READY: &[&str] = &[
     "--health-cmd",
     "curl -fsS -o /dev/null http://127.0.0.1:9000/",
@@ -140,7 +141,7 @@ const PROXY_IS_READY: &[&str] = &[
     "500ms",
 ];
 
-/// What nginx needs to run as a task; a server follows, and the end of `http`.
+/// Configuration for running nginx as a task. The caller appends a server and closes `http`.
 const NGINX: &str = "\
 pid /tmp/nginx.pid;
 error_log stderr;
@@ -151,7 +152,7 @@ http {
   fastcgi_temp_path /tmp/fastcgi; uwsgi_temp_path /tmp/uwsgi; scgi_temp_path /tmp/scgi;
 ";
 
-/// Asks the service's virtual address, by its name.
+/// Proxies to the service's virtual IP, by its name.
 const INSIDE_NGINX: &str = "\
   server {
     listen 9000;
@@ -165,7 +166,7 @@ const INSIDE_NGINX: &str = "\
 fn haproxy_and_nginx_inside_find_tasks_and_services_by_name_and_lose_no_request()
 -> anyhow::Result<()> {
     let cluster = with_target("inside")?;
-    let dir = cluster.founder().dir();
+    let dir = cluster.first_manager().dir();
     let proxies = [
         ("haproxy", format!("{HAPROXY}{INSIDE_HAPROXY}"), "9001:9000"),
         ("nginx", format!("{NGINX}{INSIDE_NGINX}"), "9002:9000"),
@@ -174,7 +175,7 @@ fn haproxy_and_nginx_inside_find_tasks_and_services_by_name_and_lose_no_request(
         let file = dir.join(name);
         std::fs::write(&file, text)?;
         let file = file.display().to_string();
-        cluster.founder().weft_ok(&["config", "create", name, &file])?;
+        cluster.first_manager().weft_ok(&["config", "create", name, &file])?;
         let config = format!("source={name},target=/run/proxy.conf");
         let command: &[&str] = match *name {
             "haproxy" => &["haproxy", "-db", "-f", "/run/proxy.conf"],
@@ -183,26 +184,26 @@ fn haproxy_and_nginx_inside_find_tasks_and_services_by_name_and_lose_no_request(
         let more = [&["--config", &config], PROXY_IS_READY].concat();
         service(&cluster, name, publish, &more, command)?;
     }
-    // Through nodes that stay: those in front are another test's.
+    // Use nodes that are not drained: balancers in front of the cluster have their own test.
     let through: SocketAddr = (cluster.node("n1")?.addr(), 0).into();
     let targets = [9001, 9002].map(|port| SocketAddr::new(through.ip(), port));
     for target in targets {
         let url = format!("http://{target}/");
-        cluster.wait("an answer through a proxy", || {
+        cluster.wait("a response through a proxy", || {
             weft_tests::get_from(&cluster.client, &url).ok()
         })?;
     }
     let report = under_load(&cluster, &targets)?;
     if !report.failed.is_empty() {
-        let told = ["service", "logs", "--timestamps", "haproxy"];
-        let told = cluster.founder().weft(&told)?.said();
-        bail!("{:#?}\nHAProxy said:\n{told}", report.failed);
+        let reported = ["service", "logs", "--timestamps", "haproxy"];
+        let reported = cluster.first_manager().weft(&reported)?.combined();
+        bail!("{:#?}\nHAProxy output:\n{reported}", report.failed);
     }
     cluster.down()
 }
 
-/// Takes nobody who is not introduced, and says who was.
-const INTRODUCED: &str = "\
+/// Requires a PROXY protocol header, and responds with the client address in it.
+const PROXY_PROTOCOL_SERVER: &str = "\
   server {
     listen [::]:80 proxy_protocol ipv6only=off;
     location / { return 200 \"$proxy_protocol_addr\"; }
@@ -210,8 +211,8 @@ const INTRODUCED: &str = "\
 }
 ";
 
-/// Says much to its first caller and is gone.
-const TALKER: &str = "\
+/// Sends a large response to its first client, and exits.
+const ONE_SHOT_SERVER: &str = "\
 my $door = IO::Socket::INET->new(LocalPort => 80, Listen => 1) or die $!;
 my $caller = $door->accept;
 sysread $caller, my $header, 28;
@@ -219,14 +220,14 @@ print $caller 'x' x 3_000_000;
 ";
 
 #[test]
-fn tasks_that_expect_the_proxy_protocol_are_told_who_calls() -> anyhow::Result<()> {
+fn tasks_that_expect_the_proxy_protocol_get_the_client_address() -> anyhow::Result<()> {
     let cluster = Cluster::start("introduced", 1, 1)?;
-    let founder = cluster.founder();
-    founder.weft_ok(&["network", "create", "demo"])?;
-    let file = founder.dir().join("nginx.conf");
-    std::fs::write(&file, format!("{NGINX}{INTRODUCED}"))?;
+    let first_manager = cluster.first_manager();
+    first_manager.weft_ok(&["network", "create", "demo"])?;
+    let file = first_manager.dir().join("nginx.conf");
+    std::fs::write(&file, format!("{NGINX}{PROXY_PROTOCOL_SERVER}"))?;
     let file = file.display().to_string();
-    founder.weft_ok(&["config", "create", "nginx", &file])?;
+    first_manager.weft_ok(&["config", "create", "nginx", &file])?;
     let config = ["--config", "source=nginx,target=/run/nginx.conf"];
     let nginx = ["nginx", "-c", "/run/nginx.conf", "-g", "daemon off;"];
     let port = "published=8000,target=80,proxy-protocol=v2";
@@ -242,27 +243,27 @@ fn tasks_that_expect_the_proxy_protocol_are_told_who_calls() -> anyhow::Result<(
             (IpAddr::from(node.addr6()), IpAddr::from(client.addr6())),
         ] {
             let url = format!("http://{}/", SocketAddr::new(at, 8000));
-            let seen = cluster.wait(&format!("an answer from {url}"), || {
+            let seen = cluster.wait(&format!("a response from {url}"), || {
                 weft_tests::get_from(client, &url).ok()
             })?;
             ensure!(seen == own.to_string(), "{url} saw {seen}");
         }
     }
-    // Nor do others in the cluster get in without.
+    // Connections from inside the cluster get the header too.
     for (task, _) in &tasks {
         let own = cluster.in_task_ok(task, &["hostname", "-I"])?;
         let seen = cluster.in_task_ok(task, &["curl", "-sS", "-4", "http://web/"])?;
         ensure!(own.split_whitespace().any(|addr| addr == seen), "{seen} is none of {own}");
     }
 
-    // What a program says last arrives though it is over.
+    // The last data that a task sends arrives even though the task has exited.
     let port = "published=8002,target=80,proxy-protocol=v2";
     let once = ["--restart-condition", "none"];
-    let talker = ["perl", "-MIO::Socket::INET", "-e", TALKER];
+    let talker = ["perl", "-MIO::Socket::INET", "-e", ONE_SHOT_SERVER];
     service(&cluster, "talker", port, &once, &talker)?;
     cluster.wait_running("talker", 2)?;
-    let listen = format!("exec 3<>/dev/tcp/{}/8002 && wc -c <&3", founder.addr());
+    let listen = format!("exec 3<>/dev/tcp/{}/8002 && wc -c <&3", first_manager.addr());
     let heard = client.sh(&["bash", "-c", &listen])?;
-    ensure!(heard.stdout.trim() == "3000000", "{}", heard.said());
+    ensure!(heard.stdout.trim() == "3000000", "{}", heard.combined());
     cluster.down()
 }

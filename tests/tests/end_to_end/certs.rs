@@ -1,5 +1,5 @@
-//! Certificates are renewed and the root is changed under everything that goes on; a node whose
-//! certificate has expired comes back as the node it was.
+//! Certificate renewal and CA rotation in a cluster that is in use. A node whose certificate has
+//! expired returns with the same identity.
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
@@ -7,41 +7,42 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use weft_rig::{Host, contract};
-use weft_tests::{CEILING, Cluster, FakeAgent};
+use weft_tests::{Cluster, FakeAgent, TIMEOUT};
 
-/// Renewed after 5 to 8 s, with more than 3 s left for it on a machine that does other things too.
-const SHORT: &str = "12s";
-/// Gone while a test waits for it.
-const SHORTEST: &str = "4s";
+/// Renewed after 5 to 8 s, which leaves more than 3 s for the renewal on a busy machine.
+const SHORT_TTL: &str = "12s";
+/// Short enough to expire while a test waits.
+const SHORTEST_TTL: &str = "4s";
 
-fn set_life(cluster: &Cluster, life: &str) -> anyhow::Result<()> {
+fn set_cert_ttl(cluster: &Cluster, life: &str) -> anyhow::Result<()> {
     let args = ["cluster", "update", "--cert-ttl", life, "--development"];
-    cluster.founder().weft_ok(&args)?;
+    cluster.first_manager().weft_ok(&args)?;
     Ok(())
 }
 
-/// What the managers know of every node's certificate: host name, end, issuer, trusted roots.
-fn held(cluster: &Cluster) -> Option<BTreeMap<String, (i64, String, usize)>> {
-    let rows = cluster.ask(&["node", "ls", "--format", "json"]).ok()?;
+/// Returns each node's certificate as the managers know it, by host name: expiry, issuer, trusted
+/// roots.
+fn node_certificates(cluster: &Cluster) -> Option<BTreeMap<String, (i64, String, usize)>> {
+    let rows = cluster.query_json(&["node", "ls", "--format", "json"]).ok()?;
     let names: Vec<String> = contract::rows(&rows)
         .iter()
         .filter_map(|node| Some(node["id"].as_str()?.to_owned()))
         .collect();
     let mut args = vec!["node", "inspect"];
     args.extend(names.iter().map(String::as_str));
-    let nodes = cluster.ask(&args).ok()?;
+    let nodes = cluster.query_json(&args).ok()?;
     let one = |node: &Value| {
         let name = node.pointer("/description/hostname")?.as_str()?.to_owned();
-        let held = node.get("certificate")?;
-        let issuer = held["issuer"].as_str()?.to_owned();
-        let roots = held["trusted"].as_array()?.len();
-        Some((name, (held["not_after"].as_i64()?, issuer, roots)))
+        let node_certificates = node.get("certificate")?;
+        let issuer = node_certificates["issuer"].as_str()?.to_owned();
+        let roots = node_certificates["trusted"].as_array()?.len();
+        Some((name, (node_certificates["not_after"].as_i64()?, issuer, roots)))
     };
     nodes.as_array()?.iter().map(one).collect()
 }
 
 fn ca(cluster: &Cluster) -> anyhow::Result<Value> {
-    cluster.ask(&["cluster", "ca", "--format", "json"])
+    cluster.query_json(&["cluster", "ca", "--format", "json"])
 }
 
 fn digest(ca: &Value) -> anyhow::Result<String> {
@@ -49,10 +50,10 @@ fn digest(ca: &Value) -> anyhow::Result<String> {
     Ok(digest.to_owned())
 }
 
-/// Waits until no change is under way and every node holds nothing but `root`.
+/// Waits until no rotation is in progress and every node uses only `root`.
 fn wait_for_root(cluster: &Cluster, root: &str) -> anyhow::Result<()> {
     cluster.wait("every node has only the new root", || {
-        let all = held(cluster)?;
+        let all = node_certificates(cluster)?;
         all.values().all(|(_, issuer, roots)| issuer == root && *roots == 1).then_some(())
     })
 }
@@ -71,7 +72,7 @@ fn expires(host: &Host) -> Option<String> {
     Some(info["certificate_expires"].as_str()?.to_owned())
 }
 
-/// Asks the managers all the time; what failed.
+/// Calls the managers continuously, and returns the number of calls and the failures.
 fn calls(cluster: &Cluster, stop: &AtomicBool) -> (usize, Vec<String>) {
     let (mut answered, mut failed) = (0, Vec::new());
     let mut turn = 0_usize;
@@ -85,7 +86,7 @@ fn calls(cluster: &Cluster, stop: &AtomicBool) -> (usize, Vec<String>) {
                 match manager.weft(args) {
                     Ok(done) if done.success() && done.stderr.is_empty() => answered += 1,
                     Ok(done) => {
-                        failed.push(format!("{}: {args:?}: {}", manager.name(), done.said()))
+                        failed.push(format!("{}: {args:?}: {}", manager.name(), done.combined()))
                     }
                     Err(error) => failed.push(format!("{}: {error}", manager.name())),
                 }
@@ -95,7 +96,7 @@ fn calls(cluster: &Cluster, stop: &AtomicBool) -> (usize, Vec<String>) {
     (answered, failed)
 }
 
-/// A machine joins and leaves, again and again.
+/// Makes a machine join and leave repeatedly.
 fn joins(cluster: &Cluster, guest: &Host, stop: &AtomicBool) -> (usize, Vec<String>) {
     let (mut joined, mut failed) = (0, Vec::new());
     while !stop.load(Ordering::Relaxed) {
@@ -107,11 +108,12 @@ fn joins(cluster: &Cluster, guest: &Host, stop: &AtomicBool) -> (usize, Vec<Stri
                 Ok(guest.weft(&contract::join(token.trim(), &manager, &own))?)
             };
             let mut done = join()?;
-            // Printed just before a change of the root was done, and used after it: it says so.
+            // A token that was printed just before a rotation completed is outdated, and the error
+            // reports that.
             if !done.success() && done.stderr.contains("join-token") {
                 done = join()?;
             }
-            ensure!(done.success(), "{}", done.said());
+            ensure!(done.success(), "{}", done.combined());
             cluster.wait("the guest is ready", || {
                 let nodes = through.weft_json(&contract::node_ls()).ok()?;
                 let ready =
@@ -130,18 +132,17 @@ fn joins(cluster: &Cluster, guest: &Host, stop: &AtomicBool) -> (usize, Vec<Stri
 }
 
 #[test]
-fn certificates_are_renewed_all_the_time_and_the_root_is_changed_twice_and_no_call_fails()
--> anyhow::Result<()> {
+fn no_call_fails_during_constant_renewals_and_two_ca_rotations() -> anyhow::Result<()> {
     let cluster = Cluster::start("certs", 3, 1)?;
     let guest = cluster.rig.host("guest")?;
     guest.start_daemon()?;
-    guest.wait_ready(CEILING)?;
-    let founder = cluster.founder();
-    let old_token = founder.weft_ok(&contract::join_token("worker"))?;
-    set_life(&cluster, SHORT)?;
+    guest.wait_ready(TIMEOUT)?;
+    let first_manager = cluster.first_manager();
+    let old_token = first_manager.weft_ok(&contract::join_token("worker"))?;
+    set_cert_ttl(&cluster, SHORT_TTL)?;
     let first = digest(&ca(&cluster)?)?;
 
-    // Follows everything that happens through one connection.
+    // Follows all events over one connection.
     let watcher = &cluster.managers[1];
     let mut watch = Command::new(weft_tests::weft_binary()?);
     watch
@@ -155,7 +156,7 @@ fn certificates_are_renewed_all_the_time_and_the_root_is_changed_twice_and_no_ca
 
     let stop = AtomicBool::new(false);
     let mut ends: BTreeMap<String, BTreeSet<i64>> = BTreeMap::new();
-    let (lines, noise, asked, joined) = std::thread::scope(|scope| -> anyhow::Result<_> {
+    let (lines, noise, requested, joined) = std::thread::scope(|scope| -> anyhow::Result<_> {
         let read = |pipe: Option<Box<dyn std::io::Read + Send>>| {
             std::io::read_to_string(pipe.expect("a pipe")).unwrap_or_default()
         };
@@ -166,11 +167,11 @@ fn certificates_are_renewed_all_the_time_and_the_root_is_changed_twice_and_no_ca
         let outcome = (|| {
             for _ in 0..2 {
                 let before = digest(&ca(&cluster)?)?;
-                let shown = founder.weft_ok(&["cluster", "ca", "--rotate"])?;
+                let shown = first_manager.weft_ok(&["cluster", "ca", "--rotate"])?;
                 ensure!(!shown.contains(&before), "the root is the same: {shown}");
             }
             cluster.wait("every member renewed its certificate three times", || {
-                for (name, (end, _, _)) in held(&cluster)? {
+                for (name, (end, _, _)) in node_certificates(&cluster)? {
                     ends.entry(name).or_default().insert(end);
                 }
                 let often = |host: &Host| ends.get(host.name()).is_some_and(|ends| ends.len() > 3);
@@ -179,15 +180,15 @@ fn certificates_are_renewed_all_the_time_and_the_root_is_changed_twice_and_no_ca
         })();
         stop.store(true, Ordering::Relaxed);
         let died = |_| anyhow::anyhow!("a thread of the load panicked");
-        let (asked, joined) = (asking.join().map_err(died)?, joining.join().map_err(died)?);
+        let (requested, joined) = (asking.join().map_err(died)?, joining.join().map_err(died)?);
         watch.kill()?;
         watch.wait()?;
         let (lines, noise) = (out.join().map_err(died)?, err.join().map_err(died)?);
-        outcome.map(|()| (lines, noise, asked, joined))
+        outcome.map(|()| (lines, noise, requested, joined))
     })?;
-    assert_eq!(asked.1, Vec::<String>::new(), "of {} calls", asked.0);
+    assert_eq!(requested.1, Vec::<String>::new(), "of {} calls", requested.0);
     assert_eq!(joined.1, Vec::<String>::new(), "of {} joins", joined.0);
-    assert!(asked.0 > 50 && joined.0 > 1, "{} {}", asked.0, joined.0);
+    assert!(requested.0 > 50 && joined.0 > 1, "{} {}", requested.0, joined.0);
     assert_eq!(noise, "", "the watch broke");
     let revisions: Vec<u64> = lines
         .lines()
@@ -200,55 +201,57 @@ fn certificates_are_renewed_all_the_time_and_the_root_is_changed_twice_and_no_ca
     let last = digest(&ca(&cluster)?)?;
     assert_ne!(first, last);
     wait_for_root(&cluster, &last)?;
-    // What was printed before names a root that is no more, and what is printed now lets nodes in.
+    // Old tokens pin a root that no longer exists; new tokens admit nodes.
     let join = |token: &str| {
         let own = guest.addr().to_string();
-        guest.weft(&contract::join(token.trim(), &founder.addr().to_string(), &own))
+        guest.weft(&contract::join(token.trim(), &first_manager.addr().to_string(), &own))
     };
     let refused = join(&old_token)?;
-    assert!(!refused.success() && refused.stderr.contains("join-token"), "{}", refused.said());
-    let joined = join(&founder.weft_ok(&contract::join_token("worker"))?)?;
-    assert!(joined.success(), "{}", joined.said());
+    assert!(!refused.success() && refused.stderr.contains("join-token"), "{}", refused.combined());
+    let joined = join(&first_manager.weft_ok(&contract::join_token("worker"))?)?;
+    assert!(joined.success(), "{}", joined.combined());
     cluster.wait_for_nodes(5)?;
     cluster.down()
 }
 
 #[test]
-fn a_node_that_is_away_holds_a_rotation_up_by_name_until_it_is_called_off_or_the_node_is_back()
+fn an_unreachable_node_blocks_a_ca_rotation_until_it_returns_or_the_rotation_is_aborted()
 -> anyhow::Result<()> {
     let cluster = Cluster::start("away", 1, 2)?;
-    let (founder, away) = (cluster.founder(), &cluster.workers[0]);
+    let (first_manager, away) = (cluster.first_manager(), &cluster.workers[0]);
     let first = digest(&ca(&cluster)?)?;
-    cluster.wait("all certificates are known", || held(&cluster).filter(|held| held.len() == 3))?;
+    cluster.wait("all certificates are known", || {
+        node_certificates(&cluster).filter(|node_certificates| node_certificates.len() == 3)
+    })?;
     away.cut()?;
-    founder.weft_ok(&["cluster", "ca", "--rotate", "--detach"])?;
-    let refused = founder.weft(&["cluster", "ca", "--rotate", "--detach"])?;
-    assert!(refused.stderr.contains("--abort"), "{}", refused.said());
-    cluster.wait("only the one that is away is waited for", || {
+    first_manager.weft_ok(&["cluster", "ca", "--rotate", "--detach"])?;
+    let refused = first_manager.weft(&["cluster", "ca", "--rotate", "--detach"])?;
+    assert!(refused.stderr.contains("--abort"), "{}", refused.combined());
+    cluster.wait("only the disconnected node blocks the rotation", || {
         (waits_for(&ca(&cluster).ok()?) == [away.name()]).then_some(())
     })?;
-    let shown = founder.weft_ok(&["cluster", "ca"])?;
+    let shown = first_manager.weft_ok(&["cluster", "ca"])?;
     assert!(shown.contains("Waiting for") && shown.contains(away.name()), "{shown}");
-    founder.weft_ok(&["cluster", "ca", "--abort"])?;
+    first_manager.weft_ok(&["cluster", "ca", "--abort"])?;
     assert_eq!(ca(&cluster)?["rotation"], Value::Null);
     assert_eq!(digest(&ca(&cluster)?)?, first);
 
-    // Once more, and this time it comes back.
-    founder.weft_ok(&["cluster", "ca", "--rotate", "--detach"])?;
+    // Rotate again, and this time let the node return.
+    first_manager.weft_ok(&["cluster", "ca", "--rotate", "--detach"])?;
     away.heal()?;
-    founder.weft_ok(&["cluster", "ca"])?;
+    first_manager.weft_ok(&["cluster", "ca"])?;
     cluster.wait("the root is changed", || {
         let ca = ca(&cluster).ok()?;
         (ca["rotation"] == Value::Null && digest(&ca).ok()? != first).then_some(())
     })?;
     wait_for_root(&cluster, &digest(&ca(&cluster)?)?)?;
 
-    // A node that is gone for good is removed, and held up nobody.
+    // Removing a permanently lost node unblocks the rotation.
     let second = digest(&ca(&cluster)?)?;
     away.cut()?;
     away.kill_all()?;
-    founder.weft_ok(&["cluster", "ca", "--rotate", "--detach"])?;
-    founder.weft_ok(&["node", "rm", "--force", away.name()])?;
+    first_manager.weft_ok(&["cluster", "ca", "--rotate", "--detach"])?;
+    first_manager.weft_ok(&["node", "rm", "--force", away.name()])?;
     cluster.wait("the root is changed without it", || {
         let ca = ca(&cluster).ok()?;
         (ca["rotation"] == Value::Null && digest(&ca).ok()? != second).then_some(())
@@ -256,38 +259,38 @@ fn a_node_that_is_away_holds_a_rotation_up_by_name_until_it_is_called_off_or_the
     cluster.down()
 }
 
-/// A step of a change of the root as the state has it, and which nodes it is then made to wait for.
+/// A stage of a CA rotation, as recorded in the cluster state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum Stage {
     Spreading,
     Issuing,
     Returning,
     Done,
 }
 
-impl Step {
-    fn of(ca: &Value) -> Step {
+impl Stage {
+    fn of(ca: &Value) -> Stage {
         match ca.pointer("/rotation/stage").and_then(Value::as_str) {
-            Some("spreading") => Step::Spreading,
-            Some("issuing") => Step::Issuing,
-            Some("returning") => Step::Returning,
-            Some(_) | None => Step::Done,
+            Some("spreading") => Stage::Spreading,
+            Some("issuing") => Stage::Issuing,
+            Some("returning") => Stage::Returning,
+            Some(_) | None => Stage::Done,
         }
     }
 }
 
-/// Waits until the change is at this step, and nothing but these nodes hold it there.
-fn wait_for_step(cluster: &Cluster, step: Step, holding: &[&Host]) -> anyhow::Result<Value> {
+/// Waits until the rotation is at this stage, and blocked only by these nodes.
+fn wait_for_stage(cluster: &Cluster, step: Stage, holding: &[&Host]) -> anyhow::Result<Value> {
     let names: Vec<&str> = holding.iter().map(|host| host.name()).collect();
     cluster.wait(&format!("{step:?}, held up by {names:?} alone"), || {
         let ca = ca(cluster).ok()?;
-        (Step::of(&ca) == step && waits_for(&ca) == names).then_some(ca)
+        (Stage::of(&ca) == step && waits_for(&ca) == names).then_some(ca)
     })
 }
 
-/// The one that leads dies, or all managers do, and come back; what the state says of the change is
-/// what it said before.
-fn kill_at(cluster: &Cluster, step: Step, all: bool) -> anyhow::Result<()> {
+/// Kills and restarts the leader, or all managers, and checks that the rotation is still at the
+/// same stage.
+fn kill_at(cluster: &Cluster, step: Stage, all: bool) -> anyhow::Result<()> {
     let leader = cluster.leader()?.clone();
     let root = digest(&ca(cluster)?)?;
     let dying: Vec<&Host> =
@@ -301,91 +304,94 @@ fn kill_at(cluster: &Cluster, step: Step, all: bool) -> anyhow::Result<()> {
         }
     }
     cluster.wait(&format!("the change at {step:?} under another leader"), || {
-        let nodes = cluster.ask(&["node", "ls", "--format", "json"]).ok()?;
+        let nodes = cluster.query_json(&["node", "ls", "--format", "json"]).ok()?;
         let leads = contract::leader(&nodes)?;
         let ca = ca(cluster).ok()?;
-        let same = Step::of(&ca) == step && digest(&ca).ok()? == root;
+        let same = Stage::of(&ca) == step && digest(&ca).ok()? == root;
         (same && (all || leads != leader.name())).then_some(())
     })?;
     if !all {
         leader.start_daemon()?;
     }
     for host in dying {
-        host.wait_ready(CEILING)?;
+        host.wait_ready(TIMEOUT)?;
     }
     cluster.wait_for_voters(3)
 }
 
-/// Two workers hold the change at each of its steps, one after the other, by being away: so every step
-/// is seen, and every step's leader dies.
+/// Two workers take turns at being unreachable, which holds the rotation at each stage. So every
+/// stage is observed, and the leader is killed in each.
 #[test]
-fn a_change_of_the_root_goes_on_whichever_step_its_leader_or_all_managers_die_at()
--> anyhow::Result<()> {
+fn a_ca_rotation_continues_after_the_leader_or_all_managers_die_at_any_stage() -> anyhow::Result<()>
+{
     let cluster = Cluster::start("rotate-kill", 3, 2)?;
     let (early, late) = (&cluster.workers[0], &cluster.workers[1]);
-    cluster.wait("all certificates are known", || held(&cluster).filter(|held| held.len() == 5))?;
+    cluster.wait("all certificates are known", || {
+        node_certificates(&cluster).filter(|node_certificates| node_certificates.len() == 5)
+    })?;
     let first = digest(&ca(&cluster)?)?;
     let begin = || -> anyhow::Result<()> {
-        let begun = cluster
+        let started = cluster
             .managers
             .iter()
             .map(|host| host.weft(&["cluster", "ca", "--rotate", "--detach"]))
-            .any(|answer| answer.is_ok_and(|answer| answer.success()));
-        ensure!(begun, "no manager begins a change");
+            .any(|response| response.is_ok_and(|response| response.success()));
+        ensure!(started, "no manager begins a change");
         Ok(())
     };
     let mut kills = 0;
-    let mut kill = |step: Step, all: bool| {
+    let mut kill = |step: Stage, all: bool| {
         kills += 1;
         kill_at(&cluster, step, all)
     };
 
-    // The one that is away has heard of nothing.
+    // The disconnected worker does not learn of the rotation.
     late.cut()?;
     begin()?;
-    wait_for_step(&cluster, Step::Spreading, &[late])?;
-    kill(Step::Spreading, false)?;
-    wait_for_step(&cluster, Step::Spreading, &[late])?;
-    kill(Step::Spreading, true)?;
+    wait_for_stage(&cluster, Stage::Spreading, &[late])?;
+    kill(Stage::Spreading, false)?;
+    wait_for_stage(&cluster, Stage::Spreading, &[late])?;
+    kill(Stage::Spreading, true)?;
 
-    // Now the other one is away: it trusts the new root, and has no certificate of it.
+    // Now disconnect the other one: it trusts the new root, but has no certificate from it.
     early.cut()?;
     late.heal()?;
     cluster.wait("the new root issues", || {
-        (Step::of(&ca(&cluster).ok()?) == Step::Issuing).then_some(())
+        (Stage::of(&ca(&cluster).ok()?) == Stage::Issuing).then_some(())
     })?;
-    kill(Step::Issuing, false)?;
-    wait_for_step(&cluster, Step::Issuing, &[early])?;
-    kill(Step::Issuing, true)?;
-    wait_for_step(&cluster, Step::Issuing, &[early])?;
+    kill(Stage::Issuing, false)?;
+    wait_for_stage(&cluster, Stage::Issuing, &[early])?;
+    kill(Stage::Issuing, true)?;
+    wait_for_stage(&cluster, Stage::Issuing, &[early])?;
 
     early.heal()?;
-    wait_for_step(&cluster, Step::Done, &[])?;
-    kill(Step::Done, false)?;
+    wait_for_stage(&cluster, Stage::Done, &[])?;
+    kill(Stage::Done, false)?;
     let second = digest(&ca(&cluster)?)?;
     assert_ne!(first, second);
     wait_for_root(&cluster, &second)?;
 
-    // Another one, called off when all but one have certificates of it; one of those is away.
+    // Another rotation, aborted when all nodes but one have new certificates; one of those is
+    // disconnected.
     late.cut()?;
     begin()?;
-    wait_for_step(&cluster, Step::Spreading, &[late])?;
+    wait_for_stage(&cluster, Stage::Spreading, &[late])?;
     early.cut()?;
     late.heal()?;
-    wait_for_step(&cluster, Step::Issuing, &[early])?;
+    wait_for_stage(&cluster, Stage::Issuing, &[early])?;
     late.cut()?;
-    cluster.wait("it is called off", || {
+    cluster.wait("the rotation is aborted", || {
         let abort = ["cluster", "ca", "--abort", "--detach"];
-        let done = cluster.founder().weft(&abort).ok()?;
+        let done = cluster.first_manager().weft(&abort).ok()?;
         done.success().then_some(())
     })?;
-    kill(Step::Returning, false)?;
-    wait_for_step(&cluster, Step::Returning, &[late])?;
-    kill(Step::Returning, true)?;
+    kill(Stage::Returning, false)?;
+    wait_for_stage(&cluster, Stage::Returning, &[late])?;
+    kill(Stage::Returning, true)?;
     early.heal()?;
     late.heal()?;
-    wait_for_step(&cluster, Step::Done, &[])?;
-    kill(Step::Done, false)?;
+    wait_for_stage(&cluster, Stage::Done, &[])?;
+    kill(Stage::Done, false)?;
     assert_eq!(digest(&ca(&cluster)?)?, second, "it was called off");
     wait_for_root(&cluster, &second)?;
     println!("{kills} times the leader or all managers were killed, at every step");
@@ -397,118 +403,119 @@ fn a_change_of_the_root_goes_on_whichever_step_its_leader_or_all_managers_die_at
 fn a_node_whose_certificate_has_expired_comes_back_with_its_identity_and_its_tasks()
 -> anyhow::Result<()> {
     let cluster = Cluster::start("expired", 1, 1)?;
-    let (founder, worker) = (cluster.founder(), &cluster.workers[0]);
-    founder.weft_ok(&["node", "update", founder.name(), "--availability", "drain"])?;
-    // Of a service that has no other place for them: while it is down, they are its own.
+    let (first_manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
+    first_manager.weft_ok(&["node", "update", first_manager.name(), "--availability", "drain"])?;
+    // A global service's task cannot be rescheduled, so the node keeps it while it is down.
     let service = ["service", "create", "--name", "web", "--mode", "global"];
-    founder.weft_ok(&[&service[..], &["--", "sleep", "1000"]].concat())?;
+    first_manager.weft_ok(&[&service[..], &["--", "sleep", "1000"]].concat())?;
     let tasks = cluster.wait_running("web", 1)?;
     let alive = cluster.processes(&tasks)?;
     let identity = |host: &Host| host.weft_json(&["cluster", "info", "--format", "json"]);
     let node_id = identity(worker)?["node_id"].clone();
     let long = expires(worker).context("no certificate")?;
-    set_life(&cluster, SHORTEST)?;
-    cluster.wait("a certificate of seconds", || (expires(worker)? < long).then_some(()))?;
+    set_cert_ttl(&cluster, SHORTEST_TTL)?;
+    cluster.wait("a short-lived certificate", || (expires(worker)? < long).then_some(()))?;
     worker.cut()?;
-    cluster.wait("it has expired and says so", || {
+    cluster.wait("the node reports that its certificate expired", || {
         let note = identity(worker).ok()?["note"].as_str()?.to_owned();
         (note.contains("expired") && note.contains("weft cluster join --token")).then_some(())
     })?;
-    // A connection that was open before would outlive the certificate, and renew it.
+    // An existing connection would outlive the certificate, and renew it.
     worker.kill_daemon()?;
     worker.start_daemon()?;
-    cluster.wait("it still says so", || {
+    cluster.wait("the node still reports the expiry", || {
         let note = identity(worker).ok()?["note"].as_str()?.to_owned();
         note.contains("expired").then_some(())
     })?;
-    founder.weft_ok(&["cluster", "update", "--cert-ttl", "24h"])?;
+    first_manager.weft_ok(&["cluster", "update", "--cert-ttl", "24h"])?;
     worker.heal()?;
 
-    let manager = founder.addr().to_string();
+    let manager = first_manager.addr().to_string();
     let join = |role: &str| -> anyhow::Result<_> {
-        let token = founder.weft_ok(&contract::join_token(role))?;
+        let token = first_manager.weft_ok(&contract::join_token(role))?;
         let own = worker.addr().to_string();
         Ok(worker.weft(&contract::join(token.trim(), &manager, &own))?)
     };
-    // The kernel takes a moment to find a neighbour again that was away.
+    // The kernel takes a moment to resolve a neighbor that was unreachable.
     let reaching = |role: &str| {
-        cluster.wait("the manager is in reach again", || {
-            let said = join(role).ok()?;
-            (!said.stderr.contains("No route to host")).then_some(said)
+        cluster.wait("the manager is reachable again", || {
+            let output = join(role).ok()?;
+            (!output.stderr.contains("No route to host")).then_some(output)
         })
     };
     let refused = reaching("manager")?;
     assert!(
         !refused.success() && refused.stderr.contains("join-token worker"),
         "{}",
-        refused.said()
+        refused.combined()
     );
     let renewed = join("worker")?;
-    assert!(renewed.success() && renewed.stdout.contains("renewed"), "{}", renewed.said());
+    assert!(renewed.success() && renewed.stdout.contains("renewed"), "{}", renewed.combined());
     cluster.wait_for_nodes(2)?;
     let info = identity(worker)?;
     assert_eq!(info["node_id"], node_id);
     assert_eq!(info["note"], Value::Null);
     let after = cluster.wait_running("web", 1)?;
     assert_eq!(cluster.processes(&after)?, alive, "the very same process");
-    // It is a member like any other again, and refused as one that has joined already.
+    // It is a normal member again, so a second join is rejected.
     let again = join("worker")?;
-    assert!(again.stderr.contains("already"), "{}", again.said());
+    assert!(again.stderr.contains("already"), "{}", again.combined());
 
-    // One that was removed while it was away is not let in as what it was.
-    set_life(&cluster, SHORTEST)?;
+    // A node that was removed in the meantime cannot rejoin with its old identity.
+    set_cert_ttl(&cluster, SHORTEST_TTL)?;
     let long = expires(worker).context("no certificate")?;
-    cluster.wait("a certificate of seconds", || (expires(worker)? < long).then_some(()))?;
+    cluster.wait("a short-lived certificate", || (expires(worker)? < long).then_some(()))?;
     worker.cut()?;
     cluster.wait("it has expired", || {
         let note = identity(worker).ok()?["note"].as_str()?.to_owned();
         note.contains("expired").then_some(())
     })?;
-    founder.weft_ok(&["node", "rm", "--force", worker.name()])?;
-    founder.weft_ok(&["cluster", "update", "--cert-ttl", "24h"])?;
+    first_manager.weft_ok(&["node", "rm", "--force", worker.name()])?;
+    first_manager.weft_ok(&["cluster", "update", "--cert-ttl", "24h"])?;
     worker.heal()?;
-    // Refused, or a node of its own from now on, if it has heard of its removal before it asked.
-    let answer = reaching("worker")?;
-    let anew = answer.success() && identity(worker)?["node_id"] != node_id;
-    assert!(anew || answer.stderr.contains("was removed"), "{}", answer.said());
+    // It is rejected, or joins as a new node if it learned of its removal first.
+    let response = reaching("worker")?;
+    let anew = response.success() && identity(worker)?["node_id"] != node_id;
+    assert!(anew || response.stderr.contains("was removed"), "{}", response.combined());
     cluster.down()
 }
 
 #[test]
-fn whoever_does_not_renew_is_cut_when_its_certificate_has_run_out_and_nobody_else_is()
+fn only_a_node_that_does_not_renew_is_disconnected_when_its_certificate_expires()
 -> anyhow::Result<()> {
     let cluster = Cluster::start("not-renewed", 1, 2)?;
-    let (founder, lazy, other) = (cluster.founder(), &cluster.workers[0], &cluster.workers[1]);
+    let (first_manager, lazy, other) =
+        (cluster.first_manager(), &cluster.workers[0], &cluster.workers[1]);
     let long = expires(lazy).context("no certificate")?;
-    set_life(&cluster, SHORT)?;
+    set_cert_ttl(&cluster, SHORT_TTL)?;
     let last =
-        cluster.wait("a certificate of seconds", || expires(lazy).filter(|at| *at < long))?;
-    // What has its identity now holds a session, and never renews.
+        cluster.wait("a short-lived certificate", || expires(lazy).filter(|at| *at < long))?;
+    // A fake agent takes its identity, holds a session, and never renews.
     lazy.stop_daemon()?;
-    // It would end the session itself if the manager's certificate ran out before its own.
+    // The agent would close the session itself if the manager's certificate expired before its own.
     cluster.wait("a manager whose certificate lasts longer", || {
-        (expires(founder)? > last).then_some(())
+        (expires(first_manager)? > last).then_some(())
     })?;
-    let holder = FakeAgent::start(lazy, 1, &[founder.addr()])?;
+    let holder = FakeAgent::start(lazy, 1, &[first_manager.addr()])?;
     cluster.wait("its session", || (holder.sessions() > 0).then_some(()))?;
     let status = |name: &str| {
-        let nodes = cluster.ask(&["node", "ls", "--format", "json"]).ok()?;
+        let nodes = cluster.query_json(&["node", "ls", "--format", "json"]).ok()?;
         let row = contract::rows(&nodes).iter().find(|row| row["hostname"] == name)?;
         Some(row["status"].as_str()?.to_owned())
     };
-    // It may have been down while nobody had its session.
+    // The node may have been marked down while it had no session.
     cluster.wait("it is back", || (status(lazy.name())? == "ready").then_some(()))?;
     let mut unwell = 0;
-    cluster.wait("it is out", || {
+    cluster.wait("the node is disconnected", || {
         unwell += usize::from(status(other.name())? != "ready");
         (status(lazy.name())? == "down").then_some(())
     })?;
     assert_eq!(unwell, 0, "the one that renews was taken for down");
     let certificate = lazy.state_dir().join("identity/current/node.crt");
-    let certificate = certificate.to_str().context("a path that is text")?;
+    let certificate = certificate.to_str().context("the path is not UTF-8")?;
     let valid = ["openssl", "x509", "-checkend", "0", "-noout", "-in", certificate];
     assert!(!lazy.sh(&valid)?.success(), "not before its certificate ran out");
-    let log = founder.log();
+    let log = first_manager.log();
     let cut = log.lines().filter(|line| line.contains("it was begun with ran out"));
     assert!(cut.count() > 0, "it was not cut for that");
     drop(holder);
@@ -516,16 +523,16 @@ fn whoever_does_not_renew_is_cut_when_its_certificate_has_run_out_and_nobody_els
 }
 
 #[test]
-fn managers_whose_certificates_all_expired_while_they_were_off_start_as_if_nothing_had_been()
+fn managers_start_normally_after_all_their_certificates_expired_while_they_were_off()
 -> anyhow::Result<()> {
     let cluster = Cluster::start("all-expired", 3, 0)?;
-    let long = expires(cluster.founder()).context("no certificate")?;
-    set_life(&cluster, SHORTEST)?;
-    cluster.wait("certificates of seconds", || {
+    let long = expires(cluster.first_manager()).context("no certificate")?;
+    set_cert_ttl(&cluster, SHORTEST_TTL)?;
+    cluster.wait("short-lived certificates", || {
         let short = |host: &Host| expires(host).is_some_and(|at| at < long);
         cluster.nodes().all(short).then_some(())
     })?;
-    cluster.founder().weft_ok(&["network", "create", "before"])?;
+    cluster.first_manager().weft_ok(&["network", "create", "before"])?;
     for host in cluster.nodes() {
         host.stop_daemon()?;
     }
@@ -543,15 +550,15 @@ fn managers_whose_certificates_all_expired_while_they_were_off_start_as_if_nothi
         host.start_daemon()?;
     }
     for host in cluster.nodes() {
-        host.wait_ready(CEILING)?;
+        host.wait_ready(TIMEOUT)?;
     }
     cluster.wait("a change", || {
         let args = ["cluster", "update", "--cert-ttl", "24h"];
-        let done = cluster.founder().weft(&args).ok()?;
+        let done = cluster.first_manager().weft(&args).ok()?;
         done.success().then_some(())
     })?;
     cluster.wait_for_nodes(3)?;
-    let seen = cluster.founder().weft_ok(&["network", "ls"])?;
+    let seen = cluster.first_manager().weft_ok(&["network", "ls"])?;
     assert!(seen.contains("before"), "{seen}");
     cluster.down()
 }

@@ -1,19 +1,20 @@
-//! What managers tell: every change once, in one order, and nothing old as if it were new.
+//! Consistency of managers: each reports every change once and in the same order, and never
+//! presents stale data as current.
 
 use anyhow::Context;
 use serde_json::Value;
 use weft_rig::Host;
-use weft_tests::{CEILING, Cluster};
+use weft_tests::{Cluster, TIMEOUT};
 
 fn revision(host: &Host) -> anyhow::Result<u64> {
     let info = host.weft_json(&["cluster", "info", "--format", "json"])?;
     info.pointer("/cluster/revision").and_then(Value::as_u64).context("no revision in cluster info")
 }
 
-/// The networks that were made between two revisions, as this manager tells it.
-fn made(host: &Host, since: u64, until: u64) -> anyhow::Result<Vec<(u64, String)>> {
+/// Returns the networks that were created between two revisions, as this manager reports them.
+fn created_networks(host: &Host, since: u64, until: u64) -> anyhow::Result<Vec<(u64, String)>> {
     let (since, until) = (since.to_string(), until.to_string());
-    let told = host.weft_ok(&[
+    let reported = host.weft_ok(&[
         "events",
         "--since",
         &since,
@@ -26,7 +27,8 @@ fn made(host: &Host, since: u64, until: u64) -> anyhow::Result<Vec<(u64, String)
         "--format",
         "json",
     ])?;
-    told.lines()
+    reported
+        .lines()
         .map(|line| {
             let event: Value = serde_json::from_str(line)?;
             let revision = event["revision"].as_u64().context("no revision")?;
@@ -37,34 +39,36 @@ fn made(host: &Host, since: u64, until: u64) -> anyhow::Result<Vec<(u64, String)
 }
 
 #[test]
-fn every_manager_tells_the_same_history_and_what_it_has_when_nobody_leads() -> anyhow::Result<()> {
+fn every_manager_reports_the_same_history_and_serves_stale_reads_without_a_leader()
+-> anyhow::Result<()> {
     let cluster = Cluster::start("history", 3, 0)?;
-    let begin = revision(cluster.founder())?;
+    let begin = revision(cluster.first_manager())?;
     let names = |letter: char| (0..5).map(move |n| format!("{letter}{n}"));
     for name in names('a') {
-        cluster.founder().weft_ok(&["network", "create", &name])?;
+        cluster.first_manager().weft_ok(&["network", "create", &name])?;
     }
     let create = ["service", "create", "--name", "chatty", "--mode", "global"];
     let says = ["--", "sh", "-c", "echo hello; exec sleep 1d"];
-    cluster.founder().weft_ok(&[&create[..], &says].concat())?;
+    cluster.first_manager().weft_ok(&[&create[..], &says].concat())?;
     let leader = cluster.leader()?;
     let others: Vec<&Host> =
         cluster.managers.iter().filter(|manager| manager.name() != leader.name()).collect();
     leader.kill_daemon()?;
-    // Sent while nobody leads: the program tries again by itself, and each is made once.
+    // Sent while there is no leader: the CLI retries automatically, and each network is created
+    // once.
     for name in names('b') {
         others[0].weft_ok(&["network", "create", &name])?;
     }
     leader.start_daemon()?;
-    leader.wait_ready(CEILING)?;
+    leader.wait_ready(TIMEOUT)?;
     cluster.wait_for_nodes(3)?;
     let end = revision(others[0])?;
     let expected: Vec<String> = names('a').chain(names('b')).collect();
-    let history = made(others[0], begin, end)?;
-    let told: Vec<String> = history.iter().map(|(_, name)| name.clone()).collect();
-    assert_eq!(told, expected);
+    let history = created_networks(others[0], begin, end)?;
+    let reported: Vec<String> = history.iter().map(|(_, name)| name.clone()).collect();
+    assert_eq!(reported, expected);
     for manager in &cluster.managers {
-        assert_eq!(made(manager, begin, end)?, history, "{}", manager.name());
+        assert_eq!(created_networks(manager, begin, end)?, history, "{}", manager.name());
     }
 
     let alone = others[1];
@@ -79,18 +83,18 @@ fn every_manager_tells_the_same_history_and_what_it_has_when_nobody_leads() -> a
     assert!(ahead.stderr.contains("has not reached 999999999"), "{}", ahead.stderr);
     let fresh = alone.weft(&["network", "ls"])?;
     assert!(!fresh.success(), "one of three answered for all: {}", fresh.stdout);
-    // What is known all the same, and the way back.
+    // The error suggests a stale read, and how to recover.
     for remedy in ["weft node ls --stale", "--force-new-cluster"] {
         assert!(fresh.stderr.contains(remedy), "{}", fresh.stderr);
     }
-    cluster.wait("a manager alone to know it", || {
+    cluster.wait("the last manager to detect the lost quorum", || {
         let info = alone.weft_json(&["cluster", "info", "--format", "json"]).ok()?;
         let answering = &info["cluster"]["managers"]["answering"];
         (*answering == 1 && info["leader_node_id"].is_null()).then_some(())
     })?;
-    // What its own tasks say is wanted most then, with the names that people know.
+    // Logs of local tasks matter most in an outage, and must show names instead of IDs.
     let logs = alone.weft(&["service", "logs", "chatty"])?;
     let own = format!("@{} | hello", alone.name());
-    assert!(logs.stdout.contains(&own), "{}", logs.said());
+    assert!(logs.stdout.contains(&own), "{}", logs.combined());
     cluster.down()
 }

@@ -1,4 +1,4 @@
-//! People look at a cluster in their browser, with their own rights: `weft console` and what its page asks.
+//! `weft console` and the API behind its page, with the permissions of the user who runs it.
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
@@ -17,7 +17,7 @@ struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    /// Runs the command with these options, and signs in by the link that it prints.
+    /// Runs the command with these options, and signs in with the link that it prints.
     fn open(host: &'a Host, config: &Path, options: &[&str]) -> anyhow::Result<Page<'a>> {
         let mut command = Command::new(weft_binary()?);
         command
@@ -30,8 +30,8 @@ impl<'a> Page<'a> {
             .stdout(Stdio::piped());
         let mut console = host.netns().run(move || command.spawn())??;
         let mut link = String::new();
-        let told = console.stdout.take().context("no output")?;
-        BufReader::new(told).read_line(&mut link)?;
+        let reported = console.stdout.take().context("no output")?;
+        BufReader::new(reported).read_line(&mut link)?;
         let (address, code) = link
             .trim()
             .split_once("/#sign-in=")
@@ -48,7 +48,7 @@ impl<'a> Page<'a> {
         Ok(page)
     }
 
-    /// What is answered within two seconds: streams go on for longer.
+    /// Returns what arrives within two seconds, since streams stay open.
     fn curl(&self, options: &[&str], path: &str) -> anyhow::Result<String> {
         let (origin, cookie) =
             (format!("origin: {}", self.address), format!("cookie: {}", self.cookie));
@@ -57,17 +57,17 @@ impl<'a> Page<'a> {
         Ok(self.host.sh(&[&fixed[..], options].concat())?.stdout)
     }
 
-    /// The first message, with the whole cluster.
-    fn look(&self) -> anyhow::Result<Value> {
-        let told = self.curl(&[], "/api/live")?;
-        let first = told.lines().next().context("nothing is told")?;
+    /// Returns the first message, which has the whole cluster state.
+    fn first_message(&self) -> anyhow::Result<Value> {
+        let reported = self.curl(&[], "/api/live")?;
+        let first = reported.lines().next().context("no message")?;
         Ok(serde_json::from_str(first)?)
     }
 }
 
 impl Drop for Page<'_> {
     fn drop(&mut self) {
-        // Nothing is left of it then.
+        // Killing it leaves nothing behind.
         let _ = self.console.kill();
         let _ = self.console.wait();
     }
@@ -78,15 +78,15 @@ fn service<'a>(seen: &'a Value, name: &str) -> Option<&'a Value> {
 }
 
 fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyhow::Result<()> {
-    let host = cluster.founder();
+    let host = cluster.first_manager();
     let socket = host.socket().display().to_string();
     let page = Page::open(host, config, &["--socket", &socket])?;
     let html = page.curl(&["-i"], "/")?;
     ensure!(html.contains("content-security-policy: default-src 'none'"), "{html}");
     let foreign = host.sh(&["curl", "-s", "-m", "2", &format!("{}/api/live", page.address)])?;
-    ensure!(foreign.stdout.contains("not signed in"), "{}", foreign.said());
+    ensure!(foreign.stdout.contains("not signed in"), "{}", foreign.combined());
 
-    let seen = page.look()?;
+    let seen = page.first_message()?;
     assert_eq!(seen["me"]["role"], "admin");
     assert_eq!(seen["nodes"]["put"].as_array().map(Vec::len), Some(2));
     assert_eq!(seen["problems"], serde_json::json!([]), "{seen}");
@@ -98,7 +98,7 @@ fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyh
         page.curl(&["-i", "-d", "{\"replicas\": 3}"], &format!("/api/services/{id}/scale"))?;
     ensure!(scaled.contains("204"), "{scaled}");
     cluster.wait("the page to show the third task", || {
-        let seen = page.look().ok()?;
+        let seen = page.first_message().ok()?;
         (service(&seen, "web")?["running"] == 3).then_some(())
     })?;
     let logs = page.curl(&[], "/api/logs?target=web&tail=9")?;
@@ -108,16 +108,16 @@ fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyh
     Ok(())
 }
 
-fn a_viewer_looks_and_changes_nothing(cluster: &Cluster, config: &Path) -> anyhow::Result<()> {
-    let host = cluster.founder();
+fn a_viewer_can_only_read(cluster: &Cluster, config: &Path) -> anyhow::Result<()> {
+    let host = cluster.first_manager();
     let bundle = config.join("vera.weft").display().to_string();
     host.weft_ok(&["user", "create", "vera", "--role", "viewer", "--out", &bundle])?;
     let mut import = Command::new(weft_binary()?);
     import.args(["context", "import", &bundle, "--name", "vera"]).env("WEFT_CONFIG", config);
     let imported = host.run(import)?;
-    ensure!(imported.success(), "{}", imported.said());
+    ensure!(imported.success(), "{}", imported.combined());
     let page = Page::open(host, config, &["--context", "vera"])?;
-    let seen = page.look()?;
+    let seen = page.first_message()?;
     assert_eq!(seen["me"]["role"], "viewer");
     let id = service(&seen, "web").context("no service")?["id"].to_string();
     let scale = format!("/api/services/{}/scale", id.trim_matches('"'));
@@ -126,24 +126,24 @@ fn a_viewer_looks_and_changes_nothing(cluster: &Cluster, config: &Path) -> anyho
     {
         ensure!(refused.contains("403") && refused.contains("not permitted"), "{refused}");
     }
-    // The page hears of it when somebody takes the rights away.
+    // The page is notified when the user's permissions are revoked.
     host.weft_ok(&["user", "rm", "vera"])?;
-    cluster.wait("the page to be closed to her", || {
-        let told = page.curl(&[], "/api/live").ok()?;
-        told.contains("\"trouble\"").then_some(())
+    cluster.wait("the page to deny access", || {
+        let reported = page.curl(&[], "/api/live").ok()?;
+        reported.contains("\"trouble\"").then_some(())
     })
 }
 
 #[test]
-fn people_look_at_the_cluster_with_their_own_rights() -> anyhow::Result<()> {
+fn users_see_the_cluster_with_their_own_permissions() -> anyhow::Result<()> {
     let cluster = Cluster::start("console", 1, 1)?;
     let config = tempfile::tempdir()?;
     let create = ["service", "create", "--replicas", "2", "--name", "web"];
-    let founder = cluster.founder();
-    founder.weft_ok(&[&create[..], &["--", "weft", "whoami"]].concat())?;
+    let first_manager = cluster.first_manager();
+    first_manager.weft_ok(&[&create[..], &["--", "weft", "whoami"]].concat())?;
     an_admin_sees_everything_and_scales(&cluster, config.path())?;
-    a_viewer_looks_and_changes_nothing(&cluster, config.path())?;
-    let top = founder.weft_ok(&["top"])?;
+    a_viewer_can_only_read(&cluster, config.path())?;
+    let top = first_manager.weft_ok(&["top"])?;
     ensure!(top.starts_with("1/1 managers, leader n1; 2/2 nodes ready"), "{top}");
     ensure!(top.contains("web.3"), "{top}");
     cluster.down()

@@ -1,6 +1,6 @@
-//! Container images as tasks, on a Docker that the test starts.
+//! Container images as tasks, on a Docker daemon that the test starts.
 
-mod own_stacks;
+mod example_stacks;
 mod routed_stack;
 mod shop;
 
@@ -9,11 +9,11 @@ use std::fs;
 use weft_rig::Host;
 use weft_tests::{Cluster, Docker, ImageRegistry, distinct, get_from, weft_binary};
 
-/// Tells who asks, and shows what a task has.
+/// Responds with the client's address and details of the task.
 const PAGE: &str =
     "#!/bin/sh\necho\necho client=$REMOTE_ADDR\ncat /run/secrets/pw /data/kept 2>/dev/null\n";
 
-/// Settings of the image `site:1`, which answers on port 80.
+/// Settings of the image `site:1`, which serves port 80.
 const SITE: [&str; 3] = [
     "CMD [\"sh\",\"-c\",\"echo site is up; exec httpd -f -p 80 -h /www\"]",
     "VOLUME /data",
@@ -32,7 +32,7 @@ fn restart_daemon(cluster: &Cluster, node: &Host, docker: &Docker) -> anyhow::Re
 fn start_daemon(cluster: &Cluster, node: &Host, docker: &Docker) -> anyhow::Result<()> {
     let socket = docker.socket().display().to_string();
     node.start_daemon_with(&["--container-engine", &socket])?;
-    Ok(node.wait_ready(cluster.ceiling())?)
+    Ok(node.wait_ready(cluster.timeout())?)
 }
 
 fn page(cluster: &Cluster, node: &Host) -> anyhow::Result<String> {
@@ -59,8 +59,8 @@ volumes: {kept: {}}
 "#;
 
 /// Deploys a stack file, again without a change, once with one, and removes it.
-fn a_stack_file_deploys_as_it_is(cluster: &Cluster, docker: &Docker) -> anyhow::Result<()> {
-    let manager = cluster.founder();
+fn a_stack_file_deploys_unchanged(cluster: &Cluster, docker: &Docker) -> anyhow::Result<()> {
+    let manager = cluster.first_manager();
     let file = cluster.rig.layout().host_dir("n1").join("compose.yaml");
     fs::write(&file, STACK)?;
     let path = file.display().to_string();
@@ -96,7 +96,7 @@ fn an_image_is_a_service_like_any_other(
     docker: &mut Docker,
     options: &[&str],
 ) -> anyhow::Result<()> {
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let create = "service create --name web --image site:1 --pull never --publish 8080:80 --network net --secret \
         pw";
     let create = create.split_whitespace().chain(options.iter().copied());
@@ -104,7 +104,8 @@ fn an_image_is_a_service_like_any_other(
     let running = cluster.wait_running("web", 1)?;
     assert_eq!(running[0].1, worker.name(), "only there is an engine");
 
-    // Through the mesh of every node, with the client's address; the secret is in no description.
+    // The routing mesh works on every node and preserves the client's address. No inspect output
+    // has the secret.
     let client = cluster.client.addr().to_string();
     for node in cluster.nodes() {
         let text = cluster.wait("a page", || page(cluster, node).ok())?;
@@ -120,7 +121,7 @@ fn an_image_is_a_service_like_any_other(
     let logs = manager.weft_ok(&["service", "logs", "web"])?;
     assert!(logs.contains("site is up"), "{logs}");
 
-    // Neither a crash of the engine nor one of the daemon ends the task or starts another.
+    // Neither a crash of the engine nor one of the daemon stops the task or starts another.
     let started = docker.run(&["inspect", "-f", "{{.State.StartedAt}}", container])?;
     docker.kill()?;
     assert!(page(cluster, manager)?.contains(&client), "while the engine is away");
@@ -131,7 +132,7 @@ fn an_image_is_a_service_like_any_other(
     assert_eq!(now, started);
     assert_eq!(cluster.wait_running("web", 1)?, running);
 
-    // What the image keeps in its volume belongs to the slot, not to the task.
+    // Data in the image's volume belongs to the slot, not to the task.
     docker.run(&["exec", container, "sh", "-c", "echo kept > /data/kept"])?;
     manager.weft_ok(&["service", "update", "web", "--force"])?;
     let text = cluster.wait("the new task", || page(cluster, manager).ok())?;
@@ -140,14 +141,14 @@ fn an_image_is_a_service_like_any_other(
     Ok(())
 }
 
-/// A program and an image listen on ports of the node itself, as exporters do.
+/// A process and a container listen on the node's own ports, as Prometheus exporters do.
 fn tasks_share_the_network_of_their_node(cluster: &Cluster, worker: &Host) -> anyhow::Result<()> {
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let create = ["service", "create", "--network", "host", "--constraint", "node.role==worker"];
     let image = "--name site --image site:1 --pull never";
     let program = "--name exporter -- weft whoami --port 8099";
-    for (words, path) in [(image, "80/cgi-bin/page"), (program, "8099/")] {
-        manager.weft_ok(&[&create[..], &words.split(' ').collect::<Vec<_>>()].concat())?;
+    for (args, path) in [(image, "80/cgi-bin/page"), (program, "8099/")] {
+        manager.weft_ok(&[&create[..], &args.split(' ').collect::<Vec<_>>()].concat())?;
         let url = format!("http://{}:{path}", worker.addr());
         cluster.wait(&url, || get_from(&cluster.client, &url).ok())?;
     }
@@ -155,10 +156,10 @@ fn tasks_share_the_network_of_their_node(cluster: &Cluster, worker: &Host) -> an
     Ok(())
 }
 
-/// A manager and a worker, with what the services of this file need.
+/// Starts a manager and a worker, with the objects that the services in this file need.
 fn cluster_with_net(name: &str) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(name, 1, 1)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let secret = cluster.rig.layout().host_dir("n1").join("secret");
     fs::write(&secret, "hunter2\n")?;
     manager.weft_ok(&["secret", "create", "pw", &secret.display().to_string()])?;
@@ -177,11 +178,11 @@ fn an_image_is_a_service_like_any_other_and_survives_crashes() -> anyhow::Result
     an_image_is_a_service_like_any_other(&cluster, worker, &mut docker, &["--init"])?;
 
     tasks_share_the_network_of_their_node(&cluster, worker)?;
-    a_stack_file_deploys_as_it_is(&cluster, &docker)?;
-    own_stacks::deploy_and_vanish(&cluster, &docker)?;
-    routed_stack::answers_under_its_name(&cluster, &docker)?;
+    a_stack_file_deploys_unchanged(&cluster, &docker)?;
+    example_stacks::deploy_and_remove(&cluster, &docker)?;
+    routed_stack::is_served_under_its_host_name(&cluster, &docker)?;
 
-    // A node that leaves takes its containers and its entries with it.
+    // A node that leaves removes its containers, and its entries in Docker's configuration.
     assert!(docker.config()?.contains("oci-runtime"));
     cluster.workers[0].weft_ok(&["cluster", "leave"])?;
     assert_eq!(docker.run(&["ps", "-aq"])?, "");
@@ -192,7 +193,7 @@ fn an_image_is_a_service_like_any_other_and_survives_crashes() -> anyhow::Result
     cluster.down()
 }
 
-/// An image of the registry, whose page says `text`. The node itself does not keep it.
+/// Pushes an image whose page shows `text` to the registry, and removes it from the node.
 fn push(docker: &Docker, image: &str, text: &str) -> anyhow::Result<()> {
     let page = format!("#!/bin/sh\necho\necho {text}\n");
     docker.import(image, &[("www/cgi-bin/page", &page)], &SITE)?;
@@ -200,7 +201,7 @@ fn push(docker: &Docker, image: &str, text: &str) -> anyhow::Result<()> {
     docker.run(&["rmi", image]).map(drop)
 }
 
-/// Logs the cluster in with a password.
+/// Stores registry credentials in the cluster.
 fn log_in(node: &Host, password: &str) -> anyhow::Result<()> {
     let weft = format!("{} --socket {}", weft_binary()?.display(), node.socket().display());
     let (user, registry) = (ImageRegistry::USER, ImageRegistry::ADDR);
@@ -208,25 +209,25 @@ fn log_in(node: &Host, password: &str) -> anyhow::Result<()> {
         "printf %s {password} | {weft} registry login {registry} --username {user} --password-stdin"
     );
     let done = node.sh(&["sh", "-c", &line])?;
-    ensure!(done.success(), "{}", done.said());
+    ensure!(done.success(), "{}", done.combined());
     Ok(())
 }
 
-/// Waits until a task of a service says this.
-fn wait_error(cluster: &Cluster, service: &str, words: &str) -> anyhow::Result<()> {
-    cluster.wait(words, || {
+/// Waits until a task of a service reports this error.
+fn wait_error(cluster: &Cluster, service: &str, args: &str) -> anyhow::Result<()> {
+    cluster.wait(args, || {
         cluster
-            .ask(&["service", "ps", service, "--format", "json"])
+            .query_json(&["service", "ps", service, "--format", "json"])
             .ok()?
             .to_string()
-            .contains(words)
+            .contains(args)
             .then_some(())
     })
 }
 
-/// Removes the service `late`, and restarts the daemon with a limit that every unused image exceeds. The service
-/// `app` keeps its images: ended tasks have them too, and a rollback may need one.
-fn old_images_go_and_those_of_a_rollback_stay(
+/// Removes the service `late`, and restarts the daemon with a limit that every unused image
+/// exceeds. The images of `app` are kept: stopped tasks use them too, and a rollback may need one.
+fn unused_images_are_removed_and_rollback_images_kept(
     cluster: &Cluster,
     docker: &Docker,
 ) -> anyhow::Result<()> {
@@ -234,24 +235,25 @@ fn old_images_go_and_those_of_a_rollback_stay(
         let images = docker.run(&["images", "-q", "--no-trunc"])?;
         anyhow::Ok(distinct(images.lines()).len())
     };
-    let (node, before) = (cluster.founder(), count()?);
+    let (node, before) = (cluster.first_manager(), count()?);
     node.weft_ok(&["service", "rm", "late"])?;
-    cluster.wait("the end of the removed service", || {
+    cluster.wait("the removed service to stop", || {
         let left = docker.run(&["ps", "-aq", "--filter", "name=late"]).ok()?;
         left.is_empty().then_some(())
     })?;
     node.stop_daemon()?;
     let socket = docker.socket().display().to_string();
     node.start_daemon_with(&["--container-engine", &socket, "--image-gc-max-age", "1ms"])?;
-    node.wait_ready(cluster.ceiling())?;
-    cluster.wait("an old image to go", || (count().ok()? < before).then_some(()))?;
+    node.wait_ready(cluster.timeout())?;
+    cluster.wait("an old image to be removed", || (count().ok()? < before).then_some(()))?;
     assert_eq!(count()?, before - 1);
     Ok(())
 }
 
-/// Runs images of a registry that wants a password, through all that happens to one.
+/// Runs images from a password-protected registry, through moved tags, an outage and a password
+/// change.
 fn images_come_from_a_private_registry(cluster: &Cluster, docker: &Docker) -> anyhow::Result<()> {
-    let node = cluster.founder();
+    let node = cluster.first_manager();
     let mut registry = ImageRegistry::start(&cluster.rig, node)?;
     let (addr, first) = (ImageRegistry::ADDR, ImageRegistry::password(0));
     docker.run(&["login", "-u", ImageRegistry::USER, "-p", first, addr])?;
@@ -268,9 +270,9 @@ fn images_come_from_a_private_registry(cluster: &Cluster, docker: &Docker) -> an
         node.weft(&line.split(' ').collect::<Vec<_>>())
     };
 
-    // Without a login, with a wrong one, and with the right one.
+    // Without credentials, with wrong ones, and with the right ones.
     let created = create("app", &tag("1"))?;
-    assert!(created.said().contains("did not tell which image"), "{}", created.said());
+    assert!(created.combined().contains("did not tell which image"), "{}", created.combined());
     wait_error(cluster, "app", "wants a login")?;
     log_in(node, "wrong")?;
     wait_error(cluster, "app", "refuses the cluster's login")?;
@@ -278,8 +280,8 @@ fn images_come_from_a_private_registry(cluster: &Cluster, docker: &Docker) -> an
     cluster.wait_running("app", 1)?;
     assert_eq!(node.weft_ok(&["registry", "ls"])?.trim(), addr);
 
-    // All tasks of a service run one image, though its tag moves. An update that asks for it looks
-    // again, and a rollback returns.
+    // All tasks of a service run the same image, even if its tag moves. An update can resolve the
+    // tag again, and a rollback restores the old image.
     let says = |text: &str| {
         cluster.wait(text, || {
             let page = page(cluster, node).ok()?;
@@ -300,35 +302,35 @@ fn images_come_from_a_private_registry(cluster: &Cluster, docker: &Docker) -> an
     node.weft_ok(&["service", "rollback", "app"])?;
     says("two")?;
 
-    // The registry is away, and has another password when it returns.
+    // The registry goes down, and comes back with another password.
     registry.kill()?;
     create("late", &tag("late"))?;
     wait_error(cluster, "late", "cannot be reached")?;
-    registry.take_password(1)?;
+    registry.set_password(1)?;
     registry.start_again(&cluster.rig)?;
     wait_error(cluster, "late", "refuses the cluster's login")?;
     log_in(node, ImageRegistry::password(1))?;
     cluster.wait_running("late", 1)?;
 
-    old_images_go_and_those_of_a_rollback_stay(cluster, docker)?;
+    unused_images_are_removed_and_rollback_images_kept(cluster, docker)?;
     registry.kill()?;
     node.weft_ok(&["service", "rollback", "app"])?;
     says("moved")?;
 
-    // The passwords are in no description, log or file.
+    // The passwords appear in no inspect output, log or file.
     let containers = docker.run(&["ps", "-q"])?;
     let containers = containers.lines().collect::<Vec<_>>();
-    let mut said = docker.run(&[&["inspect"][..], &containers].concat())?;
-    said += &fs::read_to_string(cluster.rig.layout().log("n1"))?;
-    said += &node.weft_ok(&["service", "inspect", "app", "--format", "json"])?;
-    assert!(!said.contains("-password"), "a password is told");
+    let mut output = docker.run(&[&["inspect"][..], &containers].concat())?;
+    output += &fs::read_to_string(cluster.rig.layout().log("n1"))?;
+    output += &node.weft_ok(&["service", "inspect", "app", "--format", "json"])?;
+    assert!(!output.contains("-password"), "a password is revealed");
     let state = node.state_dir().display().to_string();
     let found = node.sh(&["grep", "-rla", "-e", first, "-e", "second-password", &state])?;
     assert_eq!(found.stdout, "", "a password is on disk");
     node.weft_ok(&["registry", "logout", addr])?;
     assert_eq!(node.weft_ok(&["registry", "ls"])?, "");
     node.weft_ok(&["service", "rm", "app"])?;
-    cluster.wait("the end of all containers", || {
+    cluster.wait("all containers to stop", || {
         let left = docker.run(&["ps", "-aq"]).ok()?;
         left.is_empty().then_some(())
     })
@@ -342,22 +344,21 @@ fn podman_runs_images_as_docker_does_and_both_come_from_private_registries() -> 
     podman.import("site:1", &[("www/cgi-bin/page", PAGE)], &SITE)?;
     restart_daemon(&cluster, worker, &podman)?;
     let check = "wget -q -O /dev/null http://127.0.0.1/cgi-bin/page";
-    // Its init process is in a package of its own, and without one a shell ends by force only.
+    // Podman's init is a separate package, and without it a shell stops only on SIGKILL.
     let healthy = ["--health-cmd", check, "--health-interval", "1s"];
     let healthy = [&healthy[..], &["--stop-signal", "KILL"]].concat();
     an_image_is_a_service_like_any_other(&cluster, worker, &mut podman, &healthy)?;
     worker.weft_ok(&["cluster", "leave"])?;
     assert_eq!(podman.run(&["ps", "-aq"])?, "");
-    cluster.founder().weft_ok(&["service", "rm", "web"])?;
+    cluster.first_manager().weft_ok(&["service", "rm", "web"])?;
 
-    let docker = Docker::start(&cluster.rig, cluster.founder())?;
-    restart_daemon(&cluster, cluster.founder(), &docker)?;
+    let docker = Docker::start(&cluster.rig, cluster.first_manager())?;
+    restart_daemon(&cluster, cluster.first_manager(), &docker)?;
     images_come_from_a_private_registry(&cluster, &docker)?;
     cluster.down()
 }
 
 #[test]
-fn a_database_and_a_site_from_images_survive_what_happens_to_their_machines() -> anyhow::Result<()>
-{
-    shop::survives_what_happens_to_machines()
+fn a_database_and_a_site_from_images_survive_machine_failures() -> anyhow::Result<()> {
+    shop::survives_machine_failures()
 }

@@ -1,5 +1,5 @@
-//! Commands return when the whole cluster is as asked, and no task is stopped while somebody still
-//! sends to it.
+//! Commands return once the whole cluster has converged, and no task is stopped while it still
+//! receives traffic.
 
 use anyhow::ensure;
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ fn create_at(
     place: &str,
 ) -> anyhow::Result<()> {
     let replicas = replicas.to_string();
-    let words = [
+    let args = [
         "service",
         "create",
         "--name",
@@ -35,8 +35,8 @@ fn create_at(
         place,
         "--",
     ];
-    let words = [&words[..], &SLOW_TO_LISTEN].concat();
-    cluster.founder().weft_ok(&words)?;
+    let args = [&args[..], &SLOW_TO_LISTEN].concat();
+    cluster.first_manager().weft_ok(&args)?;
     Ok(())
 }
 
@@ -44,32 +44,32 @@ fn targets(cluster: &Cluster) -> Vec<SocketAddr> {
     cluster.nodes().map(|node| (node.addr(), PORT).into()).collect()
 }
 
-/// Asks a service by name from inside a task, again and again, until the file `/tmp/stop` is there;
-/// writes how many times that worked, and each failure, into `/tmp/said`. Goes on by itself, and rests
-/// between requests: each one starts a program, which would leave nobody else a processor.
+/// Requests a service by name from inside a task until the file `/tmp/stop` exists, and writes the
+/// number of successes and each failure to `/tmp/said`. Runs in the background, and pauses between
+/// requests: each one starts a process, which would otherwise use all the CPU time.
 const CALLER: &str = "(n=0; while [ ! -e /tmp/stop ] && [ $n -lt 20000 ]; do sleep 0.05; \
     if curl -sS -o /dev/null --fail --max-time 5 http://target:8000/; then n=$((n+1)); \
     else echo failed; fi; done; echo answered $n) </dev/null >/tmp/said 2>&1 &";
 
 #[test]
-fn updates_scaling_and_draining_under_load_cost_no_request() -> anyhow::Result<()> {
+fn no_request_fails_during_updates_scaling_and_draining() -> anyhow::Result<()> {
     let cluster = Cluster::start("rolls", 3, 2)?;
-    let founder = cluster.founder();
-    founder.weft_ok(&["network", "create", "demo"])?;
+    let first_manager = cluster.first_manager();
+    first_manager.weft_ok(&["network", "create", "demo"])?;
     create(&cluster, "target", 3, "8000:8000")?;
     create_at(&cluster, "caller", 1, "8001:8000", "node.hostname==n5")?;
     let load = cluster.load(&targets(&cluster))?;
     cluster.in_task_ok("caller.1", &["sh", "-c", CALLER])?;
     let done = ROLLING_UPDATE_STEPS.iter().try_for_each(|change| {
-        let asked = Instant::now();
-        let said = founder.weft_ok_within(4 * cluster.ceiling(), change);
-        println!("{:.1?} for {}", asked.elapsed(), change.join(" "));
-        said.map(drop)
+        let requested = Instant::now();
+        let output = first_manager.weft_ok_within(4 * cluster.timeout(), change);
+        println!("{:.1?} for {}", requested.elapsed(), change.join(" "));
+        output.map(drop)
     });
     cluster.in_task_ok("caller.1", &["touch", "/tmp/stop"])?;
-    let inside = cluster.wait("the caller's last word", || {
-        let said = cluster.in_task_ok("caller.1", &["cat", "/tmp/said"]).ok()?;
-        said.contains("answered").then_some(said)
+    let inside = cluster.wait("the caller's result", || {
+        let output = cluster.in_task_ok("caller.1", &["cat", "/tmp/said"]).ok()?;
+        output.contains("answered").then_some(output)
     })?;
     let report = load.stop()?;
     done?;
@@ -80,24 +80,24 @@ fn updates_scaling_and_draining_under_load_cost_no_request() -> anyhow::Result<(
         .sum();
     println!(
         "outside: {} answered, inside: {inside}; {impatient} tasks were stopped before everybody agreed",
-        report.answered
+        report.succeeded
     );
     assert_eq!(report.failed, Vec::<String>::new());
-    ensure!(report.answered > 1_000, "only {} were answered", report.answered);
-    let answered: usize =
+    ensure!(report.succeeded > 1_000, "only {} succeeded", report.succeeded);
+    let succeeded: usize =
         inside.trim().strip_prefix("answered ").and_then(|n| n.parse().ok()).unwrap_or(0);
-    ensure!(answered > 50, "inside: {inside}");
+    ensure!(succeeded > 50, "inside: {inside}");
     cluster.down()
 }
 
 #[test]
-fn a_published_port_answers_on_every_node_when_the_command_returns() -> anyhow::Result<()> {
+fn a_published_port_responds_on_every_node_when_the_command_returns() -> anyhow::Result<()> {
     let cluster = Cluster::start("returns", 3, 2)?;
-    cluster.founder().weft_ok(&["network", "create", "demo"])?;
+    cluster.first_manager().weft_ok(&["network", "create", "demo"])?;
     for turn in 0..4_u16 {
         let port = 8100 + turn;
         create(&cluster, &format!("web{turn}"), 1, &format!("{port}:8000"))?;
-        // No waiting here: the first request counts.
+        // No waiting here: the first request must succeed.
         for node in cluster.nodes() {
             let page = cluster.get(node, port);
             ensure!(page.is_ok(), "turn {turn}, {}: {page:?}", node.name());
@@ -107,15 +107,16 @@ fn a_published_port_answers_on_every_node_when_the_command_returns() -> anyhow::
 }
 
 #[test]
-fn a_node_that_says_nothing_holds_up_no_update_for_long() -> anyhow::Result<()> {
+fn an_unresponsive_node_does_not_block_an_update_for_long() -> anyhow::Result<()> {
     let cluster = Cluster::start("mute", 3, 1)?;
-    let founder = cluster.founder();
-    founder.weft_ok(&["network", "create", "demo"])?;
-    founder.weft_ok(&["node", "update", "--availability", "drain", "n4"])?;
+    let first_manager = cluster.first_manager();
+    first_manager.weft_ok(&["network", "create", "demo"])?;
+    first_manager.weft_ok(&["node", "update", "--availability", "drain", "n4"])?;
     create(&cluster, "target", 3, "8000:8000")?;
-    // Every node is asked, since a port is published; this one cannot answer, and runs nothing.
+    // A published port needs a confirmation from every node. This one is unreachable, and runs no
+    // tasks.
     cluster.workers[0].cut()?;
-    founder.weft_ok(&["service", "update", "target", "--force"])?;
+    first_manager.weft_ok(&["service", "update", "target", "--force"])?;
     cluster.wait_running("target", 3)?;
     cluster.down()
 }

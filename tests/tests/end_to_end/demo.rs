@@ -1,4 +1,4 @@
-//! The first thing a newcomer does.
+//! `weft demo`, the first command that a new user runs.
 
 use anyhow::Context;
 use nix::sys::signal::Signal;
@@ -19,19 +19,19 @@ fn ok(args: &[&str]) -> anyhow::Result<String> {
     Ok(format!("{out}{err}"))
 }
 
-/// Removes the demo also when an assertion fails.
-struct Down;
+/// Removes the demo even if an assertion fails.
+struct DemoGuard;
 
-impl Drop for Down {
+impl Drop for DemoGuard {
     fn drop(&mut self) {
         drop(demo(&["down"]));
     }
 }
 
 #[test]
-fn the_demo_comes_up_answers_and_leaves_nothing_behind() -> anyhow::Result<()> {
+fn the_demo_starts_responds_and_leaves_nothing_behind() -> anyhow::Result<()> {
     let before = kernel_objects()?;
-    let down = Down;
+    let down = DemoGuard;
     ok(&["up"])?;
     let again = ok(&["up"])?;
     assert!(again.contains("already running"), "{again}");
@@ -48,7 +48,7 @@ fn the_demo_comes_up_answers_and_leaves_nothing_behind() -> anyhow::Result<()> {
     ok(&["start", node])?;
     let nodes = ok(&["exec", "n1", "--", "weft", "node", "ls"])?;
     assert_eq!(nodes.matches("Ready").count(), 5, "{nodes}");
-    who_ends_it_ends_the_program()?;
+    exec_forwards_signals()?;
     ok(&["down"])?;
     ok(&["down"])?;
     assert_eq!(kernel_objects()?, before);
@@ -56,8 +56,8 @@ fn the_demo_comes_up_answers_and_leaves_nothing_behind() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// `demo exec` passes on that it shall end, and returns the program's exit code.
-fn who_ends_it_ends_the_program() -> anyhow::Result<()> {
+/// `demo exec` forwards termination signals, and returns the command's exit code.
+fn exec_forwards_signals() -> anyhow::Result<()> {
     for target in ["n1", "whoami.1"] {
         let mut exec = Command::new(weft_binary()?);
         exec.args(["demo", "exec", target, "--", "sh", "-c"]);
@@ -73,10 +73,10 @@ fn who_ends_it_ends_the_program() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Links, namespaces, mounts, tables and processes of this machine that carry our name.
+/// Lists the demo's links, namespaces, mounts, tables and processes on this machine.
 fn kernel_objects() -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
-    for words in [
+    for args in [
         &["ip", "-o", "link"][..],
         &["ip", "netns", "list"],
         &["cat", "/proc/mounts"],
@@ -84,7 +84,7 @@ fn kernel_objects() -> anyhow::Result<Vec<String>> {
         &["find", "/sys/fs/cgroup", "-type", "d", "-name", "weft*"],
         &["find", "/run", "/var/lib", "-maxdepth", "1", "-name", "weft-demo*"],
     ] {
-        let output = Command::new(words[0]).args(&words[1..]).output()?;
+        let output = Command::new(args[0]).args(&args[1..]).output()?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         found.extend(text.lines().filter(|l| l.contains("weft-demo")).map(str::to_owned));
     }

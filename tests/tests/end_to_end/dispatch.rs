@@ -1,14 +1,14 @@
-//! What managers owe nodes, and nodes their tasks: sessions that are spread, ports of single nodes,
-//! health checks, output that is followed.
+//! Managers, agents and tasks: session balancing, host-mode ports, health checks, and following
+//! logs.
 
 use serde_json::Value;
 use std::process::Stdio;
 use weft_rig::{Host, contract};
 use weft_tests::{Cluster, Whoami, get_from};
 
-/// How many agents of other nodes hold a session with each manager, by its address.
+/// Returns the number of other nodes' agents that have a session with each manager.
 fn agents(cluster: &Cluster) -> Option<Vec<u64>> {
-    let info = cluster.ask(&["cluster", "info", "--format", "json"]).ok()?;
+    let info = cluster.query_json(&["cluster", "info", "--format", "json"]).ok()?;
     let members = info.pointer("/cluster/members")?.as_array()?.clone();
     cluster
         .managers
@@ -22,11 +22,11 @@ fn agents(cluster: &Cluster) -> Option<Vec<u64>> {
         .collect()
 }
 
-/// When each node got the state it has.
+/// Returns when each node entered its current state.
 fn states(cluster: &Cluster) -> anyhow::Result<Vec<(Value, Value, Value)>> {
-    let mut words = vec!["node", "inspect", "--format", "json"];
-    words.extend(cluster.nodes().map(Host::name));
-    let nodes = cluster.ask(&words)?;
+    let mut args = vec!["node", "inspect", "--format", "json"];
+    args.extend(cluster.nodes().map(Host::name));
+    let nodes = cluster.query_json(&args)?;
     let state = |node: &Value| {
         let status = &node["status"];
         (node["id"].clone(), status["state"].clone(), status["since"].clone())
@@ -35,12 +35,11 @@ fn states(cluster: &Cluster) -> anyhow::Result<Vec<(Value, Value, Value)>> {
 }
 
 #[test]
-fn agents_spread_over_managers_again_when_one_returns_and_no_node_is_called_down()
--> anyhow::Result<()> {
+fn agents_rebalance_when_a_manager_returns_and_no_node_is_marked_down() -> anyhow::Result<()> {
     let mut cluster = Cluster::start("spread", 1, 3)?;
-    let founder = cluster.founder().clone();
+    let first_manager = cluster.first_manager().clone();
     for name in ["m2", "m3"] {
-        cluster.join(name, "manager", &founder)?;
+        cluster.join(name, "manager", &first_manager)?;
     }
     cluster.wait_for_voters(3)?;
     let all = |held: &Vec<u64>| held.iter().sum::<u64>() == 3;
@@ -53,7 +52,7 @@ fn agents_spread_over_managers_again_when_one_returns_and_no_node_is_called_down
         agents(&cluster).filter(|held| all(held) && held[2] == 0)
     })?;
     leaves.start_daemon()?;
-    leaves.wait_ready(weft_tests::CEILING)?;
+    leaves.wait_ready(weft_tests::TIMEOUT)?;
     cluster.wait_for_voters(3)?;
     let spread = cluster.wait("one session with each manager", || {
         agents(&cluster).filter(|held| *held == [1, 1, 1])
@@ -76,9 +75,9 @@ fn agents_spread_over_managers_again_when_one_returns_and_no_node_is_called_down
 }
 
 #[test]
-fn a_port_of_mode_host_is_answered_by_the_tasks_own_node_only() -> anyhow::Result<()> {
+fn a_host_mode_port_is_served_only_by_the_node_of_its_task() -> anyhow::Result<()> {
     let cluster = Cluster::start("hostport", 1, 2)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let publish = "mode=host,published=8080,target=8000";
     manager.weft_ok(&[
         "service",
@@ -99,7 +98,7 @@ fn a_port_of_mode_host_is_answered_by_the_tasks_own_node_only() -> anyhow::Resul
     let client = cluster.client.addr().to_string();
     for node in cluster.nodes() {
         if nodes.contains(&node.name()) {
-            let page = cluster.wait("an answer", || cluster.get(node, 8080).ok())?;
+            let page = cluster.wait("a response", || cluster.get(node, 8080).ok())?;
             assert_eq!(Whoami::parse(&page)?.client, client, "the client's own address");
             for url in
                 [format!("http://{}:8080/", node.addr()), "http://127.0.0.1:8080/".to_owned()]
@@ -113,17 +112,17 @@ fn a_port_of_mode_host_is_answered_by_the_tasks_own_node_only() -> anyhow::Resul
     let table = manager.weft_ok(&["service", "ps", "web"])?;
     assert!(table.contains("8080->8000/tcp"), "{table}");
 
-    // Three tasks need three nodes; a fourth waits and says why.
+    // Three tasks need three nodes; a fourth stays pending and reports why.
     manager.weft_ok(&["service", "scale", "-d", "web=4"])?;
     cluster.wait_running("web", 3)?;
     cluster.wait("a reason to wait", || {
-        let tasks = cluster.ask(&["service", "ps", "web", "--format", "json"]).ok()?;
+        let tasks = cluster.query_json(&["service", "ps", "web", "--format", "json"]).ok()?;
         let says = |task: &Value| {
             task["message"].as_str().is_some_and(|m| m.contains("8080/tcp in use by a task"))
         };
         contract::rows(&tasks).iter().any(says).then_some(())
     })?;
-    // The mesh may not have the port meanwhile, on any node.
+    // Meanwhile the routing mesh cannot publish the same port.
     let refused = manager.weft(&[
         "service",
         "create",
@@ -140,9 +139,9 @@ fn a_port_of_mode_host_is_answered_by_the_tasks_own_node_only() -> anyhow::Resul
 }
 
 #[test]
-fn a_port_that_a_program_of_the_host_has_is_named_in_the_tasks_status() -> anyhow::Result<()> {
+fn a_port_in_use_on_the_host_is_named_in_the_task_status() -> anyhow::Result<()> {
     let cluster = Cluster::start("hosttaken", 1, 0)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let mut command = std::process::Command::new("python3");
     command.args(["-m", "http.server", "8081"]);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -161,7 +160,7 @@ fn a_port_that_a_program_of_the_host_has_is_named_in_the_tasks_status() -> anyho
         "whoami",
     ])?;
     cluster.wait("the conflict in the task's status", || {
-        let tasks = cluster.ask(&["service", "ps", "web", "--format", "json"]).ok()?;
+        let tasks = cluster.query_json(&["service", "ps", "web", "--format", "json"]).ok()?;
         let says = |task: &Value| {
             task["error"]
                 .as_str()
@@ -179,7 +178,7 @@ fn a_port_that_a_program_of_the_host_has_is_named_in_the_tasks_status() -> anyho
 #[test]
 fn an_update_whose_tasks_are_never_healthy_rolls_back() -> anyhow::Result<()> {
     let cluster = Cluster::start("healthy", 1, 1)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     manager.weft_ok(&["network", "create", "demo"])?;
     manager.weft_ok(&[
         "service",
@@ -207,14 +206,14 @@ fn an_update_whose_tasks_are_never_healthy_rolls_back() -> anyhow::Result<()> {
 
     manager.weft_ok(&["service", "update", "-d", "web", "--health-cmd", "echo sick; exit 3"])?;
     let status = cluster.wait("a rollback", || {
-        let found = cluster.ask(&["service", "inspect", "web", "--format", "json"]).ok()?;
+        let found = cluster.query_json(&["service", "inspect", "web", "--format", "json"]).ok()?;
         let update = contract::rows(&found).first()?["update"].clone();
         (update["state"] == "rollback-completed").then_some(update)
     })?;
     let why = status["message"].as_str().unwrap_or_default();
     assert!(why.contains("unhealthy") && why.contains("sick"), "{status}");
     let after = cluster.wait_running("web", 2)?;
-    // One was replaced for the try; the other one served all the time.
+    // One task was replaced by the failed update; the other one kept serving.
     let now = cluster.processes(&after)?;
     let kept = processes.iter().filter(|process| now.contains(process));
     assert!(kept.count() >= 1, "{processes:?} and then {now:?}");
@@ -224,8 +223,8 @@ fn an_update_whose_tasks_are_never_healthy_rolls_back() -> anyhow::Result<()> {
 #[test]
 fn a_task_gets_no_connection_before_it_is_healthy() -> anyhow::Result<()> {
     let cluster = Cluster::start("starting", 1, 0)?;
-    let manager = cluster.founder();
-    // Well from its tenth check on.
+    let manager = cluster.first_manager();
+    // Healthy from its tenth check on.
     let check = "echo . >> /tmp/tries; test $(wc -l < /tmp/tries) -ge 10";
     manager.weft_ok(&[
         "service",
@@ -246,27 +245,27 @@ fn a_task_gets_no_connection_before_it_is_healthy() -> anyhow::Result<()> {
         "whoami",
     ])?;
     let starting = cluster.wait("a task that starts", || {
-        let tasks = cluster.ask(&["service", "ps", "web", "--format", "json"]).ok()?;
+        let tasks = cluster.query_json(&["service", "ps", "web", "--format", "json"]).ok()?;
         let task = contract::rows(&tasks).first()?.clone();
         (task["state"] == "starting").then_some(task)
     })?;
     let id = starting["id"].as_str().unwrap_or_default().to_owned();
     let early = cluster.get(manager, 8000);
-    let still = cluster.ask(&["service", "ps", "web", "--format", "json"])?;
+    let still = cluster.query_json(&["service", "ps", "web", "--format", "json"])?;
     if contract::rows(&still)[0]["state"] == "starting" {
         assert!(early.is_err(), "it is refused: {early:?}");
     }
     cluster.wait_running("web", 1)?;
-    cluster.wait_answers(cluster.nodes(), 8000)?;
-    let tasks = cluster.ask(&["service", "ps", "web", "--format", "json"])?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
+    let tasks = cluster.query_json(&["service", "ps", "web", "--format", "json"])?;
     assert_eq!(contract::rows(&tasks)[0]["id"], id.as_str(), "the same task");
     cluster.down()
 }
 
 #[test]
-fn followed_output_has_the_lines_of_tasks_that_start_later() -> anyhow::Result<()> {
+fn following_logs_includes_tasks_that_start_later() -> anyhow::Result<()> {
     let cluster = Cluster::start("followed", 1, 1)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let script = "while true; do echo line of $WEFT_TASK_NAME; sleep 0.2; done";
     manager.weft_ok(&["service", "create", "--name", "talk", "--", "sh", "-c", script])?;
     cluster.wait_running("talk", 1)?;
@@ -288,12 +287,12 @@ fn followed_output_has_the_lines_of_tasks_that_start_later() -> anyhow::Result<(
     cluster.down()
 }
 
-/// Processes that take all the time they get, until dropped.
-struct Busy(Vec<std::process::Child>);
+/// Processes that use all available CPU time, until dropped.
+struct CpuLoad(Vec<std::process::Child>);
 
-impl Busy {
-    fn start(count: usize) -> anyhow::Result<Busy> {
-        let mut busy = Busy(Vec::new());
+impl CpuLoad {
+    fn start(count: usize) -> anyhow::Result<CpuLoad> {
+        let mut busy = CpuLoad(Vec::new());
         for _ in 0..count {
             let mut command = std::process::Command::new("sh");
             command.args(["-c", "while :; do :; done"]);
@@ -303,10 +302,10 @@ impl Busy {
     }
 }
 
-impl Drop for Busy {
+impl Drop for CpuLoad {
     fn drop(&mut self) {
         for child in &mut self.0 {
-            // One that is gone already is all the same.
+            // It may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -315,13 +314,13 @@ impl Drop for Busy {
 
 #[test]
 #[ignore = "takes all of the machine for minutes: run it alone, WEFT_SOAK_SECONDS says for how long"]
-fn no_node_is_called_down_on_a_saturated_machine() -> anyhow::Result<()> {
+fn no_node_is_marked_down_on_a_saturated_machine() -> anyhow::Result<()> {
     let seconds =
         std::env::var_os("WEFT_SOAK_SECONDS").and_then(|text| text.to_str()?.parse().ok());
     let cluster = Cluster::start("saturated", 1, 3)?;
     let before = states(&cluster)?;
     let cores = std::thread::available_parallelism()?.get();
-    let busy = Busy::start(cores * 3)?;
+    let busy = CpuLoad::start(cores * 3)?;
     let end = std::time::Instant::now() + std::time::Duration::from_secs(seconds.unwrap_or(120));
     while std::time::Instant::now() < end {
         std::thread::sleep(std::time::Duration::from_secs(5));

@@ -1,16 +1,16 @@
-//! Docker's own tutorial for Swarm mode, on Weft: its command line on the nodes' sockets.
+//! Runs Docker's Swarm mode tutorial on Weft, with the Docker CLI on the nodes' sockets.
 
 use anyhow::{Context, ensure};
 use std::path::Path;
 use std::process::Command;
 use weft_rig::{Host, Rig};
-use weft_tests::{CEILING, Docker, get_from, weft_binary};
+use weft_tests::{Docker, TIMEOUT, get_from, weft_binary};
 
-/// Where Docker's command line may be: Debian's own is older than the other one.
+/// Possible paths of the Docker CLI. Debian's is the older version.
 const CLIENTS: [&str; 2] = ["/usr/bin/docker", "/usr/local/bin/docker"];
 
-/// Beside the tutorial's options: how long clients watch a service, and tasks may take to end.
-const SOON: &str = "--update-monitor 500ms --stop-grace-period 1s";
+/// Added to the tutorial's options: a short update monitor period and stop grace period.
+const FAST_OPTIONS: &str = "--update-monitor 500ms --stop-grace-period 1s";
 
 /// A node, and `docker` on the socket of its daemon.
 struct Node {
@@ -35,7 +35,7 @@ fn start_engine(rig: &Rig, host: &Host) -> anyhow::Result<Docker> {
 impl Node {
     fn start(host: Host, client: &'static str, options: &[&str]) -> anyhow::Result<Node> {
         host.start_daemon_with(options)?;
-        host.wait_ready(CEILING)?;
+        host.wait_ready(TIMEOUT)?;
         Ok(Node { host, client })
     }
 
@@ -45,29 +45,29 @@ impl Node {
         let mut command = Command::new(self.client);
         command
             .env("DOCKER_HOST", format!("unix://{}", socket.display()))
-            // Without contexts and plugins of whoever runs the tests.
+            // Ignore the contexts and plugins of the user who runs the tests.
             .env("DOCKER_CONFIG", self.host.run_dir())
             .args(line.split(' '));
-        Ok(self.host.run_within(CEILING, command)?)
+        Ok(self.host.run_within(TIMEOUT, command)?)
     }
 
     fn docker(&self, line: &str) -> anyhow::Result<String> {
         let output = self.try_docker(line)?;
-        ensure!(output.success(), "docker {line}: {}", output.said());
+        ensure!(output.success(), "docker {line}: {}", output.combined());
         Ok(output.stdout)
     }
 
-    /// Runs `docker`, and checks that its output has these words.
-    fn shows(&self, line: &str, words: &[&str]) -> anyhow::Result<()> {
+    /// Runs `docker`, and checks that its output contains these strings.
+    fn shows(&self, line: &str, args: &[&str]) -> anyhow::Result<()> {
         let text = self.docker(line)?;
-        for word in words {
+        for word in args {
             ensure!(text.contains(word), "docker {line}: no {word:?} in\n{text}");
         }
         Ok(())
     }
 }
 
-/// The `docker swarm join` command that a text contains, as a person copies it.
+/// Extracts the `docker swarm join` command from output, as a user would copy it.
 fn join_command(text: &str) -> anyhow::Result<&str> {
     let line = text.lines().map(str::trim);
     line.filter_map(|line| line.strip_prefix("docker "))
@@ -75,20 +75,20 @@ fn join_command(text: &str) -> anyhow::Result<&str> {
         .with_context(|| format!("no join command in {text}"))
 }
 
-/// Creates a swarm on one node, and joins the other one by the command that was printed.
+/// Creates a swarm on one node, and joins the other with the command that was printed.
 fn create_a_swarm(n1: &Node, n2: &Node) -> anyhow::Result<()> {
     n1.shows("info", &["Swarm: inactive"])?;
     let refused = n1.try_docker("node ls")?;
-    ensure!(!refused.success() && refused.said().contains("This node is not a swarm manager"));
+    ensure!(!refused.success() && refused.combined().contains("This node is not a swarm manager"));
     let init = format!("swarm init --advertise-addr {}", n1.host.addr());
-    let made = n1.docker(&init)?;
-    ensure!(made.contains("Swarm initialized: current node ("), "{made}");
+    let created = n1.docker(&init)?;
+    ensure!(created.contains("Swarm initialized: current node ("), "{created}");
     n1.shows("info", &["Swarm: active", "Is Manager: true", "Nodes: 1"])?;
     let refused = n1.try_docker(&init)?;
-    ensure!(refused.said().contains("already part of a swarm"));
+    ensure!(refused.combined().contains("already part of a swarm"));
 
     let token = n1.docker("swarm join-token worker")?;
-    ensure!(join_command(&made)? == join_command(&token)?);
+    ensure!(join_command(&created)? == join_command(&token)?);
     let joined = n2.docker(join_command(&token)?)?;
     ensure!(joined.contains("This node joined a swarm as a worker."));
     n2.shows("info", &["Swarm: active", "Is Manager: false"])?;
@@ -96,21 +96,23 @@ fn create_a_swarm(n1: &Node, n2: &Node) -> anyhow::Result<()> {
 }
 
 fn deploy_scale_and_update(n1: &Node, n2: &Node) -> anyhow::Result<()> {
-    // Waits until the task runs, as all of these do.
-    n1.docker(&format!("service create {SOON} --replicas 1 --name helloworld site:1 sleep 9999"))?;
+    // Like the other commands here, this waits until the task runs.
+    n1.docker(&format!(
+        "service create {FAST_OPTIONS} --replicas 1 --name helloworld site:1 sleep 9999"
+    ))?;
     n1.shows("service ls", &["helloworld", "replicated", "1/1", "site:1"])?;
     n1.shows("service inspect --pretty helloworld", &["Replicas:"])?;
     n1.shows("service ps helloworld", &["helloworld.1", "Running"])?;
     n1.docker("service scale helloworld=5")?;
     n1.shows("service ps helloworld", &["helloworld.5"])?;
-    // Containers are those of the node's own engine, on the same socket.
+    // The same socket lists the containers of the node's own engine.
     let here = n2.docker("ps -q")?;
     let container = here.lines().next().context("no container on n2")?;
     n2.shows(&format!("exec {container} id"), &["uid=0"])?;
     n1.docker("service rm helloworld")?;
 
     n1.docker(&format!(
-        "service create {SOON} --name web --publish published=8080,target=80 --replicas 2 \
+        "service create {FAST_OPTIONS} --name web --publish published=8080,target=80 --replicas 2 \
          --update-delay 1s site:1"
     ))?;
     n1.docker("service update --image site:2 web")?;
@@ -128,7 +130,7 @@ fn drain_and_return(rig: &Rig, n1: &Node, n2: &Node) -> anyhow::Result<()> {
     n1.shows("node ls", &["n1", "Leader"])?;
     for node in [n1, n2] {
         let page = format!("http://{}:8080/cgi-bin/page", node.host.addr());
-        rig.wait_for("a page of the new image", CEILING, || {
+        rig.wait_for("a page of the new image", TIMEOUT, || {
             let text = get_from(&client, &page).ok()?;
             text.contains("site:2").then_some(())
         })?;
@@ -137,12 +139,12 @@ fn drain_and_return(rig: &Rig, n1: &Node, n2: &Node) -> anyhow::Result<()> {
 }
 
 #[test]
-fn dockers_tutorial_for_swarm_mode_works_with_dockers_own_command_line() -> anyhow::Result<()> {
+fn the_swarm_mode_tutorial_works_with_the_docker_cli() -> anyhow::Result<()> {
     let clients: Vec<&str> = CLIENTS.into_iter().filter(|path| Path::new(path).exists()).collect();
     let older = clients.first().context("docker is missing")?;
     let newer = clients.last().context("docker is missing")?;
     let rig = Rig::new("docker-api", &weft_binary()?)?;
-    // Only one: an engine takes long to find out that there is no registry, each time it is asked.
+    // Only one node has an engine, since each lookup in the missing registry takes long to fail.
     let [n1, n2] = [rig.host("n1")?, rig.host("n2")?];
     let engine = start_engine(&rig, &n2)?;
     let n1 = Node::start(n1, newer, &[])?;

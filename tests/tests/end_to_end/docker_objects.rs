@@ -1,4 +1,4 @@
-//! Services and stacks by Docker's own command lines, Prometheus and Ansible, on a cluster of Weft.
+//! Manages and discovers Weft's services and stacks with the Docker CLI, Prometheus and Ansible.
 
 mod ansible;
 mod counter;
@@ -10,10 +10,10 @@ use std::process::{Command, Stdio};
 use weft_rig::Output;
 use weft_tests::{Cluster, Docker, get_from};
 
-/// Where Docker's command line may be: Debian's own is older than the other one.
+/// Possible paths of the Docker CLI. Debian's is the older version.
 const CLIENTS: [&str; 2] = ["/usr/bin/docker", "/usr/local/bin/docker"];
-/// Clients wait as long before they call a service stable.
-const SOON: &str = "--update-monitor=500ms";
+/// Shortens the time that clients wait before they consider a service stable.
+const FAST_OPTIONS: &str = "--update-monitor=500ms";
 
 const STACK: &str = r#"
 version: "3.8"
@@ -39,33 +39,33 @@ secrets: {pw: {file: ./pw}}
 configs: {page: {file: ./page}}
 "#;
 
-/// One of Docker's command lines, on the socket of the manager.
+/// One version of the Docker CLI, on the manager's socket.
 struct Client<'a> {
     cluster: &'a Cluster,
     program: &'static str,
 }
 
 impl Client<'_> {
-    fn run(&self, words: &[&str]) -> anyhow::Result<Output> {
-        let manager = self.cluster.founder();
+    fn run(&self, args: &[&str]) -> anyhow::Result<Output> {
+        let manager = self.cluster.first_manager();
         let socket = manager.run_dir().join("docker.sock");
         let mut command = Command::new(self.program);
         command
             .env("DOCKER_HOST", format!("unix://{}", socket.display()))
-            // Without contexts and plugins of whoever runs the tests.
+            // Ignore the contexts and plugins of the user who runs the tests.
             .env("DOCKER_CONFIG", manager.run_dir())
-            // Ansible writes below its home, and refuses to start without UTF-8.
+            // Ansible writes to its home directory, and refuses to start without a UTF-8 locale.
             .env("HOME", manager.run_dir())
             .env("LC_ALL", "C.UTF-8")
-            .args(words);
-        Ok(manager.run_within(self.cluster.ceiling(), command)?)
+            .args(args);
+        Ok(manager.run_within(self.cluster.timeout(), command)?)
     }
 
     fn docker(&self, line: &str) -> anyhow::Result<String> {
-        let words: Vec<&str> = line.split(' ').collect();
-        let output = self.run(&words)?;
+        let args: Vec<&str> = line.split(' ').collect();
+        let output = self.run(&args)?;
         let program = self.program;
-        ensure!(output.success(), "{program} {line}: {}", output.said());
+        ensure!(output.success(), "{program} {line}: {}", output.combined());
         Ok(output.stdout)
     }
 
@@ -90,33 +90,33 @@ fn with_docker() -> anyhow::Result<(Cluster, Docker)> {
         &[("www/cgi-bin/page", "#!/bin/sh\necho\necho role=$ROLE\n")],
         &["CMD [\"httpd\",\"-f\",\"-p\",\"80\",\"-h\",\"/www\"]", "ENV PATH=/bin"],
     )?;
-    // Services run beside those of a swarm, whose usual port is taken.
+    // The engine is also in a swarm, which needs another VXLAN port because Weft has the default.
     let addr = worker.addr().to_string();
     let swarm = ["--advertise-addr", &addr, "--data-path-port", "7789"];
     docker.run(&[&["swarm", "init"], &swarm[..]].concat())?;
     worker.stop_daemon()?;
     let socket = docker.socket().display().to_string();
     worker.start_daemon_with(&["--container-engine", &socket])?;
-    worker.wait_ready(cluster.ceiling())?;
+    worker.wait_ready(cluster.timeout())?;
     Ok((cluster, docker))
 }
 
-/// Each command returns when the tasks are as it wants them.
-fn a_service_lives(client: &Client<'_>) -> anyhow::Result<()> {
+/// Each command returns once the tasks have converged.
+fn service_lifecycle(client: &Client<'_>) -> anyhow::Result<()> {
     client.docker(&format!(
-        "service create --name web {SOON} --stop-grace-period 1s -p 8080:80 site:1"
+        "service create --name web {FAST_OPTIONS} --stop-grace-period 1s -p 8080:80 site:1"
     ))?;
     client.docker("service scale web=3")?;
     let listed = client.docker("service ls --format {{.Name}}:{{.Replicas}}")?;
     ensure!(listed.trim() == "web:3/3", "{listed}");
     client.docker("service update --env-add ROLE=new --update-parallelism 0 web")?;
-    let page = format!("http://{}:8080/cgi-bin/page", client.cluster.founder().addr());
-    let answer = || get_from(&client.cluster.client, &page).ok();
+    let page = format!("http://{}:8080/cgi-bin/page", client.cluster.first_manager().addr());
+    let response = || get_from(&client.cluster.client, &page).ok();
     client
         .cluster
-        .wait("the new variable", || answer().filter(|text| text.contains("role=new")))?;
+        .wait("the new variable", || response().filter(|text| text.contains("role=new")))?;
     client.docker("service rollback web")?;
-    client.cluster.wait("the old page", || answer().filter(|text| !text.contains("role=new")))?;
+    client.cluster.wait("the old page", || response().filter(|text| !text.contains("role=new")))?;
     let replicas = "service inspect web --format {{.Spec.Mode.Replicated.Replicas}}";
     ensure!(client.docker(replicas)?.trim() == "3");
     client.docker("service rm web")?;
@@ -128,9 +128,9 @@ fn a_service_lives(client: &Client<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What Docker's form cannot say survives a change by Docker.
+/// Settings that Docker's API cannot express survive an update through it.
 fn a_schedule_is_kept(client: &Client<'_>) -> anyhow::Result<()> {
-    let manager = client.cluster.founder();
+    let manager = client.cluster.first_manager();
     manager.weft_ok(&[
         "service",
         "create",
@@ -150,14 +150,14 @@ fn a_schedule_is_kept(client: &Client<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn a_stack_comes_and_goes(client: &Client<'_>, dir: &Path) -> anyhow::Result<()> {
+fn stack_lifecycle(client: &Client<'_>, dir: &Path) -> anyhow::Result<()> {
     let file = dir.join("stack.yaml").display().to_string();
     fs::write(&file, STACK)?;
     fs::write(dir.join("pw"), "hunter2")?;
     fs::write(dir.join("page"), "#!/bin/sh\necho\ncat /run/secrets/pw\n")?;
     let deploy = || client.docker(&format!("stack deploy -c {file} shop"));
     deploy()?;
-    let page = format!("http://{}:8081/cgi-bin/extra", client.cluster.founder().addr());
+    let page = format!("http://{}:8081/cgi-bin/extra", client.cluster.first_manager().addr());
     client.cluster.wait("a page with the secret", || {
         let text = get_from(&client.cluster.client, &page).ok()?;
         text.contains("hunter2").then_some(())
@@ -174,20 +174,20 @@ fn a_stack_comes_and_goes(client: &Client<'_>, dir: &Path) -> anyhow::Result<()>
     ensure!(tasks()? == before, "a second deployment restarts nothing");
     let stacks = client.docker("stack ls --format {{.Name}}:{{.Services}}")?;
     ensure!(stacks.trim() == "shop:2", "{stacks}");
-    let own = client.cluster.founder().weft_ok(&["stack", "ls", "--format", "json"])?;
+    let own = client.cluster.first_manager().weft_ok(&["stack", "ls", "--format", "json"])?;
     ensure!(own.contains("shop"), "both tools see one stack: {own}");
 
     let removed = client.run(&["stack", "rm", "shop"])?;
-    ensure!(removed.success(), "{}", removed.said());
+    ensure!(removed.success(), "{}", removed.combined());
     client.nothing_is_left_of("shop")
 }
 
-/// Prometheus finds tasks by itself, with the socket in its configuration.
+/// Prometheus discovers tasks through the socket, with its Swarm service discovery.
 fn prometheus_finds_tasks(client: &Client<'_>) -> anyhow::Result<()> {
-    let manager = client.cluster.founder();
+    let manager = client.cluster.first_manager();
     client.docker("network create --driver overlay watched")?;
     client.docker(&format!(
-        "service create --name seen --network watched {SOON} --stop-grace-period 1s site:1"
+        "service create --name seen --network watched {FAST_OPTIONS} --stop-grace-period 1s site:1"
     ))?;
     let dir = client.cluster.rig.layout().host_dir("n1").join("prometheus");
     fs::create_dir_all(&dir)?;
@@ -222,32 +222,33 @@ fn prometheus_finds_tasks(client: &Client<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A service moves from the swarm of the worker's Docker, where its container is before and after.
-fn a_service_moves_over_from_swarm(cluster: &Cluster, docker: &Docker) -> anyhow::Result<()> {
-    let manager = cluster.founder();
+/// Migrates a service from a swarm to Weft. Its container runs in the worker's Docker before and
+/// after.
+fn a_service_migrates_from_swarm(cluster: &Cluster, docker: &Docker) -> anyhow::Result<()> {
+    let manager = cluster.first_manager();
     docker.run(&["network", "create", "--driver", "overlay", "moving"])?;
     let create = "service create --detach --no-resolve-image --name moved --stop-grace-period 1s";
     let create = create.split(' ').chain(["site:1", "sleep", "9999"]);
     docker.run(&create.collect::<Vec<_>>())?;
     let socket = format!("unix://{}", docker.socket().display());
     let import = ["cluster", "import", "--stopped", "--docker-host", &socket];
-    let first = manager.weft_ok_within(cluster.ceiling(), &import)?;
+    let first = manager.weft_ok_within(cluster.timeout(), &import)?;
     for name in ["moving", "moved"] {
-        let made = |line: &str| line.contains(name) && line.contains("created");
-        ensure!(first.lines().any(made), "no {name} in {first}");
+        let created = |line: &str| line.contains(name) && line.contains("created");
+        ensure!(first.lines().any(created), "no {name} in {first}");
     }
-    let second = manager.weft_ok_within(cluster.ceiling(), &import)?;
+    let second = manager.weft_ok_within(cluster.timeout(), &import)?;
     ensure!(!second.contains("created") && !second.contains("updated"), "{second}");
     docker.run(&["service", "rm", "moved"])?;
-    // Returns when it runs.
-    manager.weft_ok_within(cluster.ceiling(), &["service", "start", "moved"])?;
+    // Returns once the service runs.
+    manager.weft_ok_within(cluster.timeout(), &["service", "start", "moved"])?;
     manager.weft_ok(&["service", "rm", "moved"])?;
     docker.run(&["swarm", "leave", "--force"])?;
     Ok(())
 }
 
 #[test]
-fn services_and_stacks_live_and_end_by_dockers_own_command_lines() -> anyhow::Result<()> {
+fn the_docker_cli_manages_services_and_stacks() -> anyhow::Result<()> {
     let (cluster, docker) = with_docker()?;
     let clients: Vec<Client<'_>> = CLIENTS
         .into_iter()
@@ -257,18 +258,18 @@ fn services_and_stacks_live_and_end_by_dockers_own_command_lines() -> anyhow::Re
     let last = clients.last().context("docker is missing")?;
     let dir = cluster.rig.layout().host_dir("n1");
     for client in &clients {
-        a_service_lives(client)?;
-        // Again at once: nothing of the first one may be in the way.
+        service_lifecycle(client)?;
+        // Repeat immediately: nothing of the first round may be in the way.
         for _ in 0..2 {
-            a_stack_comes_and_goes(client, &dir)?;
+            stack_lifecycle(client, &dir)?;
         }
     }
-    counter::counts_by_both_tools(&clients, &docker)?;
+    counter::works_with_both_tools(&clients, &docker)?;
     a_schedule_is_kept(last)?;
     prometheus_finds_tasks(last)?;
     ansible::a_playbook_changes_only_what_differs(last)?;
-    a_service_moves_over_from_swarm(&cluster, &docker)?;
-    cluster.wait("the end of all containers", || {
+    a_service_migrates_from_swarm(&cluster, &docker)?;
+    cluster.wait("all containers to stop", || {
         let left = docker.run(&["ps", "-q"]).ok()?;
         left.trim().is_empty().then_some(())
     })?;

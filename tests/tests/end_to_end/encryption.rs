@@ -1,5 +1,5 @@
-//! Encrypted networks on a whole cluster: what people see of them, and what somebody on the wire does
-//! not.
+//! Encrypted networks in a whole cluster: they work for users, and reveal nothing to an
+//! eavesdropper.
 
 use serde_json::Value;
 use std::fs;
@@ -8,48 +8,48 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use weft_rig::Host;
 use weft_tests::{Cluster, Whoami, get_from};
 
-/// Requests that say something about what a fault costs.
-const ENOUGH: usize = 40;
+/// Minimum number of requests for a meaningful result.
+const MIN_REQUESTS: usize = 40;
 
-/// What only tasks say to each other.
+/// A string that only tasks send to each other.
 const CANARY: &str = "the-canary-of-the-cluster-sings";
 
-/// Everything on a node's cable, from now on.
-struct Tap<'a> {
+/// A packet capture on a node's network interface.
+struct Capture<'a> {
     host: &'a Host,
     tcpdump: Child,
 }
 
-impl<'a> Tap<'a> {
+impl<'a> Capture<'a> {
     fn on(cluster: &Cluster, host: &'a Host) -> anyhow::Result<Self> {
         match fs::remove_file(Self::file(host)) {
             Err(why) if why.kind() != std::io::ErrorKind::NotFound => return Err(why.into()),
             Ok(()) | Err(_) => {}
         }
         let mut command = Command::new("tcpdump");
-        // What the kernel gathers for a second would be lost when it is ended.
+        // Packets that the kernel buffers for a second would be lost when the capture stops.
         command
             .args(["-Z", "root", "-i", "eth0", "--immediate-mode", "-U", "-s", "0", "-w"])
             .arg(Self::file(host))
             .stdout(Stdio::null())
             .stderr(Stdio::null());
         let tcpdump = host.spawn_here(&mut command)??;
-        let tap = Tap { host, tcpdump };
+        let capture = Capture { host, tcpdump };
         cluster.wait("tcpdump", || {
             let file = fs::metadata(Self::file(host)).ok()?;
             (file.len() > 0).then_some(())
         })?;
-        Ok(tap)
+        Ok(capture)
     }
 
     fn file(host: &Host) -> std::path::PathBuf {
         host.dir().join("all.pcap")
     }
 
-    /// Ends it, and says whether something was on the cable.
+    /// Stops the capture, and reports whether it contains `what`.
     fn saw(mut self, what: &str) -> anyhow::Result<(usize, bool)> {
         let pid = nix::unistd::Pid::from_raw(i32::try_from(self.tcpdump.id())?);
-        // It writes what it still holds.
+        // SIGINT makes it flush its buffer.
         nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT)?;
         self.tcpdump.wait()?;
         let all = fs::read(Self::file(self.host))?;
@@ -59,16 +59,16 @@ impl<'a> Tap<'a> {
     }
 }
 
-impl Drop for Tap<'_> {
+impl Drop for Capture<'_> {
     fn drop(&mut self) {
         drop(self.tcpdump.kill());
         drop(self.tcpdump.wait());
     }
 }
 
-/// `talk`, once on every node, published nowhere.
+/// Creates the service `talk`, with a task on every node and no published port.
 fn talk(cluster: &Cluster, network: &str, nodes: usize) -> anyhow::Result<()> {
-    cluster.founder().weft_ok(&[
+    cluster.first_manager().weft_ok(&[
         "service",
         "create",
         "--name",
@@ -85,13 +85,13 @@ fn talk(cluster: &Cluster, network: &str, nodes: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A task asks the service at its virtual address, so that the answer comes from any node. Not by its
-/// name: names are the daemon's own work.
-fn ask(cluster: &Cluster, task: &str, vip: &str) -> anyhow::Result<String> {
+/// Requests the service's virtual IP from a task, so that any node may respond. Does not use the
+/// name, since DNS depends on the daemon.
+fn request(cluster: &Cluster, task: &str, vip: &str) -> anyhow::Result<String> {
     let url = format!("http://{vip}:8000/?{CANARY}");
     let header = format!("x-canary: {CANARY}");
-    let words = ["curl", "-sS", "--fail", "-m", "5", "-H", &header, &url];
-    cluster.in_task_ok(task, &words)
+    let args = ["curl", "-sS", "--fail", "-m", "5", "-H", &header, &url];
+    cluster.in_task_ok(task, &args)
 }
 
 fn vip(cluster: &Cluster, task: &str) -> anyhow::Result<String> {
@@ -102,9 +102,9 @@ fn vip(cluster: &Cluster, task: &str) -> anyhow::Result<String> {
     })
 }
 
-/// What a node says of itself.
+/// Returns the description that a node reports.
 fn description(cluster: &Cluster, host: &Host) -> anyhow::Result<Value> {
-    let node = cluster.founder().weft_json(&["node", "inspect", host.name()])?;
+    let node = cluster.first_manager().weft_json(&["node", "inspect", host.name()])?;
     Ok(node.pointer("/0/description").unwrap_or(&node["description"]).clone())
 }
 
@@ -114,10 +114,9 @@ fn tasks(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
 }
 
 #[test]
-fn networks_are_encrypted_unless_somebody_says_no_and_nothing_is_readable_between_nodes()
--> anyhow::Result<()> {
+fn networks_are_encrypted_by_default_and_nothing_is_readable_between_nodes() -> anyhow::Result<()> {
     let cluster = Cluster::start("encrypt", 1, 2)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     for host in cluster.nodes() {
         let node = description(&cluster, host)?;
         assert_eq!(node["encrypts"], true, "{node}");
@@ -137,18 +136,18 @@ fn networks_are_encrypted_unless_somebody_says_no_and_nothing_is_readable_betwee
     };
     assert_eq!((encrypted("safe"), encrypted("open")), (Some(true), Some(false)));
 
-    // First that this test would see it.
+    // First check that this test would detect plaintext.
     for (network, readable) in [("open", true), ("safe", false)] {
         talk(&cluster, network, 3)?;
-        let tap = Tap::on(&cluster, &cluster.workers[0])?;
+        let capture = Capture::on(&cluster, &cluster.workers[0])?;
         let asking = tasks(&cluster)?;
         let vip = vip(&cluster, &asking[0])?;
         for task in &asking {
             for _ in 0..6 {
-                cluster.wait("an answer", || ask(&cluster, task, &vip).ok())?;
+                cluster.wait("a response", || request(&cluster, task, &vip).ok())?;
             }
         }
-        let (bytes, seen) = tap.saw(CANARY)?;
+        let (bytes, seen) = capture.saw(CANARY)?;
         assert!(bytes > 1000, "{bytes} bytes on {network}");
         assert_eq!(seen, readable, "on {network}");
         manager.weft_ok(&["service", "rm", "talk"])?;
@@ -156,30 +155,31 @@ fn networks_are_encrypted_unless_somebody_says_no_and_nothing_is_readable_betwee
     cluster.down()
 }
 
-/// Tasks that talk from their first moment to their last, while their network and they come, are replaced
-/// and go.
-fn come_and_go(cluster: &Cluster, vip: &str) -> anyhow::Result<()> {
-    let founder = cluster.founder();
-    founder.weft_ok(&["network", "create", "passes"])?;
+/// Runs tasks that send traffic for their whole lifetime, while they and their network are created,
+/// replaced and removed.
+fn churn_tasks(cluster: &Cluster, vip: &str) -> anyhow::Result<()> {
+    let first_manager = cluster.first_manager();
+    first_manager.weft_ok(&["network", "create", "passes"])?;
     let talk = format!(
         "while :; do curl -s -m 1 -o /dev/null -H 'x-canary: {CANARY}' http://{vip}:8000/; done"
     );
     let create = ["service", "create", "--name", "passes", "--mode", "global"];
     let networks = ["--network", "passes", "--network", "safe"];
     let talk = ["--", "sh", "-c", &talk];
-    founder.weft_ok(&[&create[..], &networks, &talk].concat())?;
+    first_manager.weft_ok(&[&create[..], &networks, &talk].concat())?;
     let again = ["service", "update", "passes", "--force"];
     let at_once = ["--update-parallelism", "0", "--update-monitor", "1s"];
-    founder.weft_ok_within(2 * cluster.ceiling(), &[&again[..], &at_once].concat())?;
-    founder.weft_ok(&["service", "rm", "passes"])?;
-    // Its last tasks may still end.
-    cluster
-        .wait("the end of the network", || founder.weft_ok(&["network", "rm", "passes"]).ok())?;
+    first_manager.weft_ok_within(2 * cluster.timeout(), &[&again[..], &at_once].concat())?;
+    first_manager.weft_ok(&["service", "rm", "passes"])?;
+    // Its last tasks may still be stopping.
+    cluster.wait("the network to be removed", || {
+        first_manager.weft_ok(&["network", "rm", "passes"]).ok()
+    })?;
     Ok(())
 }
 
-/// Takes away what a node encrypts with, one part after the other, while tasks go on to talk.
-fn take_away(host: &Host, talk: impl Fn()) -> anyhow::Result<()> {
+/// Deletes a node's encryption setup, one part at a time, while tasks keep sending.
+fn delete_encryption_setup(host: &Host, talk: impl Fn()) -> anyhow::Result<()> {
     let tunnel = host.run_dir().join("netns/encryption");
     let tunnel = format!("--net={}", tunnel.display());
     for part in [
@@ -188,41 +188,43 @@ fn take_away(host: &Host, talk: impl Fn()) -> anyhow::Result<()> {
         "ip link set wg0 down",
         "ip link del wg0",
     ] {
-        let words: Vec<_> = part.split(' ').collect();
-        let taken = host.sh(&[&["nsenter", &tunnel], &words[..]].concat())?;
-        anyhow::ensure!(taken.success(), "{part}: {}", taken.said());
+        let args: Vec<_> = part.split(' ').collect();
+        let taken = host.sh(&[&["nsenter", &tunnel], &args[..]].concat())?;
+        anyhow::ensure!(taken.success(), "{part}: {}", taken.combined());
         talk();
     }
     Ok(())
 }
 
 #[test]
-fn requests_go_on_unreadable_while_keys_change_every_second_and_daemons_and_leaders_die()
+fn requests_stay_encrypted_while_keys_change_every_second_and_daemons_and_leaders_die()
 -> anyhow::Result<()> {
     let cluster = Cluster::start("rekey", 3, 1)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     manager.weft_ok(&["network", "create", "safe"])?;
     talk(&cluster, "safe", 4)?;
     let asking = tasks(&cluster)?;
     let vip = vip(&cluster, &asking[0])?;
-    let taps =
-        cluster.nodes().map(|node| Tap::on(&cluster, node)).collect::<anyhow::Result<Vec<_>>>()?;
+    let captures = cluster
+        .nodes()
+        .map(|node| Capture::on(&cluster, node))
+        .collect::<anyhow::Result<Vec<_>>>()?;
     for task in &asking {
-        cluster.wait("a first answer", || ask(&cluster, task, &vip).ok())?;
+        cluster.wait("a first response", || request(&cluster, task, &vip).ok())?;
     }
     manager.weft_ok(&["cluster", "keys", "--every", "1s"])?;
     let newest = || -> Option<u64> {
-        let keys = cluster.ask(&["cluster", "keys", "--format", "json"]).ok()?;
+        let keys = cluster.query_json(&["cluster", "keys", "--format", "json"]).ok()?;
         keys["epochs"].as_array()?.last()?["number"].as_u64()
     };
     let stop = AtomicBool::new(false);
     let (answered, failed) = std::thread::scope(|scope| -> anyhow::Result<_> {
         let load = scope.spawn(|| {
             let (mut answered, mut failed) = (0, Vec::new());
-            // Everything may be over within seconds: enough is asked all the same.
-            while !stop.load(Ordering::Relaxed) || answered + failed.len() < ENOUGH {
+            // The faults may be over within seconds, so continue until there are enough requests.
+            while !stop.load(Ordering::Relaxed) || answered + failed.len() < MIN_REQUESTS {
                 for task in &asking {
-                    match ask(&cluster, task, &vip) {
+                    match request(&cluster, task, &vip) {
                         Ok(_) => answered += 1,
                         Err(error) => failed.push(format!("{task}: {error:#}")),
                     }
@@ -231,43 +233,44 @@ fn requests_go_on_unreadable_while_keys_change_every_second_and_daemons_and_lead
             (answered, failed)
         });
         let outcome = (|| {
-            let begun = cluster.wait("the first keys", newest)?;
+            let started = cluster.wait("the first keys", newest)?;
             for restarted in [&cluster.workers[0], cluster.leader()?] {
                 restarted.kill_daemon()?;
                 cluster.wait("a leader", || cluster.leader().ok())?;
                 restarted.start_daemon()?;
-                restarted.wait_ready(cluster.ceiling())?;
+                restarted.wait_ready(cluster.timeout())?;
                 cluster.wait_for_nodes(4)?;
             }
-            come_and_go(&cluster, &vip)?;
-            cluster.wait("ten more keys", || newest().filter(|newest| *newest >= begun + 10))
+            churn_tasks(&cluster, &vip)?;
+            cluster.wait("ten more keys", || newest().filter(|newest| *newest >= started + 10))
         })();
         stop.store(true, Ordering::Relaxed);
         let load = load.join().map_err(|_| anyhow::anyhow!("the load panicked"))?;
         outcome.map(|_| load)
     })?;
     assert_eq!(failed, Vec::<String>::new(), "of {answered} and these");
-    take_away(&cluster.workers[0], || {
+    delete_encryption_setup(&cluster.workers[0], || {
         for task in &asking {
-            // Whether it is answered or not: it is said.
-            drop(ask(&cluster, task, &vip));
+            // The response does not matter, only that the request is sent.
+            drop(request(&cluster, task, &vip));
         }
     })?;
-    for tap in taps {
-        let (bytes, seen) = tap.saw(CANARY)?;
+    for capture in captures {
+        let (bytes, seen) = capture.saw(CANARY)?;
         assert!(bytes > 100_000 && !seen, "{bytes} bytes, readable: {seen}");
     }
     cluster.down()
 }
 
 #[test]
-fn a_cluster_that_cannot_encrypt_says_so_and_tasks_only_go_where_it_can() -> anyhow::Result<()> {
+fn a_cluster_that_cannot_encrypt_reports_it_and_schedules_only_on_nodes_that_can()
+-> anyhow::Result<()> {
     let mut cluster = Cluster::start("unable", 1, 0)?;
-    let manager = cluster.founder().clone();
+    let manager = cluster.first_manager().clone();
     manager.stop_daemon()?;
     manager.start_daemon_with(&["--wireguard", "none"])?;
-    manager.wait_ready(cluster.ceiling())?;
-    cluster.wait("what the node says of itself", || {
+    manager.wait_ready(cluster.timeout())?;
+    cluster.wait("the node's description", || {
         let node = description(&cluster, &manager).ok()?;
         (node["encrypts"] == false).then_some(())
     })?;
@@ -279,7 +282,7 @@ fn a_cluster_that_cannot_encrypt_says_so_and_tasks_only_go_where_it_can() -> any
     cluster.join("able", "worker", &manager)?;
     cluster.wait_for_nodes(2)?;
     manager.weft_ok(&["network", "create", "safe"])?;
-    let words = [
+    let args = [
         "service",
         "create",
         "--name",
@@ -292,18 +295,18 @@ fn a_cluster_that_cannot_encrypt_says_so_and_tasks_only_go_where_it_can() -> any
         "weft",
         "whoami",
     ];
-    manager.weft_ok(&words)?;
+    manager.weft_ok(&args)?;
     let running = cluster.wait_running("talk", 3)?;
     assert!(running.iter().all(|(_, node)| node == "able"), "{running:?}");
     cluster.down()
 }
 
 #[test]
-fn what_comes_through_another_node_is_not_readable_between_nodes() -> anyhow::Result<()> {
+fn routing_mesh_traffic_is_not_readable_between_nodes() -> anyhow::Result<()> {
     let cluster = Cluster::start("meshed", 1, 1)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let there = format!("node.hostname=={}", cluster.workers[0].name());
-    let words = [
+    let args = [
         "service",
         "create",
         "--name",
@@ -316,24 +319,24 @@ fn what_comes_through_another_node_is_not_readable_between_nodes() -> anyhow::Re
         "weft",
         "whoami",
     ];
-    manager.weft_ok(&words)?;
-    cluster.wait_answers(cluster.nodes(), 8000)?;
-    // First as it is, then that this test would see it.
+    manager.weft_ok(&args)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
+    // First with the default, then unencrypted to check that this test would detect plaintext.
     for readable in [false, true] {
         if readable {
             manager.weft_ok(&["cluster", "update", "--ingress-encrypted", "false"])?;
         }
-        let tap = Tap::on(&cluster, &cluster.workers[0])?;
+        let capture = Capture::on(&cluster, &cluster.workers[0])?;
         let url = format!("http://{}:8000/?{CANARY}", manager.addr());
         for _ in 0..10 {
-            cluster.wait("an answer through the other node", || {
+            cluster.wait("a response through the other node", || {
                 let page = get_from(&cluster.client, &url).ok()?;
-                // The client's own address, whatever the packets went through.
+                // The task sees the client's own address on every path.
                 let page = Whoami::parse(&page).ok()?;
                 (page.client == cluster.client.addr().to_string()).then_some(())
             })?;
         }
-        let (bytes, seen) = tap.saw(CANARY)?;
+        let (bytes, seen) = capture.saw(CANARY)?;
         assert!(bytes > 1000, "{bytes} bytes");
         assert_eq!(seen, readable);
     }

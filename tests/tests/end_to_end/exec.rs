@@ -1,5 +1,5 @@
-//! People reach into running tasks from their own machines: programs of the node and containers, whichever
-//! node they are on and whichever manager is asked.
+//! Remote users access running tasks with exec, cp and port forwarding: processes and containers,
+//! on any node and through any manager.
 
 use anyhow::{Context, ensure};
 use nix::pty::{Winsize, openpty};
@@ -14,13 +14,14 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use weft_rig::contract;
-use weft_tests::{Cluster, Desk, Docker, get_from};
+use weft_tests::{Cluster, Docker, Workstation, get_from};
 
-/// Size of the data that goes in and out again: several windows of the flow control.
+/// Size of the data that is sent in and read back: several flow control windows.
 const DATA_BYTES: usize = 5_000_003;
 
-/// `web` is a program of the last node, and `box` a container there. Both are of the stack shop.
-fn world(name: &str) -> anyhow::Result<(Cluster, Docker)> {
+/// `web` is a process on the last node, and `box` a container there. Both belong to the stack
+/// `shop`.
+fn start_cluster(name: &str) -> anyhow::Result<(Cluster, Docker)> {
     let cluster = Cluster::start(name, 2, 1)?;
     let worker = &cluster.workers[0];
     let docker = Docker::start(&cluster.rig, worker)?;
@@ -28,27 +29,32 @@ fn world(name: &str) -> anyhow::Result<(Cluster, Docker)> {
     worker.stop_daemon()?;
     let socket = docker.socket().display().to_string();
     worker.start_daemon_with(&["--container-engine", &socket])?;
-    worker.wait_ready(cluster.ceiling())?;
+    worker.wait_ready(cluster.timeout())?;
     let create = ["service", "create", "-d", "--label", "weft.stack=shop"];
     let place = ["--constraint", "node.hostname==n3", "--name"];
     let web = [&create[..], &place, &["web", "--", "weft", "whoami"]].concat();
-    cluster.founder().weft_ok(&web)?;
+    cluster.first_manager().weft_ok(&web)?;
     let image = ["box", "--image", "box:1", "--", "sleep", "100000"];
-    cluster.founder().weft_ok(&[&create[..], &place, &image].concat())?;
+    cluster.first_manager().weft_ok(&[&create[..], &place, &image].concat())?;
     for service in ["web", "box"] {
         cluster.wait_running(service, 1)?;
     }
     Ok((cluster, docker))
 }
 
-/// Both kinds of tasks answer as Docker does.
+/// Both kinds of tasks behave as with `docker exec`.
 fn a_command_has_its_own_exit_code_streams_and_settings(
-    desk: &Desk,
+    workstation: &Workstation,
     target: &str,
 ) -> anyhow::Result<()> {
-    desk.fails("ada", &["exec", target, "--", "sh", "-c", "echo sad >&2; exit 7"], 7, "sad\n")?;
-    desk.fails("ada", &["exec", target, "--", "no-such-program"], 127, "no-such-program")?;
-    desk.fails("ada", &["exec", target, "--", "/etc/hosts"], 126, "/etc/hosts")?;
+    workstation.fails(
+        "ada",
+        &["exec", target, "--", "sh", "-c", "echo sad >&2; exit 7"],
+        7,
+        "sad\n",
+    )?;
+    workstation.fails("ada", &["exec", target, "--", "no-such-program"], 127, "no-such-program")?;
+    workstation.fails("ada", &["exec", target, "--", "/etc/hosts"], 126, "/etc/hosts")?;
     let settings = [
         "exec",
         "-e",
@@ -63,45 +69,45 @@ fn a_command_has_its_own_exit_code_streams_and_settings(
         "-c",
         "echo $COLOUR; pwd; id -u",
     ];
-    assert_eq!(desk.ok(&settings)?, "blue\n/etc\n65534\n");
+    assert_eq!(workstation.ok(&settings)?, "blue\n/etc\n65534\n");
     Ok(())
 }
 
-/// Several megabytes go in and come out as they were.
-fn data_passes_unchanged(desk: &Desk, target: &str) -> anyhow::Result<()> {
-    let (sent, received) = (desk.path("sent"), desk.path("received"));
+/// Several megabytes pass through unchanged.
+fn data_passes_unchanged(workstation: &Workstation, target: &str) -> anyhow::Result<()> {
+    let (sent, received) = (workstation.path("sent"), workstation.path("received"));
     let mut data = Vec::new();
     File::open("/dev/urandom")?.take(DATA_BYTES as u64).read_to_end(&mut data)?;
     fs::write(&sent, &data)?;
-    let mut command = desk.command("ada", &["exec", "-i", target, "--", "cat"])?;
+    let mut command = workstation.command("ada", &["exec", "-i", target, "--", "cat"])?;
     command.stdin(File::open(&sent)?).stdout(File::create(&received)?);
-    let output = desk.spawn(command)?.wait_with_output()?;
+    let output = workstation.spawn(command)?.wait_with_output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     ensure!(fs::read(&received)? == data, "it came back changed");
     Ok(())
 }
 
 /// A shell in a terminal whose size changes.
-fn a_terminal_follows_its_size(desk: &Desk, target: &str) -> anyhow::Result<()> {
+fn a_terminal_follows_its_size(workstation: &Workstation, target: &str) -> anyhow::Result<()> {
     let size =
         |rows, columns| Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     let terminal = openpty(&size(40, 100), None)?;
-    let mut command = desk.command("ada", &["exec", "-it", target, "--", "sh"])?;
+    let mut command = workstation.command("ada", &["exec", "-it", target, "--", "sh"])?;
     let inside = || terminal.slave.try_clone().map(Stdio::from);
     command.stdin(inside()?).stdout(inside()?).stderr(inside()?);
-    let mut child = desk.spawn(command)?;
+    let mut child = workstation.spawn(command)?;
     let (mut keys, shown) =
         (File::from(terminal.master.try_clone()?), Screen::of(&terminal.master)?);
     keys.write_all(b"echo size $(stty size </dev/tty 2>/dev/null || echo none)\n")?;
     let done = shown.wait("size 40 100").and_then(|()| {
         resize(&terminal.master, 50, 120)?;
-        // The client is in no session of this terminal, so the kernel does not tell it.
+        // This is not the client's controlling terminal, so the kernel does not send it the signal.
         kill(Pid::from_raw(i32::try_from(child.id())?), Signal::SIGWINCH)?;
         keys.write_all(
             b"while [ \"$(stty size </dev/tty)\" != '50 120' ]; do :; done; echo it is\\ larger\n",
         )?;
         shown.wait("it is larger")?;
-        // Control-C ends what runs in the terminal, and not the shell.
+        // Ctrl-C stops the foreground process, and not the shell.
         keys.write_all(b"echo begun\\ it; sleep 100000\n")?;
         shown.wait("begun it")?;
         keys.write_all(b"\x03")?;
@@ -123,7 +129,7 @@ fn resize(terminal: &OwnedFd, rows: u16, columns: u16) -> anyhow::Result<()> {
     Ok(rustix::termios::tcsetwinsize(terminal, size)?)
 }
 
-/// What a terminal has shown.
+/// The output of a terminal so far.
 struct Screen(Arc<Mutex<Vec<u8>>>);
 
 impl Screen {
@@ -132,7 +138,7 @@ impl Screen {
         let screen = Screen(Arc::clone(&text));
         std::thread::spawn(move || {
             let mut buffer = [0; 4096];
-            // Ends with the terminal.
+            // Exits when the terminal is closed.
             while let Ok(count @ 1..) = from.read(&mut buffer) {
                 let mut text = text.lock().unwrap_or_else(PoisonError::into_inner);
                 text.extend_from_slice(&buffer[..count]);
@@ -148,15 +154,21 @@ impl Screen {
 
     fn wait(&self, wanted: &str) -> anyhow::Result<()> {
         let shown = || self.text().contains(wanted).then_some(());
-        weft_rig::poll::until(weft_tests::CEILING, shown)
+        weft_rig::poll::until(weft_tests::TIMEOUT, shown)
             .with_context(|| format!("the terminal does not show {wanted:?}"))
     }
 }
 
-/// A command that runs until it is ended; its number makes it known among the others.
-fn long(desk: &Desk, who: &str, target: &str, number: &str) -> anyhow::Result<Child> {
+/// Starts a command that runs until it is killed. `number` identifies its process.
+fn spawn_long_command(
+    workstation: &Workstation,
+    who: &str,
+    target: &str,
+    number: &str,
+) -> anyhow::Result<Child> {
     let script = format!("echo begun; exec sleep {number}");
-    let mut child = desk.spawn(desk.command(who, &["exec", target, "--", "sh", "-c", &script])?)?;
+    let mut child = workstation
+        .spawn(workstation.command(who, &["exec", target, "--", "sh", "-c", &script])?)?;
     let mut line = String::new();
     let stdout = child.stdout.as_mut().context("no output")?;
     BufReader::new(stdout).read_line(&mut line)?;
@@ -169,55 +181,60 @@ fn long(desk: &Desk, who: &str, target: &str, number: &str) -> anyhow::Result<Ch
 }
 
 /// Waits until no process of a task has this number in its command line.
-fn wait_gone(cluster: &Cluster, desk: &Desk, target: &str, number: &str) -> anyhow::Result<()> {
+fn wait_gone(
+    cluster: &Cluster,
+    workstation: &Workstation,
+    target: &str,
+    number: &str,
+) -> anyhow::Result<()> {
     // The pattern does not match itself.
     let (head, tail) = number.split_at(number.len() - 1);
-    let look = format!(
+    let check = format!(
         "for p in /proc/[0-9]*; do read -r line <$p/cmdline; case $line in *{head}[{tail}]*) exit 1; esac; \
          done 2>/dev/null; exit 0"
     );
-    cluster.wait(&format!("the end of {number} in {target}"), || {
-        desk.ok(&["exec", target, "--", "sh", "-c", &look]).ok()
+    cluster.wait(&format!("command {number} in {target} to exit"), || {
+        workstation.ok(&["exec", target, "--", "sh", "-c", &check]).ok()
     })?;
     Ok(())
 }
 
-/// What a person began ends with the person's connection, and with the person's rights.
-fn a_command_ends_when_its_person_is_gone(
+/// A user's command is stopped when the user disconnects or loses permission.
+fn a_command_stops_when_its_user_is_gone(
     cluster: &Cluster,
-    desk: &Desk,
+    workstation: &Workstation,
     target: &str,
     numbers: [&str; 2],
 ) -> anyhow::Result<()> {
-    let mut child = long(desk, "ada", target, numbers[0])?;
+    let mut child = spawn_long_command(workstation, "ada", target, numbers[0])?;
     child.kill()?;
     child.wait()?;
-    wait_gone(cluster, desk, target, numbers[0])?;
+    wait_gone(cluster, workstation, target, numbers[0])?;
 
     let otto = format!("otto-{}", numbers[1]);
-    desk.hire(cluster, &otto, &["--role", "operator"])?;
-    let mut child = long(desk, &otto, target, numbers[1])?;
-    cluster.founder().weft_ok(&["user", "rm", &otto])?;
+    workstation.add_user(cluster, &otto, &["--role", "operator"])?;
+    let mut child = spawn_long_command(workstation, &otto, target, numbers[1])?;
+    cluster.first_manager().weft_ok(&["user", "rm", &otto])?;
     let ended =
-        cluster.wait("the end of a removed user's command", || child.try_wait().ok().flatten());
+        cluster.wait("a removed user's command to exit", || child.try_wait().ok().flatten());
     if ended.is_err() {
         child.kill()?;
     }
     let output = child.wait_with_output()?;
     assert_eq!(ended?.code(), Some(125));
-    let said = String::from_utf8(output.stderr)?;
-    assert!(said.contains("rights"), "{said}");
-    wait_gone(cluster, desk, target, numbers[1])
+    let report = String::from_utf8(output.stderr)?;
+    assert!(report.contains("rights"), "{report}");
+    wait_gone(cluster, workstation, target, numbers[1])
 }
 
-/// Ports of a task are ports of this machine.
-fn ports_are_forwarded(cluster: &Cluster, desk: &Desk) -> anyhow::Result<()> {
-    let mut command = desk.command("ada", &["forward", "web", "0:8000", "0:9"])?;
-    let errors = desk.path("forward-errors");
+/// Ports of a task are forwarded to local ports.
+fn ports_are_forwarded(cluster: &Cluster, workstation: &Workstation) -> anyhow::Result<()> {
+    let mut command = workstation.command("ada", &["forward", "web", "0:8000", "0:9"])?;
+    let errors = workstation.path("forward-errors");
     command.stderr(File::create(&errors)?);
-    let mut child = desk.spawn(command)?;
+    let mut child = workstation.spawn(command)?;
     let stdout = child.stdout.take().context("no output")?;
-    let done = use_ports(cluster, desk, BufReader::new(stdout), &errors);
+    let done = use_ports(cluster, workstation, BufReader::new(stdout), &errors);
     child.kill()?;
     child.wait()?;
     done.with_context(|| fs::read_to_string(&errors).unwrap_or_default())
@@ -225,36 +242,37 @@ fn ports_are_forwarded(cluster: &Cluster, desk: &Desk) -> anyhow::Result<()> {
 
 fn use_ports(
     cluster: &Cluster,
-    desk: &Desk,
-    told: impl BufRead,
+    workstation: &Workstation,
+    report: impl BufRead,
     errors: &Path,
 ) -> anyhow::Result<()> {
-    let mut lines = told.lines();
+    let mut lines = report.lines();
     let mut next = |port: u16| {
-        let line = lines.next().context("no port is told")??;
+        let line = lines.next().context("no port was printed")??;
         let (local, inside) = line.split_once(" -> ").context("no arrow")?;
         ensure!(inside == format!("web.1:{port}"), "{line}");
         Ok(format!("http://{local}/"))
     };
     let (page, nothing) = (next(8000)?, next(9)?);
-    // At the same time: each waits for the others' connections.
+    // Concurrently: each client waits for the others' connections.
     let pages = std::thread::scope(|scope| {
-        let all: Vec<_> = (0..5).map(|_| scope.spawn(|| get_from(desk.host, &page))).collect();
+        let all: Vec<_> =
+            (0..5).map(|_| scope.spawn(|| get_from(workstation.host, &page))).collect();
         all.into_iter()
             .map(|one| one.join().map_err(|_| anyhow::anyhow!("a thread broke"))?)
             .collect::<anyhow::Result<Vec<_>>>()
     })?;
     assert!(pages.iter().all(|page| page.contains("web.1")), "{pages:?}");
-    assert!(get_from(desk.host, &nothing).is_err());
-    cluster.wait("the reason to be told", || {
-        let told = fs::read_to_string(errors).ok()?;
-        told.contains("nothing listens on port 9 in the task; it listens on 8000").then_some(())
+    assert!(get_from(workstation.host, &nothing).is_err());
+    cluster.wait("the reason to be reported", || {
+        let report = fs::read_to_string(errors).ok()?;
+        report.contains("nothing listens on port 9 in the task; it listens on 8000").then_some(())
     })
 }
 
-/// Files and directories, in both directions, also as archives.
-fn files_are_copied(desk: &Desk, target: &str) -> anyhow::Result<()> {
-    let tree = desk.path("tree");
+/// Copies files and directories in both directions, also as archives.
+fn files_are_copied(workstation: &Workstation, target: &str) -> anyhow::Result<()> {
+    let tree = workstation.path("tree");
     if !tree.exists() {
         fs::create_dir_all(tree.join("deep"))?;
         fs::write(tree.join("deep/tool"), "#!/bin/sh\necho copied\n")?;
@@ -262,48 +280,51 @@ fn files_are_copied(desk: &Desk, target: &str) -> anyhow::Result<()> {
         std::os::unix::fs::symlink("deep/tool", tree.join("link"))?;
     }
     let place = |path: &str| format!("{target}:{path}");
-    desk.ok(&["cp", "tree", &place("/etc")])?;
-    desk.ok(&["cp", "tree", &place("/etc/other")])?;
-    assert_eq!(desk.ok(&["exec", target, "--", "/etc/tree/link"])?, "copied\n");
-    let back = desk.path(&format!("back-{target}"));
+    workstation.ok(&["cp", "tree", &place("/etc")])?;
+    workstation.ok(&["cp", "tree", &place("/etc/other")])?;
+    assert_eq!(workstation.ok(&["exec", target, "--", "/etc/tree/link"])?, "copied\n");
+    let back = workstation.path(&format!("back-{target}"));
     let back_path = back.display().to_string();
-    desk.ok(&["cp", &place("/etc/other"), &back_path])?;
+    workstation.ok(&["cp", &place("/etc/other"), &back_path])?;
     let mode = fs::metadata(back.join("deep/tool"))?.permissions().mode();
     assert_eq!(mode & 0o777, 0o750);
     assert_eq!(fs::read_link(back.join("link"))?, Path::new("deep/tool"));
 
-    let archive = desk.path("archive.tar");
-    let mut command = desk.command("ada", &["cp", &place("/etc/tree/deep"), "-"])?;
+    let archive = workstation.path("archive.tar");
+    let mut command = workstation.command("ada", &["cp", &place("/etc/tree/deep"), "-"])?;
     command.stdout(File::create(&archive)?);
-    let output = desk.spawn(command)?.wait_with_output()?;
+    let output = workstation.spawn(command)?.wait_with_output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let mut command = desk.command("ada", &["cp", "-", &place("/etc/unpacked")])?;
+    let mut command = workstation.command("ada", &["cp", "-", &place("/etc/unpacked")])?;
     command.stdin(File::open(&archive)?);
-    let output = desk.spawn(command)?.wait_with_output()?;
+    let output = workstation.spawn(command)?.wait_with_output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let run = ["exec", target, "--", "/etc/unpacked/deep/tool"];
-    assert_eq!(desk.ok(&run)?, "copied\n");
-    desk.fails("ada", &["cp", &place("/no/such"), "x"], 1, "/no/such")?;
-    desk.fails("ada", &["cp", "tree", &place("/etc/hosts")], 1, "is a file")
+    assert_eq!(workstation.ok(&run)?, "copied\n");
+    workstation.fails("ada", &["cp", &place("/no/such"), "x"], 1, "/no/such")?;
+    workstation.fails("ada", &["cp", "tree", &place("/etc/hosts")], 1, "is a file")
 }
 
-/// Who may, and what is written down of it.
-fn rights_hold_and_uses_are_recorded(cluster: &Cluster, desk: &Desk) -> anyhow::Result<()> {
+/// Permissions are enforced, and each use is audited.
+fn permissions_are_enforced_and_audited(
+    cluster: &Cluster,
+    workstation: &Workstation,
+) -> anyhow::Result<()> {
     let shop = ["--role", "operator", "--stack", "shop"];
     let other = ["--role", "operator", "--stack", "other"];
-    desk.hire(cluster, "carol", &shop)?;
-    desk.hire(cluster, "dave", &other)?;
-    desk.hire(cluster, "vera", &["--role", "viewer"])?;
+    workstation.add_user(cluster, "carol", &shop)?;
+    workstation.add_user(cluster, "dave", &other)?;
+    workstation.add_user(cluster, "vera", &["--role", "viewer"])?;
     let run = ["exec", "-e", "PASSWORD=hunter2", "web.1", "--", "sh", "-c", "exit 9"];
-    assert_eq!(desk.weft("carol", &run)?.0, 9);
-    desk.fails("dave", &run, 125, "there is no service")?;
-    desk.fails("vera", &run, 125, "not permitted for users of role viewer")?;
-    desk.fails("vera", &["cp", "web.1:/etc/hosts", "x"], 1, "not permitted")?;
-    desk.fails("dave", &["forward", "web", "0:8000"], 1, "there is no service")?;
+    assert_eq!(workstation.weft("carol", &run)?.0, 9);
+    workstation.fails("dave", &run, 125, "there is no service")?;
+    workstation.fails("vera", &run, 125, "not permitted for users of role viewer")?;
+    workstation.fails("vera", &["cp", "web.1:/etc/hosts", "x"], 1, "not permitted")?;
+    workstation.fails("dave", &["forward", "web", "0:8000"], 1, "there is no service")?;
 
     let mut audit = serde_json::Value::Null;
-    cluster.wait("the audit log to tell of every use", || {
-        audit = cluster.ask(&["audit", "--format", "json"]).ok()?;
+    cluster.wait("the audit log to record every use", || {
+        audit = cluster.query_json(&["audit", "--format", "json"]).ok()?;
         let text = audit.to_string();
         let others = ["forward to web.1 ended after", "cp to web.1 ended after"];
         if !others.iter().all(|other| text.contains(other)) {
@@ -323,25 +344,25 @@ fn rights_hold_and_uses_are_recorded(cluster: &Cluster, desk: &Desk) -> anyhow::
 }
 
 #[test]
-fn people_reach_into_tasks_of_any_node_from_their_own_machines() -> anyhow::Result<()> {
-    let (cluster, docker) = world("exec")?;
-    let desk = Desk::new(&cluster.client)?;
-    desk.hire(&cluster, "ada", &["--role", "admin"])?;
-    // Whichever manager is asked: only one of them holds the session of the task's node.
+fn remote_users_exec_into_tasks_on_any_node() -> anyhow::Result<()> {
+    let (cluster, docker) = start_cluster("exec")?;
+    let workstation = Workstation::new(&cluster.client)?;
+    workstation.add_user(&cluster, "ada", &["--role", "admin"])?;
+    // Every manager works, although only one has the session of the task's node.
     for manager in &cluster.managers {
         let shown = manager.weft_ok(&["exec", "web", "--", "cat", "/proc/1/comm"])?;
         assert_eq!(shown, "weft\n", "{}", manager.name());
     }
     for (target, numbers) in [("web.1", ["86411", "86412"]), ("box.1", ["86421", "86422"])] {
-        a_command_has_its_own_exit_code_streams_and_settings(&desk, target)?;
-        data_passes_unchanged(&desk, target)?;
-        files_are_copied(&desk, target)?;
-        a_command_ends_when_its_person_is_gone(&cluster, &desk, target, numbers)?;
+        a_command_has_its_own_exit_code_streams_and_settings(&workstation, target)?;
+        data_passes_unchanged(&workstation, target)?;
+        files_are_copied(&workstation, target)?;
+        a_command_stops_when_its_user_is_gone(&cluster, &workstation, target, numbers)?;
     }
-    a_terminal_follows_its_size(&desk, "web.1")?;
-    ports_are_forwarded(&cluster, &desk)?;
-    rights_hold_and_uses_are_recorded(&cluster, &desk)?;
-    cluster.founder().weft_ok(&["service", "rm", "box"])?;
+    a_terminal_follows_its_size(&workstation, "web.1")?;
+    ports_are_forwarded(&cluster, &workstation)?;
+    permissions_are_enforced_and_audited(&cluster, &workstation)?;
+    cluster.first_manager().weft_ok(&["service", "rm", "box"])?;
     cluster.wait("the container to be removed", || {
         docker.run(&["ps", "-aq"]).ok()?.is_empty().then_some(())
     })?;

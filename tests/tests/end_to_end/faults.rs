@@ -1,4 +1,4 @@
-//! Daemons and machines die; services and state go on.
+//! Services and state survive crashes of daemons and machines.
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,8 +9,8 @@ use weft_tests::{Cluster, Whoami};
 fn with_whoami(name: &str, replicas: u32) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(name, 3, 2)?;
     let replicas = replicas.to_string();
-    cluster.founder().weft_ok(&["network", "create", "demo"])?;
-    cluster.founder().weft_ok(&[
+    cluster.first_manager().weft_ok(&["network", "create", "demo"])?;
+    cluster.first_manager().weft_ok(&[
         "service",
         "create",
         "--name",
@@ -25,27 +25,27 @@ fn with_whoami(name: &str, replicas: u32) -> anyhow::Result<Cluster> {
         "weft",
         "whoami",
     ])?;
-    cluster.wait_answers(cluster.nodes(), 8000)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
     Ok(cluster)
 }
 
-/// The process of every running task, by task name: what must survive.
+/// The process of every running task, by task name, to check that it survives.
 fn processes(cluster: &Cluster, tasks: &[(String, String)]) -> anyhow::Result<Vec<String>> {
     tasks
         .iter()
         .map(|(task, _)| {
-            // Start time of the task's first process, in ticks: another process, another time.
+            // The start time of the task's first process, in ticks, identifies the process.
             let stat = cluster.in_task_ok(task, &["cut", "-d", " ", "-f", "22", "/proc/1/stat"])?;
             Ok(format!("{task} {}", stat.trim()))
         })
         .collect()
 }
 
-/// Requests that say something about what a fault costs.
-const ENOUGH: usize = 40;
+/// Minimum number of requests for a meaningful result.
+const MIN_REQUESTS: usize = 40;
 
 #[test]
-fn killing_the_leaders_daemon_costs_no_request_and_it_comes_back_with_its_tasks()
+fn no_request_fails_when_the_leaders_daemon_is_killed_and_it_returns_with_its_tasks()
 -> anyhow::Result<()> {
     let cluster = with_whoami("leader", 5)?;
     let before = cluster.wait_running("whoami", 5)?;
@@ -57,8 +57,8 @@ fn killing_the_leaders_daemon_costs_no_request_and_it_comes_back_with_its_tasks(
     let (answered, failed) = std::thread::scope(|scope| -> anyhow::Result<_> {
         let load = scope.spawn(|| {
             let (mut answered, mut failed) = (0, Vec::new());
-            // Everything may be over within seconds: enough is asked all the same.
-            while !stop.load(Ordering::Relaxed) || answered + failed.len() <= ENOUGH {
+            // The faults may be over within seconds, so continue until there are enough requests.
+            while !stop.load(Ordering::Relaxed) || answered + failed.len() <= MIN_REQUESTS {
                 for node in &others {
                     match cluster.get(node, 8000) {
                         Ok(_) => answered += 1,
@@ -70,7 +70,7 @@ fn killing_the_leaders_daemon_costs_no_request_and_it_comes_back_with_its_tasks(
         });
         let outcome = (|| {
             leader.kill_daemon()?;
-            // The others elect and accept writes again.
+            // The others elect a leader and accept writes again.
             let writer = others
                 .iter()
                 .find(|n| cluster.managers.iter().any(|m| m.name() == n.name()))
@@ -79,20 +79,20 @@ fn killing_the_leaders_daemon_costs_no_request_and_it_comes_back_with_its_tasks(
             cluster.wait("a write after the leader's death", || {
                 writer.weft_ok(&["network", "create", "after"]).ok()
             })?;
-            // Longer than a dead machine would get.
-            cluster.wait("the daemon to be missed, and its machine not", || {
+            // Wait longer than the timeout for a dead machine.
+            cluster.wait("the daemon to be unreachable while its machine is up", || {
                 let node = writer.weft_ok(&["node", "inspect", leader.name()]).ok()?;
                 node.contains("its daemon does not answer").then_some(())
             })?;
             leader.start_daemon()?;
-            leader.wait_ready(weft_tests::CEILING)?;
+            leader.wait_ready(weft_tests::TIMEOUT)?;
             cluster.wait_for_nodes(5)
         })();
         stop.store(true, Ordering::Relaxed);
         let load = load.join().map_err(|_| anyhow::anyhow!("the load panicked"))?;
         outcome.map(|()| load)
     })?;
-    assert!(answered > ENOUGH / 2, "only {answered} requests were answered");
+    assert!(answered > MIN_REQUESTS / 2, "only {answered} requests succeeded");
     assert_eq!(failed, Vec::<String>::new(), "of {answered} and these");
 
     let after = cluster.wait_running("whoami", 5)?;
@@ -103,18 +103,18 @@ fn killing_the_leaders_daemon_costs_no_request_and_it_comes_back_with_its_tasks(
 }
 
 #[test]
-fn tasks_look_up_names_while_their_daemon_is_away() -> anyhow::Result<()> {
+fn tasks_resolve_names_while_their_daemon_is_down() -> anyhow::Result<()> {
     let cluster = Cluster::start("names", 1, 1)?;
-    let (founder, worker) = (cluster.founder(), &cluster.workers[0]);
-    founder.weft_ok(&["network", "create", "inner"])?;
+    let (first_manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
+    first_manager.weft_ok(&["network", "create", "inner"])?;
     let there = format!("node.hostname=={}", worker.name());
     let create = |name| {
         let service = ["service", "create", "--name", name, "--network", "inner"];
         let place = ["--constraint", &there, "--", "weft", "whoami"];
-        founder.weft_ok(&[&service[..], &place].concat())
+        first_manager.weft_ok(&[&service[..], &place].concat())
     };
     let ask = |name| {
-        // A question that is lost in the instant of the crash is asked again.
+        // A query that is lost at the moment of the crash is retried.
         let dig = ["dig", "+short", "+time=1", "+tries=5", name];
         cluster.in_task_ok("web.1", &dig)
     };
@@ -137,7 +137,7 @@ fn tasks_look_up_names_while_their_daemon_is_away() -> anyhow::Result<()> {
     create("late")?;
     let news = || ask("late").ok().filter(|found| !found.is_empty());
     let address = cluster.wait("the name of a new service", news)?;
-    // Nobody answers with the old names any more.
+    // Nothing serves the old records any more.
     for _ in 0..20 {
         assert_eq!(ask("late")?, address);
     }
@@ -150,7 +150,7 @@ fn tasks_of_a_machine_that_dies_run_elsewhere() -> anyhow::Result<()> {
     let dead = &cluster.workers[0];
     dead.cut()?;
     dead.kill_all()?;
-    cluster.rig.wait_for("five tasks on the nodes that live", Duration::from_secs(30), || {
+    cluster.rig.wait_for("five tasks on the surviving nodes", Duration::from_secs(30), || {
         let tasks = cluster.running("whoami").ok()?;
         (tasks.len() == 5 && tasks.iter().all(|(_, node)| node != dead.name())).then_some(())
     })?;
@@ -159,31 +159,31 @@ fn tasks_of_a_machine_that_dies_run_elsewhere() -> anyhow::Result<()> {
         let all = (0..3).all(|_| alive.iter().all(|node| cluster.get(node, 8000).is_ok()));
         all.then_some(())
     })?;
-    // Nobody waits for the tasks that the machine had, and nothing of theirs is locked.
-    let founder = cluster.founder();
-    let removed = founder.weft(&["service", "rm", "--wait-timeout", "30s", "whoami"])?;
-    assert!(removed.success(), "{}", removed.said());
+    // Nothing waits for the tasks of the dead machine, and none of their resources stay reserved.
+    let first_manager = cluster.first_manager();
+    let removed = first_manager.weft(&["service", "rm", "--wait-timeout", "30s", "whoami"])?;
+    assert!(removed.success(), "{}", removed.combined());
     let later = "tasks on nodes that are down end when the nodes are back: whoami.";
     assert!(
         removed.stderr.contains(later) && removed.stderr.contains(dead.name()),
         "{}",
-        removed.said()
+        removed.combined()
     );
-    founder.weft_ok(&["network", "rm", "demo"])?;
+    first_manager.weft_ok(&["network", "rm", "demo"])?;
     cluster.down()
 }
 
 #[test]
-fn a_cluster_that_was_stopped_as_a_whole_is_the_same_when_it_starts_again() -> anyhow::Result<()> {
+fn a_cluster_keeps_its_state_across_a_full_shutdown() -> anyhow::Result<()> {
     let cluster = with_whoami("restart", 4)?;
     let tasks = cluster.wait_running("whoami", 4)?;
     let alive = processes(&cluster, &tasks)?;
     let identity = |host: &Host| host.weft_json(&["cluster", "info", "--format", "json"]);
-    let cluster_id = identity(cluster.founder())?["cluster_id"].clone();
+    let cluster_id = identity(cluster.first_manager())?["cluster_id"].clone();
     for host in cluster.nodes() {
         host.stop_daemon()?;
     }
-    // Without any daemon, tasks go on answering.
+    // Tasks keep responding without any daemon.
     for host in cluster.nodes() {
         Whoami::parse(&cluster.get(host, 8000)?)?;
     }
@@ -191,14 +191,14 @@ fn a_cluster_that_was_stopped_as_a_whole_is_the_same_when_it_starts_again() -> a
         host.start_daemon()?;
     }
     for host in cluster.nodes() {
-        host.wait_ready(weft_tests::CEILING)?;
+        host.wait_ready(weft_tests::TIMEOUT)?;
     }
     cluster.wait_for_nodes(5)?;
     let after = cluster.wait_running("whoami", 4)?;
     assert_eq!(processes(&cluster, &after)?, alive);
-    assert_eq!(identity(cluster.founder())?["cluster_id"], cluster_id);
-    // And it is no picture of itself: it still changes.
-    cluster.founder().weft_ok(&["service", "scale", "whoami=5"])?;
+    assert_eq!(identity(cluster.first_manager())?["cluster_id"], cluster_id);
+    // The restarted cluster still accepts changes.
+    cluster.first_manager().weft_ok(&["service", "scale", "whoami=5"])?;
     assert_eq!(cluster.running("whoami")?.len(), 5);
     cluster.down()
 }

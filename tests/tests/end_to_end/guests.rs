@@ -1,4 +1,4 @@
-//! Clusters of machines with kernels of their own: what namespaces of one kernel cannot show.
+//! Clusters of virtual machines with their own kernels, for what network namespaces cannot test.
 
 use anyhow::{Context, bail, ensure};
 use std::collections::BTreeSet;
@@ -8,9 +8,9 @@ use weft_rig::Host;
 use weft_tests::{Cluster, FixedPortClient, Machines, Whoami, datagram, weft_binary};
 
 #[test]
-fn a_cluster_of_guests_serves_and_takes_one_back_after_a_power_failure() -> anyhow::Result<()> {
+fn a_cluster_of_guests_serves_and_a_node_returns_after_a_power_failure() -> anyhow::Result<()> {
     let cluster = Cluster::start_on(&Machines::guests()?, "guests", 3, 0, &[])?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     manager.weft_ok(&["network", "create", "demo"])?;
     for (name, replicas, publish) in [("web", "3", Some("8000:8000")), ("caller", "1", None)] {
         let mut create = vec!["service", "create", "--name", name, "--replicas", replicas];
@@ -20,12 +20,12 @@ fn a_cluster_of_guests_serves_and_takes_one_back_after_a_power_failure() -> anyh
         manager.weft_ok(&create)?;
     }
 
-    // By name, through the virtual address, across machines.
+    // By name, through the virtual IP, across machines.
     let tasks = cluster.wait_running("web", 3)?;
     let nodes: BTreeSet<_> = tasks.iter().map(|(_, node)| node).collect();
     assert_eq!(nodes.len(), 3, "one task on each guest: {tasks:?}");
     let mut left: Vec<_> = tasks.iter().map(|(task, _)| task.clone()).collect();
-    cluster.wait("an answer of each task by the service's name", || {
+    cluster.wait("a response from each task by the service's name", || {
         let page = cluster.in_task_ok("caller.1", &["curl", "-sS", "-m", "10", "http://web:8000/"]);
         let answered = Whoami::parse(&page.ok()?).ok()?.task;
         left.retain(|task| *task != answered);
@@ -33,26 +33,26 @@ fn a_cluster_of_guests_serves_and_takes_one_back_after_a_power_failure() -> anyh
     })?;
 
     // By the published port, on every machine, with the client's own address.
-    cluster.wait_answers(cluster.nodes(), 8000)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
     for node in cluster.nodes() {
-        let page = cluster.wait("an answer", || cluster.get(node, 8000).ok())?;
+        let page = cluster.wait("a response", || cluster.get(node, 8000).ok())?;
         let client = cluster.client.addr().to_string();
         assert_eq!(Whoami::parse(&page)?.client, client, "through {}", node.name());
     }
 
-    // udev gives another address to a link that was made without one (NET_ADDR_SET is 3), while the other end of
-    // this link still answers to the first.
+    // The MAC address must be set explicitly (NET_ADDR_SET is 3). Otherwise udev assigns another
+    // one, while the other end of the link still uses the first.
     for node in cluster.nodes() {
         let set = node.sh(&["cat", "/sys/class/net/weft0/addr_assign_type"])?;
-        assert_eq!(set.stdout, "3\n", "{}", set.said());
+        assert_eq!(set.stdout, "3\n", "{}", set.combined());
     }
 
-    // The plug of one is pulled, and put in again.
+    // One machine loses power, and is powered on again.
     let leader = cluster.leader()?;
     let lost = cluster.nodes().find(|node| node.name() != leader.name()).expect("three managers");
     lost.power_off()?;
     let others: Vec<&Host> = cluster.nodes().filter(|node| node.name() != lost.name()).collect();
-    cluster.wait("three tasks on the guests that live", || {
+    cluster.wait("three tasks on the surviving guests", || {
         let tasks = cluster.running("web").ok()?;
         let elsewhere = tasks.iter().all(|(_, node)| node != lost.name());
         (tasks.len() == 3 && elsewhere).then_some(())
@@ -61,14 +61,14 @@ fn a_cluster_of_guests_serves_and_takes_one_back_after_a_power_failure() -> anyh
 
     lost.power_on()?;
     lost.start_daemon()?;
-    lost.wait_ready(cluster.ceiling())?;
+    lost.wait_ready(cluster.timeout())?;
     cluster.wait_for_nodes(3)?;
     let seen = cluster.wait("what was written meanwhile", || {
         let networks = lost.weft_ok(&["network", "ls"]).ok()?;
         networks.contains("meanwhile").then_some(networks)
     })?;
     assert!(seen.contains("demo"), "its state is what it was: {seen}");
-    cluster.wait_answers([lost].into_iter(), 8000)?;
+    cluster.wait_for_responses([lost].into_iter(), 8000)?;
     cluster.down()
 }
 
@@ -76,13 +76,13 @@ fn a_cluster_of_guests_serves_and_takes_one_back_after_a_power_failure() -> anyh
 fn nodes_that_balance_by_ipvs_and_by_nftables_serve_one_cluster() -> anyhow::Result<()> {
     let guests = Machines::guests()?;
     let mut cluster = Cluster::start_on(&guests, "mixed", 1, 0, &[])?;
-    let manager = cluster.founder().clone();
+    let manager = cluster.first_manager().clone();
     cluster.machines = Machines::Namespaces;
     cluster.join("n2", "worker", &manager)?;
     cluster.machines = guests;
     cluster.wait_for_nodes(2)?;
     let backend = |node: &str| -> anyhow::Result<String> {
-        let shown = cluster.ask(&["node", "inspect", node])?;
+        let shown = cluster.query_json(&["node", "inspect", node])?;
         Ok(shown[0]["description"]["vip_backend"].as_str().unwrap_or_default().to_owned())
     };
     assert_eq!(backend("n1")?, "ipvs", "the guest's kernel has it");
@@ -107,36 +107,37 @@ fn nodes_that_balance_by_ipvs_and_by_nftables_serve_one_cluster() -> anyhow::Res
             "whoami",
         ];
         let output = manager.weft(&create)?;
-        assert!(output.success(), "{}", output.said());
+        assert!(output.success(), "{}", output.combined());
         let noted = output.stderr.contains("Note: round-robin (rr) is used on n2");
         assert_eq!(noted, scheduler == "lc" && other == "nftables", "{}", output.stderr);
     }
     let callers = cluster.wait_running("caller", 2)?;
     for (caller, node) in &callers {
-        let asked = |service: &str| -> anyhow::Result<BTreeSet<String>> {
+        let requested = |service: &str| -> anyhow::Result<BTreeSet<String>> {
             let url = format!("http://{service}:8000/");
             let ask = ["curl", "-sS", "--fail", "-m", "20", url.as_str()];
             let page = |_| Ok(Whoami::parse(&cluster.in_task_ok(caller, &ask)?)?.task);
             (0..6).map(page).collect()
         };
         cluster.wait(&format!("both tasks for the caller on {node}"), || {
-            (asked("turns").ok()?.len() == 2).then_some(())
+            (requested("turns").ok()?.len() == 2).then_some(())
         })?;
-        assert_eq!(asked("turns")?.len(), 2, "in turn, from {node}");
-        assert_eq!(asked("same")?.len(), 1, "always the same, from {node}");
-        assert!(!asked("fewest")?.is_empty());
+        assert_eq!(requested("turns")?.len(), 2, "in turn, from {node}");
+        assert_eq!(requested("same")?.len(), 1, "always the same, from {node}");
+        assert!(!requested("fewest")?.is_empty());
     }
     cluster.down()
 }
 
-/// A port of every client here: what tells connections apart must be something else.
+/// The source port of every client here, so that connections must be distinguished by something
+/// else.
 const SAME: u16 = 33_333;
 
 #[test]
-fn every_guest_answers_published_ports_by_all_families_and_protocols_and_the_task_sees_the_client()
+fn every_guest_serves_published_ports_for_all_families_and_protocols_and_the_task_sees_the_client()
 -> anyhow::Result<()> {
     let cluster = Cluster::start_on(&Machines::guests()?, "guestports", 1, 2, &[])?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     for (name, replicas, pages, datagrams) in
         [("web", "3", "8000:8000", "9000:9000/udp"), ("one", "1", "8001:8000", "9001:9000/udp")]
     {
@@ -146,7 +147,7 @@ fn every_guest_answers_published_ports_by_all_families_and_protocols_and_the_tas
         manager.weft_ok(&create)?;
     }
     for node in cluster.nodes() {
-        let shown = cluster.ask(&["node", "inspect", node.name()])?;
+        let shown = cluster.query_json(&["node", "inspect", node.name()])?;
         let with = &shown[0]["description"]["wireguard"];
         ensure!(with == "kernel", "{} encrypts with {with}", node.name());
     }
@@ -161,17 +162,18 @@ fn every_guest_answers_published_ports_by_all_families_and_protocols_and_the_tas
             cluster.wait(&format!("every task through {at}"), || {
                 let page = FixedPortClient::from(client, 0, SocketAddr::new(at, 8000)).ok()?.page();
                 let page = Whoami::parse(&page.ok()?).ok()?;
-                let said = datagram(client, 0, SocketAddr::new(at, 9000)).ok()?;
-                let said = Whoami::parse(&said).ok()?;
-                assert_eq!([page.client, said.client], [own.to_string(), own.to_string()]);
+                let output = datagram(client, 0, SocketAddr::new(at, 9000)).ok()?;
+                let output = Whoami::parse(&output).ok()?;
+                assert_eq!([page.client, output.client], [own.to_string(), own.to_string()]);
                 by_pages.insert(page.task);
-                by_datagrams.insert(said.task);
+                by_datagrams.insert(output.task);
                 (by_pages.len() == 3 && by_datagrams.len() == 3).then_some(())
             })?;
         }
     }
 
-    // One client twice and another one, all from the same port and through two guests, to one task.
+    // Three connections from two clients to one task, all from the same port and through two
+    // guests.
     let other = cluster.rig.host("other")?;
     let nodes: Vec<&Host> = cluster.nodes().collect();
     for family in [0, 1] {
@@ -180,8 +182,8 @@ fn every_guest_answers_published_ports_by_all_families_and_protocols_and_the_tas
         for (from, through) in calls {
             let at = addresses(through)[family];
             open.push((from, FixedPortClient::from(from, SAME, SocketAddr::new(at, 8001))?));
-            let said = Whoami::parse(&datagram(from, SAME, SocketAddr::new(at, 9001))?)?;
-            ensure!(said.client == addresses(from)[family].to_string(), "{said:?}");
+            let output = Whoami::parse(&datagram(from, SAME, SocketAddr::new(at, 9001))?)?;
+            ensure!(output.client == addresses(from)[family].to_string(), "{output:?}");
         }
         for _ in 0..5 {
             for (from, caller) in &mut open {
@@ -193,7 +195,7 @@ fn every_guest_answers_published_ports_by_all_families_and_protocols_and_the_tas
     cluster.down()
 }
 
-/// As many people have switched it off: no link has a trace of it then, and several files are missing.
+/// Many users disable IPv6 in the kernel. Then no link has it, and several files are missing.
 #[test]
 fn a_machine_whose_kernel_has_no_ipv6_serves_over_ipv4() -> anyhow::Result<()> {
     let Machines::Guests(mut parts) = Machines::guests()? else {
@@ -201,38 +203,38 @@ fn a_machine_whose_kernel_has_no_ipv6_serves_over_ipv4() -> anyhow::Result<()> {
     };
     parts.words = vec!["ipv6.disable=1".to_owned()];
     let cluster = Cluster::start_on(&Machines::Guests(parts), "noipv6", 1, 1, &[])?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     manager.weft_ok(&["network", "create", "demo"])?;
     let create = ["service", "create", "--name", "web", "--replicas", "2"];
     let on = ["--network", "demo", "--publish", "8000:8000"];
     let serve = ["--", "weft", "whoami"];
-    let begun = Instant::now();
+    let started = Instant::now();
     manager.weft_ok(&[&create[..], &on, &serve].concat())?;
-    // A task that is not seen to listen counts as running after half a minute.
-    let took = begun.elapsed();
+    // If its listening socket is not detected, a task counts as running only after half a minute.
+    let took = started.elapsed();
     ensure!(took < Duration::from_secs(25), "it took {took:?}");
-    let asked = ["curl", "-sS", "--fail", "-m", "20", "http://web:8000/"];
+    let requested = ["curl", "-sS", "--fail", "-m", "20", "http://web:8000/"];
     let mut left = BTreeSet::from(["web.1", "web.2"].map(str::to_owned));
-    cluster.wait("an answer of both tasks by name", || {
-        let page = cluster.in_task_ok("web.1", &asked).ok()?;
+    cluster.wait("a response from both tasks by name", || {
+        let page = cluster.in_task_ok("web.1", &requested).ok()?;
         left.remove(&Whoami::parse(&page).ok()?.task);
         left.is_empty().then_some(())
     })?;
     for node in cluster.nodes() {
-        let page = cluster.wait("an answer", || cluster.get(node, 8000).ok())?;
+        let page = cluster.wait("a response", || cluster.get(node, 8000).ok())?;
         ensure!(Whoami::parse(&page)?.client == cluster.client.addr().to_string());
     }
     cluster.down()
 }
 
 #[test]
-fn a_published_port_of_sctp_answers_on_every_guest_and_the_task_sees_the_client()
--> anyhow::Result<()> {
+fn a_published_sctp_port_responds_on_every_guest_and_the_task_sees_the_client() -> anyhow::Result<()>
+{
     let cluster = Cluster::start_on(&Machines::guests()?, "guestsctp", 1, 1, &[])?;
     let program = weft_binary()?.with_file_name("examples").join("sctp").display().to_string();
     let create = ["service", "create", "--name", "calls", "--publish", "9000:9000/sctp"];
     let serve = ["--", &program, "serve", "9000"];
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     manager.weft_ok(&[&create[..], &serve].concat())?;
     let tasks = cluster.wait_running("calls", 1)?;
     let (task, home) = tasks.first().context("no task")?;
@@ -240,11 +242,11 @@ fn a_published_port_of_sctp_answers_on_every_guest_and_the_task_sees_the_client(
     let other = cluster.nodes().find(elsewhere).context("no other node")?;
     for node in cluster.nodes() {
         for at in [IpAddr::from(node.addr()), IpAddr::from(node.addr6())] {
-            // From the node where the task is not: its own address is a client's like any other.
+            // From the node without the task, whose own address is treated like any client's.
             let to = SocketAddr::new(at, 9000).to_string();
-            let seen = cluster.wait(&format!("an answer of {task} through {to}"), || {
-                let said = other.sh(&[&program, "ask", &to]).ok()?;
-                said.success().then(|| said.stdout.trim().to_owned())
+            let seen = cluster.wait(&format!("a response from {task} through {to}"), || {
+                let output = other.sh(&[&program, "ask", &to]).ok()?;
+                output.success().then(|| output.stdout.trim().to_owned())
             })?;
             let own = match at {
                 IpAddr::V4(_) => IpAddr::from(other.addr()),

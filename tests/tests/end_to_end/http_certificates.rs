@@ -1,4 +1,4 @@
-//! The cluster orders certificates for its routes. The only authority in these tests is their own.
+//! The cluster orders certificates for its routes by ACME. These tests only use their own CA.
 
 use anyhow::{Context, ensure};
 use weft_rig::{Host, contract};
@@ -6,10 +6,10 @@ use weft_tests::{CertificateAuthority, Cluster, NameServer, http_request};
 
 const URLS: [&str; 2] = ["https://shop.example.com/", "https://www.example.com/"];
 
-/// Lets the cluster order from an authority, and from no other at any time.
+/// Configures the cluster to order from this CA, so that it never contacts another one.
 fn order_from(cluster: &Cluster, authority: &CertificateAuthority) -> anyhow::Result<()> {
     let (directory, root) = (authority.directory(), authority.server_root());
-    let words = [
+    let args = [
         "cluster",
         "update",
         "--acme-directory",
@@ -19,14 +19,14 @@ fn order_from(cluster: &Cluster, authority: &CertificateAuthority) -> anyhow::Re
         "--acme-email",
         "ops@example.com",
     ];
-    cluster.founder().weft_ok(&words)?;
+    cluster.first_manager().weft_ok(&args)?;
     Ok(())
 }
 
-/// Creates a service that asks for a certificate.
+/// Creates a service that requests a certificate.
 fn create(cluster: &Cluster, name: &str, hosts: &str) -> anyhow::Result<()> {
     let host = format!("weft.http.host={hosts}");
-    let words = [
+    let args = [
         "service",
         "create",
         "--name",
@@ -43,13 +43,13 @@ fn create(cluster: &Cluster, name: &str, hosts: &str) -> anyhow::Result<()> {
         "weft",
         "whoami",
     ];
-    cluster.founder().weft_ok(&words)?;
+    cluster.first_manager().weft_ok(&args)?;
     Ok(())
 }
 
-/// What `weft route ls` says of the certificate of a service.
-fn told(cluster: &Cluster, service: &str) -> anyhow::Result<String> {
-    let routes = cluster.ask(&["route", "ls", "--format", "json"])?;
+/// Returns the certificate status of a service in `weft route ls`.
+fn certificate_status(cluster: &Cluster, service: &str) -> anyhow::Result<String> {
+    let routes = cluster.query_json(&["route", "ls", "--format", "json"])?;
     let row = contract::rows(&routes)
         .iter()
         .find(|row| row["service"] == service)
@@ -57,7 +57,7 @@ fn told(cluster: &Cluster, service: &str) -> anyhow::Result<String> {
     Ok(row["certificate"].as_str().unwrap_or_default().to_owned())
 }
 
-/// Waits until a node serves all names with certificates of this authority.
+/// Waits until a node serves all names with certificates from this CA.
 fn wait_served(
     cluster: &Cluster,
     node: &Host,
@@ -71,14 +71,14 @@ fn wait_served(
         };
         let what = format!("{url} at {}", node.name());
         cluster.wait(&what, served).with_context(|| {
-            let told = told(cluster, "shop").unwrap_or_default();
-            format!("{told}\n{}", authority.log())
+            let certificate_status = certificate_status(cluster, "shop").unwrap_or_default();
+            format!("{certificate_status}\n{}", authority.log())
         })?;
     }
     Ok(())
 }
 
-/// Serial number of the certificate that a node gives clients.
+/// Serial number of the certificate that a node presents.
 fn serial(cluster: &Cluster, node: &Host) -> Option<String> {
     let script = format!(
         "openssl s_client -connect {}:443 -servername shop.example.com </dev/null 2>/dev/null | \
@@ -90,10 +90,10 @@ fn serial(cluster: &Cluster, node: &Host) -> Option<String> {
 }
 
 #[test]
-fn certificates_are_ordered_renewed_and_refused_with_the_reason() -> anyhow::Result<()> {
+fn certificates_are_ordered_and_renewed_and_failures_report_the_reason() -> anyhow::Result<()> {
     let cluster = Cluster::start("acme", 1, 1)?;
     let (client, worker) = (&cluster.client, &cluster.workers[0]);
-    // The authority finds the node that is not the leader.
+    // The CA validates against a node that is not the leader.
     let names = NameServer::start(&cluster.rig, client, worker.addr())?;
     let authority = CertificateAuthority::start(&cluster.rig, client, 14000, 80, &names)?;
     order_from(&cluster, &authority)?;
@@ -103,14 +103,14 @@ fn certificates_are_ordered_renewed_and_refused_with_the_reason() -> anyhow::Res
         wait_served(&cluster, node, &authority)?;
     }
     let first = cluster.wait("a serial number", || serial(&cluster, worker))?;
-    let state = told(&cluster, "shop")?;
+    let state = certificate_status(&cluster, "shop")?;
     ensure!(state.starts_with("certificate valid until "), "{state}");
 
-    // Nobody listens on the client's port 80.
-    names.lead("lost.example.com", client.addr())?;
+    // Nothing listens on the client's port 80.
+    names.set_address("lost.example.com", client.addr())?;
     create(&cluster, "lost", "lost.example.com")?;
-    let refusal = cluster.wait("a refusal", || {
-        let state = told(&cluster, "lost").ok()?;
+    let refusal = cluster.wait("a rejection", || {
+        let state = certificate_status(&cluster, "lost").ok()?;
         state.starts_with("no certificate: ").then_some(state)
     })?;
     let reason = "of lost.example.com does not lead to this cluster";
@@ -119,13 +119,13 @@ fn certificates_are_ordered_renewed_and_refused_with_the_reason() -> anyhow::Res
     cluster
         .wait("a renewed certificate", || serial(&cluster, worker).filter(|now| *now != first))?;
 
-    // This one finds nothing over plain HTTP, and so has to look at the handshake.
+    // This CA cannot validate over plain HTTP, so the TLS-ALPN-01 challenge has to be used.
     let other = CertificateAuthority::start(&cluster.rig, client, 24000, 81, &names)?;
     order_from(&cluster, &other)?;
     for node in cluster.nodes() {
         wait_served(&cluster, node, &other)?;
     }
-    let secrets = cluster.founder().weft_ok(&["secret", "ls"])?;
+    let secrets = cluster.first_manager().weft_ok(&["secret", "ls"])?;
     ensure!(!secrets.contains("acme"), "{secrets}");
     cluster.down()
 }

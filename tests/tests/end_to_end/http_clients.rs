@@ -1,9 +1,10 @@
-//! Clients that share no code with the router get along with it: Python's libraries for HTTP/2, gRPC and websockets.
+//! Interoperability of the router with independent clients: Python's libraries for HTTP/2, gRPC and
+//! WebSockets.
 
 use anyhow::ensure;
 use weft_tests::{Cluster, self_signed_certificate};
 
-/// Debian's own, which finds the libraries of its packages.
+/// Debian's Python, which finds the libraries from Debian's packages.
 const PYTHON: &str = "/usr/bin/python3";
 const SERVERS: &str = include_str!("http_clients/servers.py");
 /// Name of each route, with port and protocol of its server, and its client.
@@ -16,9 +17,9 @@ const ROUTES: [(&str, u16, &str, &str); 3] = [
 #[test]
 fn independent_clients_speak_http2_grpc_and_websockets() -> anyhow::Result<()> {
     let cluster = Cluster::start("clients", 1, 1)?;
-    let founder = cluster.founder();
-    let (root, pem) = self_signed_certificate(founder, "example")?;
-    founder.weft_ok(&["secret", "create", "example.pem", &pem])?;
+    let first_manager = cluster.first_manager();
+    let (root, pem) = self_signed_certificate(first_manager, "example")?;
+    first_manager.weft_ok(&["secret", "create", "example.pem", &pem])?;
     let labels = ROUTES.map(|(name, port, protocol, _)| {
         [
             format!("--label=weft.http.{name}.host={name}.example.com"),
@@ -30,14 +31,14 @@ fn independent_clients_speak_http2_grpc_and_websockets() -> anyhow::Result<()> {
     let mut create = vec!["service", "create", "--name", "servers"];
     create.extend(labels.iter().flatten().map(String::as_str));
     create.extend(["--", PYTHON, "-c", SERVERS]);
-    founder.weft_ok(&create)?;
-    // One of them has the task, and the other one reaches it through the mesh.
+    first_manager.weft_ok(&create)?;
+    // One node has the task, and the other reaches it through the routing mesh.
     for node in cluster.nodes() {
         for (name, _, _, client) in ROUTES {
             let (addr, host) = (node.addr().to_string(), format!("{name}.example.com"));
-            let words = [PYTHON, "-c", client, &addr, &host, &root];
-            let ran = cluster.client.sh(&words)?;
-            ensure!(ran.success(), "{host} at {}: {}", node.name(), ran.said());
+            let args = [PYTHON, "-c", client, &addr, &host, &root];
+            let ran = cluster.client.sh(&args)?;
+            ensure!(ran.success(), "{host} at {}: {}", node.name(), ran.combined());
         }
     }
     cluster.down()

@@ -1,23 +1,23 @@
-//! Services answer under their names on every node, as their labels say.
+//! HTTP routing: every node serves the routes in the services' labels.
 
 use anyhow::{Context, ensure};
 use std::fs;
 use weft_rig::{Host, contract};
 use weft_tests::{
-    Cluster, HttpAnswer, WEBSOCKET_SERVER, WebSocket, Whoami, distinct, http_request,
+    Cluster, HttpResponse, WEBSOCKET_SERVER, WebSocket, Whoami, distinct, http_request,
     self_signed_certificate,
 };
 
 const WHOAMI: &str = "exec weft whoami";
-/// Ends TLS connections itself, with a certificate of its own, and answers with a page about them.
+/// Terminates TLS itself, with its own certificate, and responds with details of the connection.
 const TLS_SERVER: &str = "cd /tmp && openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=inside \
                           -keyout key -out cert 2>/dev/null && \
                           exec openssl s_server -4 -quiet -accept 8443 -key key -cert cert -www";
-/// Speaks HTTP/2 only, and ends its answers as gRPC servers do.
+/// Supports only HTTP/2, and sends trailers as gRPC servers do.
 const TRAILER_SERVER: &str = "mkdir /tmp/www && echo hello >/tmp/www/index.html && \
                               exec nghttpd --no-tls --trailer 'grpc-status: 0' -d /tmp/www 8000";
 
-/// Creates a service with these labels, which runs a script, and waits until it is served.
+/// Creates a service that runs a script, with these labels, and waits until it is served.
 fn create(
     cluster: &Cluster,
     name: &str,
@@ -25,30 +25,30 @@ fn create(
     options: &[&str],
     script: &str,
 ) -> anyhow::Result<()> {
-    let mut words = vec!["service", "create", "--name", name];
-    words.extend(labels.iter().flat_map(|label| ["--label", label]));
-    words.extend(options);
-    words.extend(["--", "sh", "-c", script]);
-    cluster.founder().weft_ok(&words)?;
+    let mut args = vec!["service", "create", "--name", name];
+    args.extend(labels.iter().flat_map(|label| ["--label", label]));
+    args.extend(options);
+    args.extend(["--", "sh", "-c", script]);
+    cluster.first_manager().weft_ok(&args)?;
     Ok(())
 }
 
-fn ask(cluster: &Cluster, node: &Host, url: &str) -> anyhow::Result<HttpAnswer> {
+fn fetch(cluster: &Cluster, node: &Host, url: &str) -> anyhow::Result<HttpResponse> {
     http_request(&cluster.client, node, url, &[])
 }
 
-/// The names of the tasks that answer some requests.
+/// Sends some requests, and returns the names of the tasks that responded.
 fn tasks(cluster: &Cluster, url: &str, options: &[&str]) -> anyhow::Result<Vec<String>> {
     let one = |_| {
-        let answer = http_request(&cluster.client, cluster.founder(), url, options)?;
-        Ok(Whoami::parse(&answer.text)?.task)
+        let response = http_request(&cluster.client, cluster.first_manager(), url, options)?;
+        Ok(Whoami::parse(&response.text)?.task)
     };
     let all: anyhow::Result<Vec<_>> = (0..40).map(one).collect();
     Ok(distinct(all?))
 }
 
 #[test]
-fn every_node_serves_routes_as_the_labels_say() -> anyhow::Result<()> {
+fn every_node_serves_the_routes_in_the_labels() -> anyhow::Result<()> {
     let cluster = Cluster::start("routes", 1, 2)?;
     hosts_and_paths(&cluster)?;
     a_route_has_one_owner(&cluster)?;
@@ -61,16 +61,16 @@ fn every_node_serves_routes_as_the_labels_say() -> anyhow::Result<()> {
     certificates(&cluster)?;
     the_access_log_can_be_turned_off(&cluster)?;
 
-    // The router is a process of its own, and outlives the daemon with all connections.
-    let founder = cluster.founder();
-    founder.kill_daemon()?;
+    // The router is a separate process, so its connections survive a restart of the daemon.
+    let first_manager = cluster.first_manager();
+    first_manager.kill_daemon()?;
     assert_eq!(socket.echo("still there")?, "still there");
-    assert_eq!(ask(&cluster, founder, "http://shop.example.com/")?.status, 200);
-    founder.start_daemon()?;
-    founder.wait_ready(cluster.ceiling())?;
+    assert_eq!(fetch(&cluster, first_manager, "http://shop.example.com/")?.status, 200);
+    first_manager.start_daemon()?;
+    first_manager.wait_ready(cluster.timeout())?;
     assert_eq!(socket.echo("and now")?, "and now");
 
-    without_routes_nobody_listens(&cluster)?;
+    ports_are_closed_without_routes(&cluster)?;
     cluster.down()
 }
 
@@ -78,9 +78,9 @@ fn hosts_and_paths(cluster: &Cluster) -> anyhow::Result<()> {
     let host = "weft.http.host=shop.example.com";
     let port = "weft.http.port=8000";
     create(cluster, "shop", &[host, port], &[], WHOAMI)?;
-    // No waiting from here on: the first request counts, on every node.
+    // No waiting from here on: the first request must succeed, on every node.
     for node in cluster.nodes() {
-        let page = ask(cluster, node, "http://shop.example.com/x?y=1")?;
+        let page = fetch(cluster, node, "http://shop.example.com/x?y=1")?;
         let (text, at) = (&page.text, node.name());
         ensure!(page.status == 200, "{at}: {text}");
         ensure!(text.contains("service: shop"), "{at}: {text}");
@@ -88,33 +88,33 @@ fn hosts_and_paths(cluster: &Cluster) -> anyhow::Result<()> {
         let client = cluster.client.addr().to_string();
         let seen = page.header("x-forwarded-for");
         ensure!(seen == Some(&client), "{at}: {text}");
-        let other = ask(cluster, node, "http://other.example.com/")?;
+        let other = fetch(cluster, node, "http://other.example.com/")?;
         ensure!(other.status == 404, "{at}: {}", other.text);
     }
     let api = [host, port, "weft.http.path=/api", "weft.http.strip-prefix=true"];
     create(cluster, "api", &api, &[], WHOAMI)?;
     for node in cluster.nodes() {
-        let page = ask(cluster, node, "http://shop.example.com/api/v1")?.text;
+        let page = fetch(cluster, node, "http://shop.example.com/api/v1")?.text;
         let right = page.contains("service: api") && page.contains("GET /v1 HTTP");
         ensure!(right, "{}: {page}", node.name());
-        let page = ask(cluster, node, "http://shop.example.com/apis")?.text;
+        let page = fetch(cluster, node, "http://shop.example.com/apis")?.text;
         ensure!(page.contains("service: shop"), "{}: {page}", node.name());
         // Tasks use the same names.
         let url = format!("http://{}/", node.addr());
-        let words = ["curl", "-sS", "-H", "Host: shop.example.com", &url];
-        let page = cluster.in_task_ok("api.1", &words)?;
+        let args = ["curl", "-sS", "-H", "Host: shop.example.com", &url];
+        let page = cluster.in_task_ok("api.1", &args)?;
         ensure!(page.contains("service: shop"), "{}: {page}", node.name());
     }
     Ok(())
 }
 
 fn a_route_has_one_owner(cluster: &Cluster) -> anyhow::Result<()> {
-    let words = "service create --name thief --label weft.http.host=shop.example.com \
+    let args = "service create --name thief --label weft.http.host=shop.example.com \
                  --label weft.http.port=8000 -- weft whoami";
-    let refused = cluster.founder().weft(&words.split_whitespace().collect::<Vec<_>>())?;
-    let said = refused.said();
-    ensure!(!refused.success(), "{said}");
-    ensure!(said.contains("service shop"), "whose route? {said}");
+    let refused = cluster.first_manager().weft(&args.split_whitespace().collect::<Vec<_>>())?;
+    let output = refused.combined();
+    ensure!(!refused.success(), "{output}");
+    ensure!(output.contains("service shop"), "whose route? {output}");
     Ok(())
 }
 
@@ -126,9 +126,9 @@ fn redirects(cluster: &Cluster) -> anyhow::Result<()> {
         "weft.http.new.port=8000",
     ];
     create(cluster, "moved", &labels, &[], WHOAMI)?;
-    let answer = ask(cluster, &cluster.workers[1], "http://old.example.com/a?b")?;
-    assert_eq!(answer.status, 301);
-    let to = answer.header("location");
+    let response = fetch(cluster, &cluster.workers[1], "http://old.example.com/a?b")?;
+    assert_eq!(response.status, 301);
+    let to = response.header("location");
     assert_eq!(to, Some("https://new.example.com/a?b"));
     Ok(())
 }
@@ -141,7 +141,7 @@ fn labels_of_interlock(cluster: &Cluster) -> anyhow::Result<()> {
         "com.docker.lb.context_root_rewrite=true",
     ];
     create(cluster, "app", &app, &[], WHOAMI)?;
-    let page = ask(cluster, cluster.founder(), "http://lb.example.com/app/x")?;
+    let page = fetch(cluster, cluster.first_manager(), "http://lb.example.com/app/x")?;
     ensure!(page.text.contains("GET /x HTTP"), "{}", page.text);
     let vip = [
         "com.docker.lb.hosts=vip.example.com",
@@ -161,7 +161,7 @@ fn clients_stay_with_their_task(cluster: &Cluster) -> anyhow::Result<()> {
     let url = "http://sticky.example.com/";
     let strangers = tasks(cluster, url, &[])?;
     ensure!(strangers.len() > 1, "all went to {strangers:?}");
-    let first = ask(cluster, &cluster.workers[0], url)?;
+    let first = fetch(cluster, &cluster.workers[0], url)?;
     let cookie =
         first.header("set-cookie").context("no cookie")?.split(';').next().unwrap_or_default();
     let again = tasks(cluster, url, &["-H", &format!("Cookie: {cookie}")])?;
@@ -190,24 +190,25 @@ fn services_share_a_route(cluster: &Cluster) -> anyhow::Result<()> {
 }
 
 fn a_service_cluster_has_its_own_nodes(cluster: &Cluster) -> anyhow::Result<()> {
-    let (founder, own) = (cluster.founder(), &cluster.workers[1]);
-    let label = |change, label| founder.weft_ok(&["node", "update", own.name(), change, label]);
+    let (first_manager, own) = (cluster.first_manager(), &cluster.workers[1]);
+    let label =
+        |change, label| first_manager.weft_ok(&["node", "update", own.name(), change, label]);
     label("--label-add", "http.cluster=eu")?;
     let labels =
         ["weft.http.host=eu.example.com", "weft.http.port=8000", "weft.http.service-cluster=eu"];
     create(cluster, "eu", &labels, &[], WHOAMI)?;
     let status = |node: &Host, host: &str| {
-        let answer = ask(cluster, node, &format!("http://{host}.example.com/"));
-        answer.map(|answer| answer.status)
+        let response = fetch(cluster, node, &format!("http://{host}.example.com/"));
+        response.map(|response| response.status)
     };
     assert_eq!((status(own, "eu")?, status(own, "shop")?), (200, 404));
-    assert_eq!((status(founder, "eu")?, status(founder, "shop")?), (404, 200));
+    assert_eq!((status(first_manager, "eu")?, status(first_manager, "shop")?), (404, 200));
     label("--label-rm", "http.cluster")?;
     cluster
         .wait("the common routes on the node", || (status(own, "shop").ok()? == 200).then_some(()))
 }
 
-/// Serves the labels of a well-known example, and returns an open websocket.
+/// Serves the labels of a well-known example, and returns an open WebSocket.
 fn websockets(cluster: &Cluster) -> anyhow::Result<WebSocket> {
     let labels = [
         "com.docker.lb.hosts=app.dockerdemos.com",
@@ -217,21 +218,21 @@ fn websockets(cluster: &Cluster) -> anyhow::Result<WebSocket> {
     let script = format!("exec python3 -c '{WEBSOCKET_SERVER}' 2015");
     create(cluster, "counter", &labels, &["--replicas", "2"], &script)?;
     for node in cluster.nodes() {
-        let page = ask(cluster, node, "http://app.dockerdemos.com/")?;
+        let page = fetch(cluster, node, "http://app.dockerdemos.com/")?;
         ensure!(page.text.ends_with("counter\n"), "{}", page.text);
         let at = (node.addr(), 80).into();
         let open = |path| WebSocket::open(&cluster.client, at, "app.dockerdemos.com", path);
         assert_eq!(open("/total")?.echo("one more")?, "one more");
         ensure!(open("/other").is_err(), "the label names one path");
     }
-    let at = (cluster.founder().addr(), 80).into();
+    let at = (cluster.first_manager().addr(), 80).into();
     WebSocket::open(&cluster.client, at, "app.dockerdemos.com", "/total")
 }
 
 fn certificates(cluster: &Cluster) -> anyhow::Result<()> {
-    let founder = cluster.founder();
-    let (old, old_pem) = self_signed_certificate(founder, "old")?;
-    founder.weft_ok(&["secret", "create", "example.pem", &old_pem])?;
+    let first_manager = cluster.first_manager();
+    let (old, old_pem) = self_signed_certificate(first_manager, "old")?;
+    first_manager.weft_ok(&["secret", "create", "example.pem", &old_pem])?;
     let labels = [
         "weft.http.host=safe.example.com",
         "weft.http.port=8000",
@@ -246,7 +247,7 @@ fn certificates(cluster: &Cluster) -> anyhow::Result<()> {
     for node in cluster.nodes() {
         let page = trusting(&old, node, url)?;
         ensure!(page.text.starts_with("HTTP/2 200"), "{}", page.text);
-        let plain = ask(cluster, node, "http://safe.example.com/")?;
+        let plain = fetch(cluster, node, "http://safe.example.com/")?;
         assert_eq!((plain.status, plain.header("location")), (308, Some(url)));
     }
 
@@ -259,8 +260,8 @@ fn certificates(cluster: &Cluster) -> anyhow::Result<()> {
     ];
     create(cluster, "grpc", &labels, &[], TRAILER_SERVER)?;
     let url_grpc = format!("https://{}/", cluster.workers[0].addr());
-    let words = ["nghttp", "-nv", &url_grpc, "-H:authority: grpc.example.com"];
-    let frames = cluster.client.sh(&words)?.stdout;
+    let args = ["nghttp", "-nv", &url_grpc, "-H:authority: grpc.example.com"];
+    let frames = cluster.client.sh(&args)?.stdout;
     ensure!(frames.contains("grpc-status: 0"), "no trailer: {frames}");
 
     // A server with a certificate of its own.
@@ -270,12 +271,12 @@ fn certificates(cluster: &Cluster) -> anyhow::Result<()> {
     let url_inside = "https://inside.example.com/";
     let page = http_request(&cluster.client, &cluster.workers[1], url_inside, &["-k"])?;
     ensure!(page.text.contains("s_server"), "{}", page.text);
-    let foreign = trusting(&old, founder, url_inside);
+    let foreign = trusting(&old, first_manager, url_inside);
     ensure!(foreign.is_err(), "not with the certificate of the cluster");
 
-    // Without an update of the service, and without a connection that fails.
-    let (new, new_pem) = self_signed_certificate(founder, "new")?;
-    founder.weft_ok(&["secret", "update", "example.pem", &new_pem])?;
+    // Replacing the certificate needs no service update, and no connection fails.
+    let (new, new_pem) = self_signed_certificate(first_manager, "new")?;
+    first_manager.weft_ok(&["secret", "update", "example.pem", &new_pem])?;
     for node in cluster.nodes() {
         cluster.wait("the new certificate", || trusting(&new, node, url).ok())?;
         ensure!(trusting(&old, node, url).is_err(), "{}", node.name());
@@ -284,16 +285,16 @@ fn certificates(cluster: &Cluster) -> anyhow::Result<()> {
 }
 
 fn the_access_log_can_be_turned_off(cluster: &Cluster) -> anyhow::Result<()> {
-    let (founder, node) = (cluster.founder(), &cluster.workers[0]);
+    let (first_manager, node) = (cluster.first_manager(), &cluster.workers[0]);
     for logged in ["false", "true"] {
-        founder.weft_ok(&["cluster", "update", "--http-access-log", logged])?;
-        let info = founder.weft_ok(&["cluster", "info"])?;
+        first_manager.weft_ok(&["cluster", "update", "--http-access-log", logged])?;
+        let info = first_manager.weft_ok(&["cluster", "info"])?;
         assert_eq!(info.contains("HTTP access log"), logged == "false");
-        // Returns when all routers have this change, and so the one before it.
+        // Returns once all routers have this change, and so also the previous one.
         let host = format!("weft.http.host={logged}.example.com");
-        founder.weft_ok(&["service", "update", "sticky", "--label-add", &host])?;
-        let answer = ask(cluster, node, &format!("http://{logged}.example.com/"))?;
-        assert_eq!(answer.status, 200);
+        first_manager.weft_ok(&["service", "update", "sticky", "--label-add", &host])?;
+        let response = fetch(cluster, node, &format!("http://{logged}.example.com/"))?;
+        assert_eq!(response.status, 200);
     }
     let log = cluster.wait("the last request in the log", || {
         let log = fs::read_to_string(node.run_dir().join("http-router/access.log")).ok()?;
@@ -303,12 +304,12 @@ fn the_access_log_can_be_turned_off(cluster: &Cluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn without_routes_nobody_listens(cluster: &Cluster) -> anyhow::Result<()> {
-    let founder = cluster.founder();
-    let services = founder.weft_json(&["service", "ls", "--format", "json"])?;
+fn ports_are_closed_without_routes(cluster: &Cluster) -> anyhow::Result<()> {
+    let first_manager = cluster.first_manager();
+    let services = first_manager.weft_json(&["service", "ls", "--format", "json"])?;
     let names: Vec<&str> =
         contract::rows(&services).iter().filter_map(|service| service["name"].as_str()).collect();
-    founder.weft_ok(&[&["service", "rm"], names.as_slice()].concat())?;
+    first_manager.weft_ok(&[&["service", "rm"], names.as_slice()].concat())?;
     for node in cluster.nodes() {
         cluster.wait("closed ports", || {
             let listening = node.sh(&["ss", "-Hltn", "sport = :80 or sport = :443"]).ok()?;

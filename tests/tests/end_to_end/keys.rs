@@ -1,21 +1,21 @@
-//! Keys of encrypted networks, from the command line to the nodes that use them.
+//! Keys of encrypted networks, from the CLI to the nodes that use them.
 //!
-//! In place of real ones, workers of the test's own hold sessions with real managers, say that they
-//! can encrypt, and keep what they are told.
+//! The workers are fake agents: they hold sessions with real managers, claim to support encryption,
+//! and record what they receive.
 
 use anyhow::Context;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use weft_rig::Host;
-use weft_tests::{CEILING, Cluster, FakeAgent};
+use weft_tests::{Cluster, FakeAgent, TIMEOUT};
 
-/// How long two nodes may take to share a key again after one of them or a leader was away. Sessions
-/// are found again within seconds; the rest is for a busy machine.
+/// Timeout for two nodes to share a key again after one of them or a leader was down. Sessions
+/// reconnect within seconds; the rest allows for a busy machine.
 const HEALS_WITHIN: Duration = Duration::from_secs(30);
 
 fn keys(cluster: &Cluster) -> anyhow::Result<Value> {
-    cluster.ask(&["cluster", "keys", "--format", "json"])
+    cluster.query_json(&["cluster", "keys", "--format", "json"])
 }
 
 fn newest(keys: &Value) -> u64 {
@@ -32,28 +32,29 @@ fn phases(keys: &Value) -> Vec<&str> {
         .collect()
 }
 
-/// Until every two of them share the keys they use; the same worker may lag for so long only.
+/// Waits until every pair shares the keys that it uses. No worker may lag for longer than the
+/// timeout.
 fn all_share(cluster: &Cluster, what: &str, consumers: &[&FakeAgent]) -> anyhow::Result<()> {
     let deadline = Instant::now() + HEALS_WITHIN;
     loop {
-        let apart = FakeAgent::apart(consumers);
-        if apart.is_empty() {
+        let out_of_sync = FakeAgent::out_of_sync(consumers);
+        if out_of_sync.is_empty() {
             return Ok(());
         }
         if Instant::now() > deadline {
             let keys = keys(cluster).unwrap_or_default();
-            anyhow::bail!("{what}: {apart:?} share no key; the managers have {keys}");
+            anyhow::bail!("{what}: {out_of_sync:?} share no key; the managers have {keys}");
         }
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
 #[test]
-fn a_new_key_is_used_when_it_was_asked_for_and_no_command_shows_it() -> anyhow::Result<()> {
+fn a_rotated_key_is_used_and_no_command_shows_it() -> anyhow::Result<()> {
     let cluster = Cluster::start("keysring", 3, 0)?;
-    // The routing mesh has keys from the beginning.
+    // The routing mesh has keys from the start.
     cluster.wait("the first key", || (newest(&keys(&cluster).ok()?) == 1).then_some(()))?;
-    cluster.founder().weft_ok(&["cluster", "keys", "--rotate"])?;
+    cluster.first_manager().weft_ok(&["cluster", "keys", "--rotate"])?;
     assert_eq!(newest(&keys(&cluster)?), 2);
     assert_eq!(phases(&keys(&cluster)?), ["retired", "active"]);
     let leader = cluster.leader()?;
@@ -61,33 +62,31 @@ fn a_new_key_is_used_when_it_was_asked_for_and_no_command_shows_it() -> anyhow::
     let other: Vec<&Host> = cluster.managers.iter().filter(|m| m.name() != leader.name()).collect();
     other[0].weft_ok(&["cluster", "keys", "--rotate"])?;
     other[1].weft_ok(&["cluster", "keys", "--every", "1s"])?;
-    cluster.wait("keys that change by themselves", || {
-        (newest(&keys(&cluster).ok()?) > 6).then_some(())
-    })?;
+    cluster.wait("automatic key rotation", || (newest(&keys(&cluster).ok()?) > 6).then_some(()))?;
     let wrong = other[0].weft(&["cluster", "keys", "--every", "10ms"])?;
     assert!(wrong.stderr.contains("1s to 30 days"), "{}", wrong.stderr);
     cluster.down()
 }
 
 #[test]
-fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_sleeps() -> anyhow::Result<()>
-{
+fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_disconnects()
+-> anyhow::Result<()> {
     let cluster = Cluster::start("keyspairs", 3, 4)?;
-    // On the routing mesh are all nodes; this is about who shares a network.
-    cluster.founder().weft_ok(&["cluster", "update", "--ingress-encrypted", "false"])?;
+    // The routing mesh spans all nodes, but this test is about nodes that share a network.
+    cluster.first_manager().weft_ok(&["cluster", "update", "--ingress-encrypted", "false"])?;
     let managers: Vec<_> = cluster.managers.iter().map(Host::addr).collect();
     let mut consumers = Vec::new();
     for (host, number) in cluster.workers.iter().zip(1..) {
         host.stop_daemon()?;
         consumers.push(FakeAgent::start(host, number, &managers)?);
     }
-    let manager = cluster.founder();
-    cluster.wait("a network that is encrypted", || {
+    let manager = cluster.first_manager();
+    cluster.wait("an encrypted network", || {
         manager.weft_ok(&["network", "create", "--opt", "encrypted=true", "safe"]).ok()
     })?;
     manager.weft_ok(&["network", "create", "--opt", "encrypted=false", "plain"])?;
     manager.weft_ok(&["cluster", "keys", "--every", "1s"])?;
-    // Three of the four share the network, also when one of them sleeps, and no manager does.
+    // Three of the four workers share the network, even while one is disconnected. No manager does.
     let outside = cluster.workers.last().context("a fourth worker")?;
     let elsewhere = format!("node.hostname!={}", outside.name());
     manager.weft_ok(&[
@@ -117,7 +116,7 @@ fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_sleeps() -
     })?;
     all_share(&cluster, "at first", &members)?;
 
-    let begun = newest(&keys(&cluster)?);
+    let started = newest(&keys(&cluster)?);
     for round in 0..2 {
         let sleeper = members[round];
         let before = newest(&keys(&cluster)?);
@@ -126,20 +125,20 @@ fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_sleeps() -
         leader.kill_daemon()?;
         let rest: Vec<&FakeAgent> =
             members.iter().filter(|c| c.node != sleeper.node).copied().collect();
-        cluster.wait("keys that go on without the leader and the sleeper", || {
+        cluster.wait("key rotation without the leader and the disconnected node", || {
             (newest(&keys(&cluster).ok()?) > before + 5).then_some(())
         })?;
-        all_share(&cluster, "while one sleeps", &rest)?;
+        all_share(&cluster, "while one is disconnected", &rest)?;
         leader.start_daemon()?;
-        leader.wait_ready(CEILING)?;
+        leader.wait_ready(TIMEOUT)?;
         sleeper.sleep(false);
-        cluster.wait("the sleeper's tunnels", || (sleeper.peers() == 2).then_some(()))?;
-        all_share(&cluster, "after the sleep", &members)?;
+        cluster.wait("the reconnected node's tunnels", || (sleeper.peers() == 2).then_some(()))?;
+        all_share(&cluster, "after the reconnect", &members)?;
     }
-    let end = cluster.wait("what keys there are", || keys(&cluster).ok())?;
-    assert!(newest(&end) >= begun + 10, "{end}");
+    let end = cluster.wait("the current keys", || keys(&cluster).ok())?;
+    assert!(newest(&end) >= started + 10, "{end}");
 
-    // Need to know, over all that was ever received.
+    // Check need-to-know for all keys that were ever received.
     let mut holders: BTreeMap<[u8; 32], BTreeSet<weft_proto::NodeId>> = BTreeMap::new();
     for consumer in &consumers {
         for (peer, key) in consumer.received() {

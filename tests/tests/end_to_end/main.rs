@@ -1,11 +1,9 @@
-//! Uses whole clusters as people do: by commands, on machines of the rig, with faults.
+//! End-to-end tests: use whole clusters through the CLI, on hosts of the rig, and inject faults.
 //!
-//! One program, since every program is linked with all libraries anew.
+//! They are one binary, since each test binary has to link all libraries again.
 
-mod at_rest;
 mod autolock;
 mod balancers;
-mod canaries;
 mod certs;
 mod consistency;
 mod console;
@@ -18,6 +16,7 @@ mod docker_objects;
 mod doctor;
 mod drift;
 mod encryption;
+mod encryption_at_rest;
 mod exec;
 mod explain;
 mod faults;
@@ -27,18 +26,19 @@ mod http_certificates;
 mod http_clients;
 mod http_load;
 mod http_routing;
+mod invalid_input;
 mod keys;
 mod membership;
 mod metrics;
 mod orchestration;
 mod package;
-mod peers;
-mod people;
+mod peer_failure;
 mod recovery;
-mod refusals;
 mod released;
 mod secrets;
 mod services;
 mod systemd;
 mod tokens;
+mod users;
 mod volumes;
+mod worker_isolation;

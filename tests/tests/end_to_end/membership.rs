@@ -1,4 +1,4 @@
-//! Machines come and go.
+//! Nodes join, leave, change roles and are removed.
 
 use std::process::Command;
 use weft_rig::{Host, contract};
@@ -7,7 +7,8 @@ use weft_tests::{Cluster, weft_binary};
 #[test]
 fn managers_and_workers_leave_and_may_come_back() -> anyhow::Result<()> {
     let cluster = Cluster::start("leave", 2, 1)?;
-    let (stays, leaves, worker) = (cluster.founder(), &cluster.managers[1], &cluster.workers[0]);
+    let (stays, leaves, worker) =
+        (cluster.first_manager(), &cluster.managers[1], &cluster.workers[0]);
     stays.weft_ok(&["network", "create", "demo"])?;
     stays.weft_ok(&[
         "service",
@@ -23,7 +24,7 @@ fn managers_and_workers_leave_and_may_come_back() -> anyhow::Result<()> {
         "1000",
     ])?;
 
-    // Of two managers one leaves: the other goes on alone, which needs both to agree first.
+    // One of two managers leaves. Both must agree first, so that the other can continue alone.
     leaves.weft_ok(&["cluster", "leave"])?;
     stays.weft_ok(&["network", "create", "alone"])?;
     cluster.wait_for_voters(1)?;
@@ -33,14 +34,14 @@ fn managers_and_workers_leave_and_may_come_back() -> anyhow::Result<()> {
         (tasks.len() == 3 && tasks.iter().all(|(_, node)| node == stays.name())).then_some(())
     })?;
 
-    // The last one leaves only if that is meant.
+    // The last manager leaves only when forced.
     let refused = stays.weft(&["cluster", "leave"])?;
     assert!(!refused.success() && refused.stderr.contains("--force"), "{}", refused.stderr);
 
     for (role, host) in [("manager", leaves), ("worker", worker)] {
         let token = stays.weft_ok(&contract::join_token(role))?;
         let (manager, own) = (stays.addr().to_string(), host.addr().to_string());
-        // The manager shall be looked at before it gets tasks.
+        // Join it drained, so that it can be inspected before it gets tasks.
         let looked_at = ["--availability".to_owned(), "drain".to_owned()];
         let options = looked_at.iter().filter(|_| role == "manager");
         let mut join = contract::join(token.trim(), &manager, &own);
@@ -59,31 +60,31 @@ fn managers_and_workers_leave_and_may_come_back() -> anyhow::Result<()> {
     cluster.down()
 }
 
-/// Whoever asked for it goes away as soon as the managers have let the node go: it leaves all the same.
+/// The client disconnects as soon as the managers have released the node. The node still leaves.
 fn leaves_unattended(cluster: &Cluster, node: &Host) -> anyhow::Result<()> {
     let listed = || {
-        let nodes = cluster.ask(&["node", "ls", "--format", "json"]).ok()?;
+        let nodes = cluster.query_json(&["node", "ls", "--format", "json"]).ok()?;
         Some(contract::rows(&nodes).iter().any(|row| row["hostname"] == node.name()))
     };
     let mut leave = Command::new(weft_binary()?);
     leave.args(contract::socket_option(&node.socket()));
     let mut leave = node.spawn(leave.args(["cluster", "leave"]))??;
-    let gone = cluster.wait("the managers to let the node go", || (!listed()?).then_some(()));
+    let gone = cluster.wait("the managers to release the node", || (!listed()?).then_some(()));
     leave.kill()?;
     leave.wait()?;
     gone?;
     cluster.wait("the node on its own", || {
-        let said = node.weft(&["node", "ls"]).ok()?.stderr;
-        said.contains("is not part of a cluster").then_some(())
+        let output = node.weft(&["node", "ls"]).ok()?.stderr;
+        output.contains("is not part of a cluster").then_some(())
     })?;
     assert!(!has_processes(node)?, "its tasks ended");
     Ok(())
 }
 
 #[test]
-fn a_removed_node_ends_its_tasks_by_itself_and_may_join_again() -> anyhow::Result<()> {
+fn a_removed_node_stops_its_tasks_and_may_join_again() -> anyhow::Result<()> {
     let cluster = Cluster::start("removed", 1, 1)?;
-    let (manager, worker) = (cluster.founder(), &cluster.workers[0]);
+    let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
     let name = worker.name();
     manager.weft_ok(&["node", "update", manager.name(), "--availability", "drain"])?;
     manager.weft_ok(&["network", "create", "demo"])?;
@@ -92,7 +93,7 @@ fn a_removed_node_ends_its_tasks_by_itself_and_may_join_again() -> anyhow::Resul
     let addresses = addresses(&cluster)?;
     let refused = manager.weft(&["node", "rm", name])?;
     assert!(!refused.success() && refused.stderr.contains("--force"), "{}", refused.stderr);
-    // Off while it is removed, it hears of it when it is back.
+    // A node that is down while it is removed finds out when it returns.
     worker.kill_daemon()?;
     manager.weft_ok(&["node", "rm", "--force", name])?;
     let nodes = manager.weft_json(&contract::node_ls())?;
@@ -131,7 +132,7 @@ const SERVICE: [&str; 11] = [
     "1000",
 ];
 
-/// The addresses of the tasks that run.
+/// Returns the addresses of the running tasks.
 fn addresses(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
     let tasks = cluster.running("web")?;
     let address = |(task, _): &(String, String)| {
@@ -141,7 +142,7 @@ fn addresses(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
     Ok(lines?.iter().flat_map(|line| line.split(' ')).map(str::to_owned).collect())
 }
 
-/// Whether any task has a process on the node, by its records.
+/// Checks whether the node's records show a process for any task.
 fn has_processes(host: &Host) -> anyhow::Result<bool> {
     let dir = host.state_dir().join("tasks");
     let Ok(entries) = std::fs::read_dir(dir) else {
@@ -160,9 +161,9 @@ fn has_processes(host: &Host) -> anyhow::Result<bool> {
     Ok(false)
 }
 
-/// The raft ids of the managers that vote, by node name.
+/// Returns the Raft IDs of the voting managers, by node name.
 fn raft_ids(cluster: &Cluster) -> anyhow::Result<std::collections::BTreeMap<String, u64>> {
-    let nodes = cluster.ask(&["node", "ls", "--format", "json"])?;
+    let nodes = cluster.query_json(&["node", "ls", "--format", "json"])?;
     let names: Vec<String> = contract::rows(&nodes)
         .iter()
         .filter(|node| node["role"] == "manager")
@@ -170,7 +171,7 @@ fn raft_ids(cluster: &Cluster) -> anyhow::Result<std::collections::BTreeMap<Stri
         .collect();
     let mut args = vec!["node", "inspect"];
     args.extend(names.iter().map(String::as_str));
-    let nodes = cluster.ask(&args)?;
+    let nodes = cluster.query_json(&args)?;
     Ok(contract::rows(&nodes)
         .iter()
         .filter_map(|node| {
@@ -182,25 +183,25 @@ fn raft_ids(cluster: &Cluster) -> anyhow::Result<std::collections::BTreeMap<Stri
 }
 
 #[test]
-fn nodes_become_managers_and_workers_again_while_their_tasks_go_on() -> anyhow::Result<()> {
+fn nodes_are_promoted_and_demoted_while_their_tasks_keep_running() -> anyhow::Result<()> {
     let mut cluster = Cluster::start("roles", 1, 2)?;
-    let founder = cluster.founder().clone();
-    founder.weft_ok(&["network", "create", "demo"])?;
-    founder.weft_ok(&SERVICE)?;
+    let first_manager = cluster.first_manager().clone();
+    first_manager.weft_ok(&["network", "create", "demo"])?;
+    first_manager.weft_ok(&SERVICE)?;
     let tasks = cluster.wait_running("web", 3)?;
     let alive = cluster.processes(&tasks)?;
 
-    let said = founder.weft_ok(&["node", "promote", "n2", "n3"])?;
-    assert!(said.contains("n2 is now a manager."), "{said}");
-    assert!(said.contains("3/3 managers reachable; the cluster tolerates 1 failure"), "{said}");
+    let output = first_manager.weft_ok(&["node", "promote", "n2", "n3"])?;
+    assert!(output.contains("n2 is now a manager."), "{output}");
+    assert!(output.contains("3/3 managers reachable; the cluster tolerates 1 failure"), "{output}");
     cluster.managers.append(&mut cluster.workers);
     cluster.wait_for_voters(3)?;
     let ids = raft_ids(&cluster)?;
     assert_eq!(ids.len(), 3, "{ids:?}");
-    // It answers, by its own replica.
+    // It responds from its own replica.
     cluster.managers[1].weft_ok(&["service", "ls"])?;
 
-    // The leader itself, asked on itself: it hands over first.
+    // The leader demotes itself: it transfers leadership first.
     let leader = cluster.leader()?.clone();
     let changed = leader.weft_json(&["node", "demote", "--format", "json", leader.name()])?;
     assert_eq!(changed[0]["done"], true, "{changed}");
@@ -211,7 +212,7 @@ fn nodes_become_managers_and_workers_again_while_their_tasks_go_on() -> anyhow::
     let refused = leader.weft(&["node", "ls"])?;
     assert!(refused.stderr.contains("is not a manager"), "{}", refused.stderr);
 
-    // Of two neither is to be spared while the other is silent.
+    // While one manager is unreachable, neither of the other two can be demoted.
     let other = cluster.leader()?.clone();
     let silent = cluster
         .managers
@@ -223,7 +224,7 @@ fn nodes_become_managers_and_workers_again_while_their_tasks_go_on() -> anyhow::
     cluster.wait_for_voters(3)?;
     let again = raft_ids(&cluster)?;
     assert!(again[leader.name()] > *ids.values().max().unwrap(), "{ids:?} {again:?}");
-    // Up to here: the tasks of a silent node run elsewhere soon.
+    // Check this now, since the tasks of an unreachable node are soon rescheduled.
     assert_eq!(cluster.processes(&tasks)?, alive, "no task was touched");
     silent.kill_daemon()?;
     cluster.wait("the loss of one to be seen", || {
@@ -238,26 +239,26 @@ fn nodes_become_managers_and_workers_again_while_their_tasks_go_on() -> anyhow::
         "{}",
         refused.stderr
     );
-    // The silent one can be spared, and finds out when it is back.
+    // The unreachable manager can be demoted, and finds out when it returns.
     other.weft_ok(&["node", "demote", silent.name()])?;
     silent.start_daemon()?;
-    silent.wait_ready(weft_tests::CEILING)?;
+    silent.wait_ready(weft_tests::TIMEOUT)?;
     cluster.wait("a worker", || (cluster.state_of(&silent)? == "worker").then_some(()))?;
     cluster.wait_for_nodes(3)?;
     cluster.down()
 }
 
 #[test]
-fn a_daemon_killed_at_any_moment_of_a_change_of_role_finishes_it() -> anyhow::Result<()> {
+fn a_daemon_killed_at_any_moment_of_a_role_change_finishes_it() -> anyhow::Result<()> {
     let mut cluster = Cluster::start("rolekill", 2, 1)?;
-    let founder = cluster.founder().clone();
+    let first_manager = cluster.first_manager().clone();
     let node = cluster.workers.remove(0);
     cluster.managers.push(node.clone());
     let mut spent = std::collections::BTreeSet::new();
     for (round, delay) in [0_u64, 60, 150, 300, 600, 1200].into_iter().enumerate() {
         for (verb, state, voters) in [("promote", "manager", 3), ("demote", "worker", 2)] {
-            founder.weft_ok(&["node", verb, "--detach", node.name()])?;
-            // The moment is the input here: each round another one.
+            first_manager.weft_ok(&["node", verb, "--detach", node.name()])?;
+            // This sleep is the test's input: each round kills at another moment.
             std::thread::sleep(std::time::Duration::from_millis(delay));
             node.kill_daemon()?;
             node.start_daemon()?;
@@ -270,53 +271,54 @@ fn a_daemon_killed_at_any_moment_of_a_change_of_role_finishes_it() -> anyhow::Re
                 assert!(spent.insert(id), "raft id {id} was used before round {round}");
             } else {
                 cluster.wait("a worker's own record of it", || {
-                    let nodes = founder.weft_json(&["node", "inspect", node.name()]).ok()?;
+                    let nodes = first_manager.weft_json(&["node", "inspect", node.name()]).ok()?;
                     nodes[0]["manager"].is_null().then_some(())
                 })?;
             }
         }
     }
-    founder.weft_ok(&["network", "create", "still-decides"])?;
+    first_manager.weft_ok(&["network", "create", "still-decides"])?;
     cluster.down()
 }
 
 #[test]
-fn a_dead_manager_is_replaced_and_is_no_manager_when_it_comes_back() -> anyhow::Result<()> {
+fn a_dead_manager_is_replaced_and_is_no_longer_a_manager_when_it_returns() -> anyhow::Result<()> {
     let mut cluster = Cluster::start("replace", 3, 0)?;
     let dead = cluster.managers[2].clone();
-    let founder = cluster.founder().clone();
-    founder.weft_ok(&["network", "create", "demo"])?;
+    let first_manager = cluster.first_manager().clone();
+    first_manager.weft_ok(&["network", "create", "demo"])?;
     let before = raft_ids(&cluster)?;
     dead.kill_all()?;
     dead.cut()?;
     cluster.wait("it is down", || {
-        let removed = founder.weft(&["node", "rm", "--force", dead.name()]).ok()?;
+        let removed = first_manager.weft(&["node", "rm", "--force", dead.name()]).ok()?;
         removed.success().then_some(())
     })?;
     cluster.wait_for_voters(2)?;
-    let new = cluster.join("n4", "manager", &founder)?;
+    let new = cluster.join("n4", "manager", &first_manager)?;
     cluster.wait_for_voters(3)?;
     let after = raft_ids(&cluster)?;
     assert!(after[new.name()] > before[dead.name()], "{before:?} {after:?}");
-    // With the dead one back, none of the three may be missed by it.
+    // The return of the dead manager must not disturb the three current ones.
     dead.heal()?;
     dead.start_daemon()?;
-    dead.wait_ready(weft_tests::CEILING)?;
-    cluster.wait("it is told that it was removed", || {
+    dead.wait_ready(weft_tests::TIMEOUT)?;
+    cluster.wait("it learns that it was removed", || {
         (cluster.state_of(&dead)? == "none").then_some(())
     })?;
     cluster.wait_for_voters(3)?;
-    founder.weft_ok(&["network", "create", "still-decides"])?;
+    first_manager.weft_ok(&["network", "create", "still-decides"])?;
     cluster.down()
 }
 
 #[test]
 fn a_manager_follows_its_machine_to_another_address() -> anyhow::Result<()> {
     let cluster = Cluster::start("address", 3, 0)?;
-    let (founder, moved) = (cluster.founder(), &cluster.managers[1]);
-    founder.weft_ok(&["network", "create", "demo"])?;
-    founder.weft_ok(&SERVICE)?;
-    // Its own are given up if it takes long; the move itself must cost nobody else anything.
+    let (first_manager, moved) = (cluster.first_manager(), &cluster.managers[1]);
+    first_manager.weft_ok(&["network", "create", "demo"])?;
+    first_manager.weft_ok(&SERVICE)?;
+    // Its own tasks are rescheduled if this takes long, but the move must not affect other nodes'
+    // tasks.
     let mut tasks = cluster.wait_running("web", 3)?;
     tasks.retain(|(_, node)| node != moved.name());
     let alive = cluster.processes(&tasks)?;
@@ -334,19 +336,19 @@ fn a_manager_follows_its_machine_to_another_address() -> anyhow::Result<()> {
     change("del", &old)?;
     change("add", &new)?;
     moved.start_daemon()?;
-    moved.wait_ready(weft_tests::CEILING)?;
+    moved.wait_ready(weft_tests::TIMEOUT)?;
     let refused = moved.weft(&["cluster", "update-addr", "--advertise-addr", &old])?;
     assert!(refused.stderr.contains("is not an address of this node"));
-    cluster.wait("the others dial it anew", || {
-        let nodes = founder.weft_json(&contract::node_ls()).ok()?;
+    cluster.wait("the others reconnect to it", || {
+        let nodes = first_manager.weft_json(&contract::node_ls()).ok()?;
         let node = contract::rows(&nodes).iter().find(|node| node["hostname"] == moved.name())?;
         let there = node["address"] == format!("{new}:2377") && node["status"] == "ready";
         (there && node["manager"] != "unreachable").then_some(())
     })?;
-    // It counts: with it and without another one the cluster decides.
+    // Its vote counts: with it, the cluster keeps its quorum without another manager.
     cluster.managers[2].kill_daemon()?;
     cluster.wait("a change", || {
-        founder.weft(&["network", "create", "decided"]).ok()?.success().then_some(())
+        first_manager.weft(&["network", "create", "decided"]).ok()?.success().then_some(())
     })?;
     cluster.managers[2].start_daemon()?;
     let info = moved.weft_ok(&["cluster", "info"])?;

@@ -1,5 +1,5 @@
-//! Prometheus watches a cluster: what it reads of each node is valid, follows what happens, and tells no
-//! secret; alert rules and dashboard fit it.
+//! Prometheus metrics: each node's are valid, reflect what happens, and contain no secret. The
+//! alert rules and the dashboard match them.
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
@@ -19,10 +19,10 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Runs Prometheus' own checker.
-fn promtool(words: &[&str], dir: &Path, input: &str) -> anyhow::Result<()> {
+/// Runs `promtool`.
+fn promtool(args: &[&str], dir: &Path, input: &str) -> anyhow::Result<()> {
     let mut checker = Command::new("promtool")
-        .args(words)
+        .args(args)
         .current_dir(dir)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -35,7 +35,7 @@ fn promtool(words: &[&str], dir: &Path, input: &str) -> anyhow::Result<()> {
     let output = checker.wait_with_output()?;
     ensure!(
         output.status.success(),
-        "promtool {words:?}: {}{}",
+        "promtool {args:?}: {}{}",
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
@@ -64,7 +64,8 @@ fn sum(page: &str, metric: &str, labels: &[&str]) -> f64 {
 fn wait_above(
     cluster: &Cluster,
     host: &Host,
-    (metric, labels): (&str, &[&str]),
+    metric: &str,
+    labels: &[&str],
     than: f64,
 ) -> anyhow::Result<()> {
     let what = format!("{metric}{labels:?} above {than} on {}", host.name());
@@ -78,9 +79,9 @@ fn wait_above(
 }
 
 #[test]
-fn every_node_tells_prometheus_what_happens_and_no_secret() -> anyhow::Result<()> {
+fn every_node_exports_current_metrics_without_secrets() -> anyhow::Result<()> {
     let cluster = Cluster::start("scraped", 1, 1)?;
-    let (manager, worker) = (cluster.founder(), &cluster.workers[0]);
+    let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
     let secret = format!("PASSWORD={CANARY}");
     let create = ["service", "create", "--name", "web", "--publish", "8000:8000"];
     let placed = ["--constraint", "node.role==worker", "--replicas", "2"];
@@ -88,33 +89,31 @@ fn every_node_tells_prometheus_what_happens_and_no_secret() -> anyhow::Result<()
     let command = ["--", "sh", "-c", "exec weft whoami # $PASSWORD"];
     manager.weft_ok(&[&create[..], &placed, &limited, &command].concat())?;
 
-    // What tasks use, by their control groups.
+    // Resource usage of tasks, from their cgroups.
     let web: &[&str] = &["service=\"web\""];
-    wait_above(&cluster, worker, ("weft_task_running", web), 1.0)?;
-    wait_above(&cluster, worker, ("weft_task_cpu_seconds_total", web), 0.0)?;
-    wait_above(&cluster, worker, ("weft_task_memory_bytes", web), 1e5)?;
-    let running = ("weft_service_tasks_running", web);
-    wait_above(&cluster, manager, running, 1.0)?;
+    wait_above(&cluster, worker, "weft_task_running", web, 1.0)?;
+    wait_above(&cluster, worker, "weft_task_cpu_seconds_total", web, 0.0)?;
+    wait_above(&cluster, worker, "weft_task_memory_bytes", web, 1e5)?;
+    wait_above(&cluster, manager, "weft_service_tasks_running", web, 1.0)?;
 
-    // Both nodes forward calls from outside to the worker's tasks; those of the manager cross the mesh.
+    // Both nodes forward external requests to the worker's tasks; the manager's cross the routing
+    // mesh.
     let mesh: &[&str] = &["network=\"ingress\""];
-    cluster.wait_answers(cluster.nodes(), 8000)?;
-    let received = ("weft_network_receive_bytes_total", mesh);
-    wait_above(&cluster, worker, received, 0.0)?;
-    let (any, tunnel): (&[&str], _) = (&[], "weft_tunnel_last_handshake_timestamp_seconds");
-    wait_above(&cluster, manager, (tunnel, any), 1e9)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
+    wait_above(&cluster, worker, "weft_network_receive_bytes_total", mesh, 0.0)?;
+    wait_above(&cluster, manager, "weft_tunnel_last_handshake_timestamp_seconds", &[], 1e9)?;
 
     // Calls and failures are counted.
-    let calls = ("weft_api_requests_total", &["Control/ListNodes"][..]);
-    let before = sum(&scrape(&cluster, manager)?, calls.0, calls.1);
+    let (requests, list_nodes) = ("weft_api_requests_total", &["Control/ListNodes"]);
+    let before = sum(&scrape(&cluster, manager)?, requests, list_nodes);
     manager.weft_ok(&["node", "ls"])?;
-    wait_above(&cluster, manager, calls, before)?;
+    wait_above(&cluster, manager, requests, list_nodes, before)?;
     let once = ["--restart-condition", "none", "--constraint"];
     let create = ["service", "create", "-d", "--name", "broken"];
     let fails = ["node.role==worker", "--", "sh", "-c", "exit 3"];
     manager.weft_ok(&[&create[..], &once, &fails].concat())?;
     let failed: &[&str] = &["service=\"broken\"", "state=\"failed\""];
-    wait_above(&cluster, worker, ("weft_task_ends_total", failed), 0.0)?;
+    wait_above(&cluster, worker, "weft_task_ends_total", failed, 0.0)?;
 
     let token = manager.weft_ok(&contract::join_token("worker"))?;
     for host in cluster.nodes() {
@@ -144,7 +143,7 @@ fn expressions(dashboard: &Value) -> Vec<String> {
         .collect()
 }
 
-/// Names of metrics in a text, without the endings of histograms.
+/// Returns the metric names in a string, without histogram suffixes.
 fn metrics(text: &str) -> BTreeSet<String> {
     text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
         .filter(|word| word.starts_with("weft_") && *word != "weft_")
@@ -152,40 +151,40 @@ fn metrics(text: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Names of the metrics that the source writes.
-fn written() -> anyhow::Result<BTreeSet<String>> {
+/// Returns the names of the metrics that the source code exports.
+fn exported() -> anyhow::Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     let dirs = ["worker/src/metrics", "manager/src/metrics", "proto/src/metrics"];
     for dir in dirs {
         for entry in fs::read_dir(root().join(dir)).context(dir)? {
-            names.extend(written_in(&entry?.path())?);
+            names.extend(exported_in(&entry?.path())?);
         }
     }
     Ok(names)
 }
 
-fn written_in(file: &Path) -> anyhow::Result<BTreeSet<String>> {
+fn exported_in(file: &Path) -> anyhow::Result<BTreeSet<String>> {
     let text = fs::read_to_string(file)?;
     let product = text.split("#[cfg(test)]").next().unwrap_or_default();
     let texts = product.split('"').skip(1).step_by(2);
     Ok(texts.filter(|text| text.starts_with("weft_")).map(Into::into).collect())
 }
 
-/// Fails unless a page of the manual has these metrics, and no others.
-fn check_manual(page: &str, written: &BTreeSet<String>) -> anyhow::Result<()> {
+/// Checks that a page of the manual lists exactly these metrics.
+fn check_manual(page: &str, exported: &BTreeSet<String>) -> anyhow::Result<()> {
     let manual = metrics(&fs::read_to_string(root().join(page))?);
-    let differ: Vec<_> = written.symmetric_difference(&manual).collect();
+    let differ: Vec<_> = exported.symmetric_difference(&manual).collect();
     ensure!(differ.is_empty(), "only in the source or in {page}: {differ:?}");
     Ok(())
 }
 
 #[test]
-fn alert_rules_dashboard_and_manual_fit_the_metrics() -> anyhow::Result<()> {
+fn alert_rules_dashboard_and_manual_match_the_metrics() -> anyhow::Result<()> {
     let dir = root().join("deploy/monitoring");
     promtool(&["check", "rules", "weft.rules.yml"], &dir, "")?;
     promtool(&["test", "rules", "weft.rules.test.yml"], &dir, "")?;
 
-    // Prometheus judges expressions in rules only.
+    // `promtool` checks expressions only inside rules.
     let dashboard = fs::read_to_string(dir.join("weft-dashboard.json"))?;
     let expressions = expressions(&serde_json::from_str(&dashboard)?);
     ensure!(expressions.len() > 10, "{expressions:?}");
@@ -196,13 +195,14 @@ fn alert_rules_dashboard_and_manual_fit_the_metrics() -> anyhow::Result<()> {
     fs::write(folder.path().join("panels.yml"), groups.to_string())?;
     promtool(&["check", "rules", "panels.yml"], folder.path(), "")?;
 
-    let (written, routed) = (written()?, written_in(&root().join("worker/router/src/metrics.rs"))?);
+    let (exported, routed) =
+        (exported()?, exported_in(&root().join("worker/router/src/metrics.rs"))?);
     let used = metrics(&fs::read_to_string(dir.join("weft.rules.yml"))?);
     let shown = metrics(&expressions.join("\n"));
     let unknown: Vec<_> = used
         .union(&shown)
-        .filter(|name| !written.contains(*name) && !routed.contains(*name))
+        .filter(|name| !exported.contains(*name) && !routed.contains(*name))
         .collect();
     ensure!(unknown.is_empty(), "no such metrics: {unknown:?}");
-    check_manual("docs/reference/metrics.md", &written.union(&routed).cloned().collect())
+    check_manual("docs/reference/metrics.md", &exported.union(&routed).cloned().collect())
 }

@@ -1,4 +1,4 @@
-//! Services of every mode, updates that fail, and drains: on real nodes.
+//! Services of every mode, failed updates, and drains, on real nodes.
 
 use serde_json::Value;
 use std::path::PathBuf;
@@ -6,16 +6,16 @@ use weft_rig::Host;
 use weft_tests::Cluster;
 
 fn create(manager: &Host, name: &str, flags: &[&str], command: &str) -> anyhow::Result<()> {
-    let mut words = vec!["service", "create", "--name", name];
-    words.extend(flags);
-    words.extend(["--", "sh", "-c", command]);
-    manager.weft_ok(&words)?;
+    let mut args = vec!["service", "create", "--name", name];
+    args.extend(flags);
+    args.extend(["--", "sh", "-c", command]);
+    manager.weft_ok(&args)?;
     Ok(())
 }
 
-/// The row of `service ls`.
+/// Returns the service's row in `service ls`.
 fn listed(cluster: &Cluster, name: &str) -> anyhow::Result<Value> {
-    let all = cluster.ask(&["service", "ls", "--format", "json"])?;
+    let all = cluster.query_json(&["service", "ls", "--format", "json"])?;
     Ok(all
         .as_array()
         .into_iter()
@@ -26,23 +26,23 @@ fn listed(cluster: &Cluster, name: &str) -> anyhow::Result<Value> {
 }
 
 fn inspected(cluster: &Cluster, name: &str) -> anyhow::Result<Value> {
-    let all = cluster.ask(&["service", "inspect", name])?;
+    let all = cluster.query_json(&["service", "inspect", name])?;
     Ok(all[0].clone())
 }
 
-/// A file that goes with the test.
-struct Mark(PathBuf);
+/// A file that is removed when dropped.
+struct TempFile(PathBuf);
 
-impl Drop for Mark {
+impl Drop for TempFile {
     fn drop(&mut self) {
         drop(std::fs::remove_file(&self.0));
     }
 }
 
-/// A stopped service stays so when it is changed, a command runs once with the settings of a service, and a
-/// drain ends when a node can be rebooted.
+/// A stopped service stays stopped when it is updated, a command runs once with the settings of a
+/// service, and a drain returns when the node can be rebooted.
 fn everyday_commands(cluster: &Cluster) -> anyhow::Result<()> {
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     manager.weft_ok(&["service", "stop", "web"])?;
     manager.weft_ok(&["service", "scale", "web=2"])?;
     assert_eq!(cluster.running("web")?.len(), 0);
@@ -53,21 +53,21 @@ fn everyday_commands(cluster: &Cluster) -> anyhow::Result<()> {
     manager.weft_ok(&["service", "restart", "web"])?;
     assert_ne!(manager.weft_ok(&running)?, before, "other tasks");
 
-    let words = ["run", "--like", "web", "-e", "A=7", "--", "sh", "-c", "echo $A; exit 3"];
-    let once = manager.weft(&words)?;
+    let args = ["run", "--like", "web", "-e", "A=7", "--", "sh", "-c", "echo $A; exit 3"];
+    let once = manager.weft(&args)?;
     let ended = (once.status.code(), once.stdout.as_str());
-    assert_eq!(ended, (Some(3), "7\n"), "{}", once.said());
+    assert_eq!(ended, (Some(3), "7\n"), "{}", once.combined());
     let drained = manager.weft(&["node", "drain", "n2", "--wait"])?;
     let safe = drained.success() && drained.stderr.contains("safe to reboot");
-    assert!(safe, "{}", drained.said());
+    assert!(safe, "{}", drained.combined());
     Ok(())
 }
 
 #[test]
-fn a_node_that_joins_runs_global_services_and_gets_its_share_of_others_when_asked()
--> anyhow::Result<()> {
+fn a_node_that_joins_runs_global_services_and_gets_other_tasks_on_a_rebalance() -> anyhow::Result<()>
+{
     let mut cluster = Cluster::start("global", 1, 1)?;
-    let manager = cluster.founder().clone();
+    let manager = cluster.first_manager().clone();
     create(&manager, "agent", &["--mode", "global"], "exec sleep 1000")?;
     create(&manager, "web", &["--replicas", "4"], "exec sleep 1000")?;
     let before = cluster.running("web")?;
@@ -84,12 +84,16 @@ fn a_node_that_joins_runs_global_services_and_gets_its_share_of_others_when_aske
     assert_eq!((&row["running"], &row["replicas"]), (&3.into(), &3.into()));
 
     assert_eq!(cluster.running("web")?, before, "nothing moves by itself");
-    let said = manager.weft(&["service", "update", "web", "--rebalance"])?;
-    assert!(said.success() && said.stderr.contains("Moving 1 task of web."), "{}", said.said());
+    let output = manager.weft(&["service", "update", "web", "--rebalance"])?;
+    assert!(
+        output.success() && output.stderr.contains("Moving 1 task of web."),
+        "{}",
+        output.combined()
+    );
     let after = nodes(cluster.running("web")?);
     assert_eq!((after.len(), after.iter().filter(|node| *node == "n3").count()), (4, 1));
-    let said = manager.weft(&["service", "update", "web", "--rebalance"])?;
-    assert!(said.stderr.contains("web is balanced already"), "{}", said.said());
+    let output = manager.weft(&["service", "update", "web", "--rebalance"])?;
+    assert!(output.stderr.contains("web is balanced already"), "{}", output.combined());
 
     manager.weft_ok(&["node", "update", "--availability", "drain", "n3"])?;
     assert_eq!(nodes(cluster.wait_running("agent", 2)?), ["n1", "n2"]);
@@ -100,9 +104,9 @@ fn a_node_that_joins_runs_global_services_and_gets_its_share_of_others_when_aske
 #[test]
 fn a_job_completes_after_a_retry_and_a_scheduled_one_waits_for_its_time() -> anyhow::Result<()> {
     let cluster = Cluster::start("jobs", 1, 1)?;
-    let manager = cluster.founder();
-    // Tasks see this directory of their node: they fail until there is a file.
-    let go = Mark(PathBuf::from(format!("/var/tmp/weft-go-{}", std::process::id())));
+    let manager = cluster.first_manager();
+    // Tasks see this directory of their node, and fail until the file exists.
+    let go = TempFile(PathBuf::from(format!("/var/tmp/weft-go-{}", std::process::id())));
     let command = format!("test -e {} || exit 3", go.0.display());
     let flags = [
         "--mode",
@@ -119,7 +123,7 @@ fn a_job_completes_after_a_retry_and_a_scheduled_one_waits_for_its_time() -> any
     ];
     create(manager, "sum", &flags, &command)?;
     cluster.wait("a task that failed", || {
-        let tasks = cluster.ask(&["service", "ps", "sum", "--format", "json"]).ok()?;
+        let tasks = cluster.query_json(&["service", "ps", "sum", "--format", "json"]).ok()?;
         tasks.as_array().into_iter().flatten().any(|task| task["exit_code"] == 3).then_some(())
     })?;
     std::fs::write(&go.0, "")?;
@@ -127,7 +131,7 @@ fn a_job_completes_after_a_retry_and_a_scheduled_one_waits_for_its_time() -> any
         let row = listed(&cluster, "sum").ok()?;
         (row["completed"] == 2 && row["replicas"] == 2).then_some(())
     })?;
-    // The first run is at once; the next one has its time.
+    // The first run starts immediately; the next one follows the schedule.
     let flags = ["--mode", "replicated-job", "--schedule", "0 0 1 1 *"];
     create(manager, "tidy", &flags, "exit 0")?;
     let first = inspected(&cluster, "tidy")?;
@@ -140,9 +144,9 @@ fn a_job_completes_after_a_retry_and_a_scheduled_one_waits_for_its_time() -> any
 }
 
 #[test]
-fn an_update_that_fails_goes_back_by_itself_and_says_why() -> anyhow::Result<()> {
+fn a_failed_update_rolls_back_automatically_and_reports_why() -> anyhow::Result<()> {
     let cluster = Cluster::start("back", 1, 1)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let flags = [
         "--replicas",
         "3",
@@ -165,7 +169,7 @@ fn an_update_that_fails_goes_back_by_itself_and_says_why() -> anyhow::Result<()>
     let refused = manager.weft(&["service", "rollback", "web"])?;
     assert!(refused.stderr.contains("rolled back already"), "{}", refused.stderr);
 
-    // By hand, after a change that works.
+    // A manual rollback, after a successful update.
     manager.weft_ok(&["service", "update", "--env-add", "COLOUR=blue", "web"])?;
     manager.weft_ok(&["service", "update", "--rollback", "web"])?;
     let web = inspected(&cluster, "web")?;
@@ -174,11 +178,11 @@ fn an_update_that_fails_goes_back_by_itself_and_says_why() -> anyhow::Result<()>
 }
 
 #[test]
-fn a_drained_node_gives_its_only_replica_away_before_it_stops() -> anyhow::Result<()> {
+fn a_drain_starts_the_replacement_of_a_single_replica_before_stopping_it() -> anyhow::Result<()> {
     let cluster = Cluster::start("drain", 1, 2)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     manager.weft_ok(&["network", "create", "demo"])?;
-    let words = [
+    let args = [
         "service",
         "create",
         "--name",
@@ -191,15 +195,15 @@ fn a_drained_node_gives_its_only_replica_away_before_it_stops() -> anyhow::Resul
         "weft",
         "whoami",
     ];
-    manager.weft_ok(&words)?;
-    cluster.wait_answers(cluster.nodes(), 8000)?;
+    manager.weft_ok(&args)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
     let (_, node) = cluster.wait_running("web", 1)?.remove(0);
     manager.weft_ok(&["node", "update", "--availability", "drain", &node])?;
-    let mut answers = 0;
-    cluster.wait("the task to run elsewhere, with every request answered", || {
-        // Whoever asks meanwhile is answered.
-        cluster.get(manager, 8000).unwrap_or_else(|error| panic!("answer {answers}: {error}"));
-        answers += 1;
+    let mut responses = 0;
+    cluster.wait("the task to run elsewhere, without a failed request", || {
+        // Requests succeed throughout.
+        cluster.get(manager, 8000).unwrap_or_else(|error| panic!("answer {responses}: {error}"));
+        responses += 1;
         let tasks = cluster.running("web").ok()?;
         (tasks.len() == 1 && tasks[0].1 != node).then_some(())
     })?;

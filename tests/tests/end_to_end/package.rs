@@ -1,5 +1,5 @@
-//! The Debian package in a folder: its files, and what its scripts do to the state of a node. What they
-//! do to running daemons and tasks is tested with systemd.
+//! Installs the Debian package into a directory, and tests its files and how its scripts treat a
+//! node's state. The `systemd` tests cover running daemons and tasks.
 
 use anyhow::{Context, ensure};
 use std::fs;
@@ -8,7 +8,8 @@ use std::process::Command;
 use tempfile::TempDir;
 use weft_tests::debian_package;
 
-/// A folder that dpkg takes for a machine. Scripts run outside of it, and are told where it is.
+/// A directory that dpkg uses as its root. Scripts run outside of it, and get its path in
+/// `DPKG_ROOT`.
 struct Folder(TempDir);
 
 impl Folder {
@@ -29,7 +30,7 @@ impl Folder {
     fn dpkg(&self, action: &str, package: &Path) -> anyhow::Result<String> {
         let output = Command::new("dpkg")
             .arg(format!("--root={}", self.0.path().display()))
-            // The packages that it depends on are not in the folder.
+            // Its dependencies are not installed in the directory.
             .args(["--force-script-chrootless,depends,unsafe-io", action])
             .arg(package)
             .output()
@@ -52,7 +53,7 @@ impl Folder {
 }
 
 #[test]
-fn a_daemon_that_can_never_start_is_given_up() -> anyhow::Result<()> {
+fn systemd_gives_up_on_a_daemon_that_can_never_start() -> anyhow::Result<()> {
     let unit = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/weft.service");
     let unit = fs::read_to_string(unit)?;
     let number = |before: &str, after: &str| -> anyhow::Result<f64> {
@@ -65,24 +66,24 @@ fn a_daemon_that_can_never_start_is_given_up() -> anyhow::Result<()> {
     };
     let pause = number("RestartSec=", "ms")? / 1000.0 + number("|| sleep ", "'")?;
     let attempts = number("StartLimitBurst=", "\n")?;
-    // systemd begins to count anew when the interval is over. Each attempt takes some time, too.
+    // systemd resets its count after the interval. Each attempt also takes some time.
     let interval = 60.0 * number("StartLimitIntervalSec=", "min")?;
     assert!(attempts * pause < interval / 2.0, "{attempts} attempts, {pause} s apart");
     Ok(())
 }
 
 #[test]
-fn a_package_is_installed_upgraded_and_removed_and_purges_only_what_nobody_needs()
+fn the_package_is_installed_upgraded_and_removed_and_a_purge_keeps_data_in_use()
 -> anyhow::Result<()> {
     let built = tempfile::tempdir()?;
     let package = debian_package(built.path())?;
-    let folder = Folder::new()?;
-    let (weft, state) = (Path::new("weft"), folder.path("var/lib/weft"));
-    let enabled = folder.path("etc/systemd/system/multi-user.target.wants/weft.service");
+    let dir = Folder::new()?;
+    let (weft, state) = (Path::new("weft"), dir.path("var/lib/weft"));
+    let enabled = dir.path("etc/systemd/system/multi-user.target.wants/weft.service");
 
     // The second time is an upgrade.
     for _ in 0..2 {
-        folder.dpkg("--install", &package)?;
+        dir.dpkg("--install", &package)?;
         assert!(enabled.is_symlink());
     }
     for file in [
@@ -100,33 +101,33 @@ fn a_package_is_installed_upgraded_and_removed_and_purges_only_what_nobody_needs
         "usr/share/doc/weft/changelog.gz",
         "usr/share/doc/weft/licences.gz",
     ] {
-        let size = fs::metadata(folder.path(file)).context(file)?.len();
+        let size = fs::metadata(dir.path(file)).context(file)?.len();
         assert!(size > 0, "{file} is empty");
     }
 
     // A member keeps everything.
     let volume = "volumes/db/data";
-    folder.write_state(&["node.json", "raft/log", volume])?;
-    let said = folder.dpkg("--remove", weft)?;
-    assert!(said.contains("still part of a cluster"), "{said}");
-    assert!(!folder.path("usr/bin/weft").exists());
-    let said = folder.dpkg("--purge", weft)?;
-    assert!(said.contains("did not leave its cluster"), "{said}");
+    dir.write_state(&["node.json", "raft/log", volume])?;
+    let output = dir.dpkg("--remove", weft)?;
+    assert!(output.contains("still part of a cluster"), "{output}");
+    assert!(!dir.path("usr/bin/weft").exists());
+    let output = dir.dpkg("--purge", weft)?;
+    assert!(output.contains("did not leave its cluster"), "{output}");
     assert!(state.join("raft/log").exists() && state.join(volume).exists());
     assert!(!enabled.is_symlink());
 
     // A machine that left keeps the data of its volumes.
-    folder.dpkg("--install", &package)?;
+    dir.dpkg("--install", &package)?;
     fs::remove_file(state.join("node.json"))?;
-    let said = folder.dpkg("--purge", weft)?;
-    assert!(said.contains("the data of volumes is kept"), "{said}");
+    let output = dir.dpkg("--purge", weft)?;
+    assert!(output.contains("the data of volumes is kept"), "{output}");
     assert!(!state.join("raft").exists() && state.join(volume).exists());
 
     // Without volumes nothing is left.
-    folder.dpkg("--install", &package)?;
+    dir.dpkg("--install", &package)?;
     fs::remove_dir_all(state.join("volumes"))?;
-    folder.write_state(&["raft.old/log"])?;
-    folder.dpkg("--purge", weft)?;
+    dir.write_state(&["raft.old/log"])?;
+    dir.dpkg("--purge", weft)?;
     assert!(!state.exists());
     Ok(())
 }

@@ -1,19 +1,19 @@
-//! The cluster's memory survives the loss of most of its managers, and of all of them.
+//! The cluster state survives the loss of a majority of managers, and of all of them.
 
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use weft_rig::{Host, contract};
-use weft_tests::{CEILING, Cluster};
+use weft_tests::{Cluster, TIMEOUT};
 
 const FORCE: [&str; 3] = ["cluster", "init", "--force-new-cluster"];
 
 fn with_whoami(name: &str, managers: usize, workers: usize) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(name, managers, workers)?;
-    let founder = cluster.founder();
-    founder.weft_ok(&["network", "create", "demo"])?;
-    founder.weft_ok(&[
+    let first_manager = cluster.first_manager();
+    first_manager.weft_ok(&["network", "create", "demo"])?;
+    first_manager.weft_ok(&[
         "service",
         "create",
         "--name",
@@ -28,7 +28,7 @@ fn with_whoami(name: &str, managers: usize, workers: usize) -> anyhow::Result<Cl
         "weft",
         "whoami",
     ])?;
-    cluster.wait_answers(cluster.nodes(), 8000)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
     Ok(cluster)
 }
 
@@ -48,8 +48,8 @@ fn networks(host: &Host) -> Option<Vec<String>> {
     Some(contract::rows(&networks).iter().map(name).collect())
 }
 
-/// Checks that a manager without a majority names the problem and the ways on.
-fn says_what_is_lost(survivor: &Host) -> anyhow::Result<()> {
+/// Checks that a manager without a quorum reports the problem and how to recover.
+fn reports_lost_quorum(survivor: &Host) -> anyhow::Result<()> {
     let list = survivor.weft(&["node", "ls"])?;
     let ways = ["1/3 managers answer", "--stale", "--force-new-cluster"];
     assert!(!list.success() && ways.iter().all(|way| list.stderr.contains(way)), "{}", list.stderr);
@@ -61,8 +61,8 @@ fn says_what_is_lost(survivor: &Host) -> anyhow::Result<()> {
 }
 
 #[test]
-fn two_of_three_managers_are_lost_for_good_and_one_command_brings_the_cluster_back()
--> anyhow::Result<()> {
+fn one_command_recovers_a_cluster_that_permanently_lost_two_of_three_managers() -> anyhow::Result<()>
+{
     let mut cluster = with_whoami("majority", 3, 2)?;
     let tasks = cluster.wait_running("whoami", 5)?;
     let alive = cluster.processes(&tasks)?;
@@ -78,13 +78,13 @@ fn two_of_three_managers_are_lost_for_good_and_one_command_brings_the_cluster_ba
     for host in &lost {
         lose(host)?;
     }
-    // Requests by way of the nodes that are left, from before the loss is even noticed until after
-    // the recovery: only tasks that died with their machines may be missed.
+    // Send requests through the remaining nodes, from before the loss is detected until after the
+    // recovery. Only requests to tasks that died with their machines may fail.
     let stop = AtomicBool::new(false);
     let stays: Vec<&Host> = [&survivor].into_iter().chain(&cluster.workers).collect();
     let names: Vec<&str> = stays.iter().map(|host| host.name()).collect();
     let refused = std::thread::scope(|scope| -> anyhow::Result<_> {
-        let answers = scope.spawn(|| {
+        let responses = scope.spawn(|| {
             let mut count = 0_u32;
             while !stop.load(Ordering::Relaxed) {
                 for host in &stays {
@@ -94,16 +94,16 @@ fn two_of_three_managers_are_lost_for_good_and_one_command_brings_the_cluster_ba
             count
         });
         let refused = survivor.weft(&["network", "create", "undecided"])?;
-        says_what_is_lost(&survivor)?;
-        let begun = Instant::now();
-        let said = survivor.weft_ok(&FORCE);
-        println!("recovered in {:.1} s of work", begun.elapsed().as_secs_f64());
+        reports_lost_quorum(&survivor)?;
+        let started = Instant::now();
+        let output = survivor.weft_ok(&FORCE);
+        println!("recovered in {:.1} s of work", started.elapsed().as_secs_f64());
         stop.store(true, Ordering::Relaxed);
-        let said = said?;
-        assert!(said.contains("n2, n3"), "{said}");
-        let answers = answers.join().expect("the thread that asks");
-        println!("{answers} requests were answered meanwhile");
-        assert!(answers > 0);
+        let output = output?;
+        assert!(output.contains("n2, n3"), "{output}");
+        let responses = responses.join().expect("the client thread");
+        println!("{responses} requests succeeded meanwhile");
+        assert!(responses > 0);
         Ok(refused)
     })?;
     assert!(
@@ -124,7 +124,7 @@ fn two_of_three_managers_are_lost_for_good_and_one_command_brings_the_cluster_ba
     for line in kept(&alive, &names) {
         assert!(processes.contains(line), "{line} was touched: {processes:?}");
     }
-    // What nobody could acknowledge may have been in the survivor's log, and then it counts.
+    // An unacknowledged write may have been in the survivor's log, and then it takes effect.
     let kept = networks(&survivor).unwrap_or_default();
     assert!(kept == ["demo"] || kept == ["demo", "undecided"], "{kept:?}");
     let again = survivor.weft(&FORCE)?;
@@ -134,10 +134,10 @@ fn two_of_three_managers_are_lost_for_good_and_one_command_brings_the_cluster_ba
         cluster.join(name, "manager", &survivor)?;
     }
     cluster.wait_for_voters(3)?;
-    // One of the lost is found again: it is no manager, and knows it.
+    // One of the lost managers returns, and learns that it is no longer a manager.
     lost[0].heal()?;
     lost[0].start_daemon()?;
-    lost[0].wait_ready(CEILING)?;
+    lost[0].wait_ready(TIMEOUT)?;
     cluster.wait("the old manager on its own", || {
         (cluster.state_of(&lost[0])? == "none").then_some(())
     })?;
@@ -148,7 +148,7 @@ fn two_of_three_managers_are_lost_for_good_and_one_command_brings_the_cluster_ba
 }
 
 #[test]
-fn a_recovery_that_is_killed_at_any_moment_is_finished_by_asking_again() -> anyhow::Result<()> {
+fn a_recovery_that_is_killed_at_any_moment_is_finished_by_a_retry() -> anyhow::Result<()> {
     let mut cluster = Cluster::start("forcekill", 3, 0)?;
     let survivor = cluster.managers[0].clone();
     survivor.weft_ok(&["network", "create", "demo"])?;
@@ -156,16 +156,17 @@ fn a_recovery_that_is_killed_at_any_moment_is_finished_by_asking_again() -> anyh
         lose(host)?;
     }
     cluster.managers.truncate(1);
-    // Nothing is asked until it knows of no majority: that takes most of the time.
+    // The recovery starts only once the manager has detected the lost quorum, which takes most of
+    // the time.
     for delay in [200_u64, 5_050, 5_150, 5_250, 5_400, 5_600, 5_900, 6_300] {
-        let asked = survivor.clone();
-        let asking = std::thread::spawn(move || asked.weft(&FORCE));
-        // The moment is the input here.
+        let requested = survivor.clone();
+        let asking = std::thread::spawn(move || requested.weft(&FORCE));
+        // This sleep is the test's input.
         std::thread::sleep(Duration::from_millis(delay));
         survivor.kill_daemon()?;
         drop(asking.join());
         survivor.start_daemon()?;
-        survivor.wait_ready(CEILING)?;
+        survivor.wait_ready(TIMEOUT)?;
         cluster.wait("the daemon is back", || {
             (cluster.state_of(&survivor)? == "manager").then_some(())
         })?;
@@ -189,16 +190,16 @@ fn backup(manager: &Host, file: &str) -> anyhow::Result<Value> {
 }
 
 #[test]
-fn a_backup_is_restored_where_the_manager_was_and_agents_come_home_by_themselves()
+fn a_backup_is_restored_at_the_same_address_and_agents_reconnect_automatically()
 -> anyhow::Result<()> {
     let cluster = with_whoami("restore", 1, 2)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let tasks = cluster.wait_running("whoami", 5)?;
     let alive = cluster.processes(&tasks)?;
     let workers: Vec<&str> = cluster.workers.iter().map(Host::name).collect();
     let dir = tempfile::tempdir()?;
     let path = dir.path().join("cluster.backup");
-    let file = path.to_str().expect("a path in words");
+    let file = path.to_str().expect("the path is not UTF-8");
     let taken = backup(manager, file)?;
     let mode = std::fs::metadata(&path)?.permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
@@ -206,15 +207,15 @@ fn a_backup_is_restored_where_the_manager_was_and_agents_come_home_by_themselves
     assert!(there.stderr.contains("--force"), "{}", there.stderr);
     let worker = cluster.workers[0].weft(&["cluster", "backup", "--force", file])?;
     assert!(worker.stderr.contains("is not a manager"), "{}", worker.stderr);
-    // Agents hear of more than the backup knows.
+    // Agents receive changes that are newer than the backup.
     manager.weft_ok(&["service", "scale", "whoami=6"])?;
     cluster.wait_running("whoami", 6)?;
 
-    // The machine is set up anew under its old address.
+    // The machine is reinstalled with its old address.
     manager.kill_all()?;
     std::fs::remove_dir_all(manager.state_dir())?;
     manager.start_daemon()?;
-    manager.wait_ready(CEILING)?;
+    manager.wait_ready(TIMEOUT)?;
     let own = manager.addr().to_string();
     let whole = std::fs::read(&path)?;
     for (bytes, why) in [
@@ -225,12 +226,12 @@ fn a_backup_is_restored_where_the_manager_was_and_agents_come_home_by_themselves
     ] {
         let bad = dir.path().join("bad");
         std::fs::write(&bad, bytes)?;
-        let bad = bad.to_str().expect("a path in words");
+        let bad = bad.to_str().expect("the path is not UTF-8");
         let refused = manager.weft(&["cluster", "restore", "--advertise-addr", &own, bad])?;
         assert!(!refused.success() && refused.stderr.contains(why), "{why}: {}", refused.stderr);
         assert_eq!(cluster.state_of(manager).as_deref(), Some("none"));
     }
-    let begun = Instant::now();
+    let started = Instant::now();
     let restored = manager.weft_json(&[
         "cluster",
         "restore",
@@ -240,7 +241,7 @@ fn a_backup_is_restored_where_the_manager_was_and_agents_come_home_by_themselves
         &own,
         file,
     ])?;
-    println!("restored in {:.1} s of work", begun.elapsed().as_secs_f64());
+    println!("restored in {:.1} s of work", started.elapsed().as_secs_f64());
     assert_eq!(restored["cluster_id"], taken["cluster_id"]);
     assert_eq!(restored["revision"], taken["revision"]);
     cluster.wait_for_nodes(3)?;
@@ -249,7 +250,7 @@ fn a_backup_is_restored_where_the_manager_was_and_agents_come_home_by_themselves
     for line in kept(&alive, &workers) {
         assert!(processes.contains(line), "{line} was touched: {processes:?}");
     }
-    cluster.wait_answers(cluster.nodes(), 8000)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
     let twice = manager.weft(&["cluster", "restore", "--advertise-addr", &own, file])?;
     assert!(twice.stderr.contains("already"), "{}", twice.stderr);
     cluster.down()
@@ -258,21 +259,21 @@ fn a_backup_is_restored_where_the_manager_was_and_agents_come_home_by_themselves
 #[test]
 fn a_backup_is_restored_on_new_machines_and_services_run_there() -> anyhow::Result<()> {
     let mut cluster = with_whoami("newhome", 3, 0)?;
-    let founder = cluster.founder().clone();
-    let token = founder.weft_ok(&contract::join_token("worker"))?;
+    let first_manager = cluster.first_manager().clone();
+    let token = first_manager.weft_ok(&contract::join_token("worker"))?;
     let dir = tempfile::tempdir()?;
     let path = dir.path().join("cluster.backup");
-    let file = path.to_str().expect("a path in words");
-    backup(&founder, file)?;
+    let file = path.to_str().expect("the path is not UTF-8");
+    backup(&first_manager, file)?;
     for host in std::mem::take(&mut cluster.managers) {
         lose(&host)?;
     }
     let new = cluster.rig.host("n4")?;
     new.start_daemon()?;
-    new.wait_ready(CEILING)?;
+    new.wait_ready(TIMEOUT)?;
     let own = new.addr().to_string();
-    let said = new.weft_ok(&["cluster", "restore", "--advertise-addr", &own, file])?;
-    assert!(said.contains("n1, n2, n3"), "{said}");
+    let output = new.weft_ok(&["cluster", "restore", "--advertise-addr", &own, file])?;
+    assert!(output.contains("n1, n2, n3"), "{output}");
     cluster.managers.push(new.clone());
     assert_eq!(new.weft_ok(&contract::join_token("worker"))?, token, "tokens are as they were");
     let joined = cluster.join("n5", "worker", &new)?;
@@ -280,7 +281,7 @@ fn a_backup_is_restored_on_new_machines_and_services_run_there() -> anyhow::Resu
     cluster.wait_for_nodes(3)?;
     cluster.wait_for_voters(2)?;
     cluster.wait_running("whoami", 5)?;
-    cluster.wait_answers([&new, &joined].into_iter(), 8000)?;
+    cluster.wait_for_responses([&new, &joined].into_iter(), 8000)?;
     assert_eq!(networks(&new).unwrap_or_default(), ["demo"]);
     cluster.down()
 }

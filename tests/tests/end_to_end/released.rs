@@ -6,7 +6,7 @@ use std::fs;
 use std::process::Command;
 use weft_rig::{Host, Rig};
 use weft_tests::released::{Containers, Objects, Release, Script, Shell};
-use weft_tests::{CEILING, weft_binary};
+use weft_tests::{TIMEOUT, weft_binary};
 
 /// Content of the secret that the service `web` has in every release.
 const SECRET: &str = "released secret\n";
@@ -31,7 +31,7 @@ fn for_each_release(
 /// Starts the daemon of `host` and waits until it responds.
 fn start(host: &Host, options: &[&str]) -> anyhow::Result<()> {
     host.start_daemon_with(options)?;
-    Ok(host.wait_ready(CEILING)?)
+    Ok(host.wait_ready(TIMEOUT)?)
 }
 
 /// Returns the IDs of the tasks in a host's state directory.
@@ -52,7 +52,7 @@ fn run_in_new_task(
     stored: &BTreeSet<String>,
     args: &[&str],
 ) -> anyhow::Result<String> {
-    Ok(rig.wait_for(&format!("{args:?} in a task"), CEILING, || {
+    Ok(rig.wait_for(&format!("{args:?} in a task"), TIMEOUT, || {
         task_ids(host).difference(stored).find_map(|task| {
             let mut command = Command::new(args.first()?);
             command.args(args.iter().skip(1));

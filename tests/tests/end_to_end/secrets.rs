@@ -5,9 +5,9 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use weft_rig::Host;
-use weft_tests::{CEILING, Cluster};
+use weft_tests::{Cluster, TIMEOUT};
 
-/// Found nowhere but in tasks that use it.
+/// Must appear only in the tasks that use it.
 const CANARY: &str = "canary-1f0e9d8c7b6a";
 
 /// Writes a file for `weft secret create` outside of all nodes' directories.
@@ -17,15 +17,15 @@ fn content(text: &str) -> anyhow::Result<tempfile::NamedTempFile> {
     Ok(file)
 }
 
-fn keep(manager: &Host, words: &[&str], text: &str) -> anyhow::Result<()> {
+fn store(manager: &Host, args: &[&str], text: &str) -> anyhow::Result<()> {
     let file = content(text)?;
-    let path = file.path().to_str().context("a path that is text")?;
-    manager.weft_ok(&[words, &[path]].concat())?;
+    let path = file.path().to_str().context("the path is not UTF-8")?;
+    manager.weft_ok(&[args, &[path]].concat())?;
     Ok(())
 }
 
-/// The files below a directory that hold the canary. What is mounted there is in memory.
-fn spilt(dir: &Path, found: &mut Vec<PathBuf>) {
+/// Collects the files below a directory that contain the canary. Mounts there are in memory.
+fn find_leaks(dir: &Path, found: &mut Vec<PathBuf>) {
     let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         let path = entry.path();
@@ -34,7 +34,7 @@ fn spilt(dir: &Path, found: &mut Vec<PathBuf>) {
         };
         if kind.is_dir() {
             if device(&path) == device(dir) {
-                spilt(&path, found);
+                find_leaks(&path, found);
             }
         } else if kind.is_file() {
             let held = fs::read(&path).unwrap_or_default();
@@ -56,11 +56,11 @@ fn reads(cluster: &Cluster, service: &str, path: &str, text: &str) -> anyhow::Re
 }
 
 #[test]
-fn a_secret_is_a_file_in_memory_and_another_version_rolls_over() -> anyhow::Result<()> {
+fn a_secret_is_a_file_in_memory_and_a_new_version_rolls_out() -> anyhow::Result<()> {
     let cluster = Cluster::start("secrets", 1, 1)?;
-    let manager = cluster.founder();
-    keep(manager, &["secret", "create", "db.pw"], CANARY)?;
-    keep(manager, &["config", "create", "site.conf"], "listen 80")?;
+    let manager = cluster.first_manager();
+    store(manager, &["secret", "create", "db.pw"], CANARY)?;
+    store(manager, &["config", "create", "site.conf"], "listen 80")?;
     manager.weft_ok(&[
         "service",
         "create",
@@ -84,37 +84,37 @@ fn a_secret_is_a_file_in_memory_and_another_version_rolls_over() -> anyhow::Resu
     let modes = cluster.in_task_ok("web.1", &modes)?;
     assert_eq!(modes, "444 0:0\n400 65534:7\n");
 
-    // It is in use, and nobody can take it away.
+    // A secret that is in use cannot be removed.
     let refused = manager.weft(&["secret", "rm", "db.pw"])?;
     assert!(!refused.status.success() && refused.stderr.contains("used by service web"));
 
-    // On no disk, in no answer, in no journal.
+    // It appears on no disk, in no response and in no log.
     for node in cluster.nodes() {
         let mut found = Vec::new();
         for dir in [node.state_dir(), node.run_dir()] {
-            spilt(&dir, &mut found);
+            find_leaks(&dir, &mut found);
         }
         assert_eq!(found, Vec::<PathBuf>::new(), "on {}", node.name());
         assert!(!node.log().contains(CANARY), "in the journal of {}", node.name());
     }
-    for words in [
+    for args in [
         &["secret", "inspect", "db.pw"][..],
         &["secret", "ls", "--format", "json"],
         &["service", "inspect", "web"],
         &["service", "ps", "web", "--format", "json"],
     ] {
-        let said = manager.weft_ok(words)?;
-        assert!(!said.contains(CANARY), "{words:?}: {said}");
+        let output = manager.weft_ok(args)?;
+        assert!(!output.contains(CANARY), "{args:?}: {output}");
     }
     let config = manager.weft_json(&["config", "inspect", "site.conf"])?;
     assert_eq!(config[0]["data"], "listen 80");
     assert_eq!(config[0]["used_by"], serde_json::json!(["web"]));
 
-    // Another version: the service rolls over to it, and back.
-    keep(manager, &["secret", "update", "db.pw"], "two")?;
+    // A new version: the service is updated to it, and rolled back.
+    store(manager, &["secret", "update", "db.pw"], "two")?;
     reads(&cluster, "web", "/run/secrets/db.pw", "two")?;
     cluster.wait("the update to complete", || {
-        let service = cluster.ask(&["service", "inspect", "web"]).ok()?;
+        let service = cluster.query_json(&["service", "inspect", "web"]).ok()?;
         (service[0]["update"]["state"] == "completed").then_some(())
     })?;
     manager.weft_ok(&["service", "rollback", "web"])?;
@@ -131,8 +131,8 @@ fn a_secret_is_a_file_in_memory_and_another_version_rolls_over() -> anyhow::Resu
 #[test]
 fn a_worker_without_managers_keeps_its_tasks_and_their_secrets() -> anyhow::Result<()> {
     let cluster = Cluster::start("alone", 1, 1)?;
-    let (manager, worker) = (cluster.founder(), &cluster.workers[0]);
-    keep(manager, &["secret", "create", "pw"], CANARY)?;
+    let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
+    store(manager, &["secret", "create", "pw"], CANARY)?;
     manager.weft_ok(&[
         "service",
         "create",
@@ -151,11 +151,11 @@ fn a_worker_without_managers_keeps_its_tasks_and_their_secrets() -> anyhow::Resu
     let before = cluster.processes(&tasks)?;
     worker.kill_daemon()?;
     worker.start_daemon()?;
-    worker.wait_ready(CEILING)?;
+    worker.wait_ready(TIMEOUT)?;
     reads(&cluster, "web", "/run/secrets/pw", CANARY)?;
     assert_eq!(cluster.processes(&tasks)?, before, "the same process");
     let mut found = Vec::new();
-    spilt(&worker.state_dir(), &mut found);
+    find_leaks(&worker.state_dir(), &mut found);
     assert_eq!(found, Vec::<PathBuf>::new());
     cluster.down()
 }
@@ -163,10 +163,10 @@ fn a_worker_without_managers_keeps_its_tasks_and_their_secrets() -> anyhow::Resu
 #[test]
 fn placeholders_are_filled_in_where_the_task_runs() -> anyhow::Result<()> {
     let cluster = Cluster::start("fill-in", 1, 0)?;
-    let manager = cluster.founder();
-    keep(manager, &["secret", "create", "pw"], "hunter2")?;
+    let manager = cluster.first_manager();
+    store(manager, &["secret", "create", "pw"], "hunter2")?;
     let text = "{{.Service.Name}} {{.Node.Hostname}} {{.Task.Slot}} {{secret \"pw\"}}\n";
-    keep(manager, &["config", "create", "--template", "site"], text)?;
+    store(manager, &["config", "create", "--template", "site"], text)?;
     manager.weft_ok(&[
         "service",
         "create",
@@ -185,7 +185,7 @@ fn placeholders_are_filled_in_where_the_task_runs() -> anyhow::Result<()> {
         "-c",
         "hostname; echo $WHERE; cat /site; sleep 1000",
     ])?;
-    let name = cluster.ask(&["node", "ls", "--format", "json"])?[0]["hostname"]
+    let name = cluster.query_json(&["node", "ls", "--format", "json"])?[0]["hostname"]
         .clone()
         .as_str()
         .context("a host name")?

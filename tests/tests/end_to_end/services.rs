@@ -1,14 +1,14 @@
-//! What people deploy a cluster for: services that answer, find each other, and keep apart.
+//! The basics of services: published ports, service discovery and network isolation.
 
 use std::collections::BTreeMap;
 use weft_tests::{Cluster, Whoami, distinct, get_from};
 
-/// Three managers, two workers, and `weft whoami` five times, published on 8000.
+/// Starts three managers, two workers, and five replicas of `weft whoami` published on 8000.
 fn five_nodes(name: &str) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(name, 3, 2)?;
-    cluster.founder().weft_ok(&["network", "create", "demo"])?;
+    cluster.first_manager().weft_ok(&["network", "create", "demo"])?;
     whoami(&cluster, "whoami", "demo", 5, Some("8000:8000"))?;
-    cluster.wait_answers(cluster.nodes(), 8000)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
     Ok(cluster)
 }
 
@@ -20,18 +20,18 @@ fn whoami(
     publish: Option<&str>,
 ) -> anyhow::Result<()> {
     let replicas = replicas.to_string();
-    let mut words =
+    let mut args =
         vec!["service", "create", "--name", name, "--replicas", &replicas, "--network", network];
     if let Some(publish) = publish {
-        words.extend(["--publish", publish]);
+        args.extend(["--publish", publish]);
     }
-    words.extend(["--", "weft", "whoami"]);
-    cluster.founder().weft_ok(&words)?;
+    args.extend(["--", "weft", "whoami"]);
+    cluster.first_manager().weft_ok(&args)?;
     Ok(())
 }
 
 #[test]
-fn every_node_answers_a_published_port_and_the_task_sees_the_client_outside() -> anyhow::Result<()>
+fn every_node_serves_a_published_port_and_the_task_sees_the_external_client() -> anyhow::Result<()>
 {
     let cluster = five_nodes("published")?;
     let client = cluster.client.addr().to_string();
@@ -40,17 +40,17 @@ fn every_node_answers_a_published_port_and_the_task_sees_the_client_outside() ->
         assert_eq!(page.client, client, "through {}", node.name());
     }
 
-    // A hundred requests reach every replica, none of them less than a tenth.
+    // A hundred requests reach every replica, and each gets at least a tenth.
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for _ in 0..100 {
-        let page = Whoami::parse(&cluster.get(cluster.founder(), 8000)?)?;
+        let page = Whoami::parse(&cluster.get(cluster.first_manager(), 8000)?)?;
         *counts.entry(page.task).or_default() += 1;
     }
     assert_eq!(counts.len(), 5, "{counts:?}");
     assert!(counts.values().all(|count| *count >= 10), "{counts:?}");
 
     // From a node itself: by its own address and by loopback.
-    let node = cluster.founder();
+    let node = cluster.first_manager();
     for url in [format!("http://{}:8000/", node.addr()), "http://127.0.0.1:8000/".to_owned()] {
         assert!(get_from(node, &url).is_ok(), "{url}");
     }
@@ -58,7 +58,7 @@ fn every_node_answers_a_published_port_and_the_task_sees_the_client_outside() ->
 }
 
 #[test]
-fn every_node_answers_over_ipv6_too_and_the_task_sees_the_ipv6_client() -> anyhow::Result<()> {
+fn every_node_serves_ipv6_too_and_the_task_sees_the_ipv6_client() -> anyhow::Result<()> {
     let cluster = five_nodes("published6")?;
     let client = cluster.client.addr6().to_string();
     for node in cluster.nodes() {
@@ -66,11 +66,11 @@ fn every_node_answers_over_ipv6_too_and_the_task_sees_the_ipv6_client() -> anyho
         let page = Whoami::parse(&get_from(&cluster.client, &url)?)?;
         assert_eq!(page.client, client, "through {}", node.name());
     }
-    let node = cluster.founder();
+    let node = cluster.first_manager();
     for url in [format!("http://[{}]:8000/", node.addr6()), "http://[::1]:8000/".to_owned()] {
         assert!(get_from(node, &url).is_ok(), "{url}");
     }
-    // The way out, with the node's address.
+    // Outbound traffic has the node's address.
     let outside = cluster.client.addr6().to_string();
     let route = ["ip", "route", "get", outside.as_str()];
     let way = cluster.in_task_ok("whoami.1", &route)?;
@@ -81,7 +81,7 @@ fn every_node_answers_over_ipv6_too_and_the_task_sees_the_ipv6_client() -> anyho
 #[test]
 fn tasks_find_services_by_name() -> anyhow::Result<()> {
     let cluster = five_nodes("names")?;
-    cluster.founder().weft_ok(&[
+    cluster.first_manager().weft_ok(&[
         "service",
         "create",
         "--name",
@@ -107,17 +107,17 @@ fn tasks_find_services_by_name() -> anyhow::Result<()> {
     let spoken = cluster.in_task_ok("whoami.2", &["redis-cli", "-h", "redis", "ping"])?;
     assert_eq!(spoken.trim(), "PONG");
 
-    // Through the virtual addresses the other side sees the caller itself, at that of the same family.
+    // Through a virtual IP, the server sees the client's own address of the same family.
     for (family, kind) in [("-4", "A"), ("-6", "AAAA")] {
         let ask = ["curl", family, "-sS", "-m", "3", "http://whoami:8000/"];
         let page = cluster.in_task_ok("whoami.3", &ask)?;
         let own = cluster.in_task_ok("whoami.3", &["dig", "+short", "whoami.3", kind])?;
         assert_eq!(Whoami::parse(&page)?.client, own.trim());
     }
-    let shown = cluster.founder().weft_json(&["network", "inspect", "demo"])?;
+    let shown = cluster.first_manager().weft_json(&["network", "inspect", "demo"])?;
     let subnet6 = shown[0]["subnet6"].as_str().unwrap_or_default();
     assert!(subnet6.starts_with("fd"), "{shown}");
-    let shown = cluster.founder().weft_json(&["service", "inspect", "whoami"])?;
+    let shown = cluster.first_manager().weft_json(&["service", "inspect", "whoami"])?;
     let vip6 = cluster.in_task_ok("whoami.1", &["dig", "+short", "whoami", "AAAA"])?;
     assert!(shown[0]["vips6"].to_string().contains(vip6.trim()), "{shown}");
     cluster.down()
@@ -127,7 +127,7 @@ fn tasks_find_services_by_name() -> anyhow::Result<()> {
 fn networks_do_not_reach_each_other() -> anyhow::Result<()> {
     let cluster = Cluster::start("apart", 1, 1)?;
     for network in ["left", "right"] {
-        cluster.founder().weft_ok(&["network", "create", network])?;
+        cluster.first_manager().weft_ok(&["network", "create", network])?;
         whoami(&cluster, network, network, 2, None)?;
     }
     let reach = |from: &str, to: &str| {
@@ -141,7 +141,7 @@ fn networks_do_not_reach_each_other() -> anyhow::Result<()> {
         assert!(!reach("left.1", target), "left.1 reached {target}");
     }
     // Nor does a task reach its node's control port.
-    let node = cluster.founder().addr().to_string();
+    let node = cluster.first_manager().addr().to_string();
     let probe = ["curl", "-sS", "-m", "2", "-k", &format!("https://{node}:2377/")];
     let output = cluster.in_task("left.1", &probe)?;
     assert!(matches!(output.status.code(), Some(7 | 28)), "{output:?}");
@@ -149,17 +149,18 @@ fn networks_do_not_reach_each_other() -> anyhow::Result<()> {
     cluster.down()
 }
 
-/// Two teams call their database `db.example`, and a task on both networks reaches that of its first.
+/// Two teams name their database `db.example`. A task on both networks reaches the one on its first
+/// network.
 fn names_belong_to_networks(cluster: &Cluster) -> anyhow::Result<()> {
     for (service, network) in [("Shop_db", "left"), ("blog_db", "right")] {
         let network = format!("name={network},alias=db.example");
         let create = ["service", "create", "--name", service, "--network", &network];
         let rest = ["--hostname", "{{.Service.Name}}-{{.Task.Slot}}", "--", "weft", "whoami"];
-        cluster.founder().weft_ok(&[&create[..], &rest[..]].concat())?;
+        cluster.first_manager().weft_ok(&[&create[..], &rest[..]].concat())?;
     }
     let networks = ["--network", "left", "--network", "right"];
     let create = [&["service", "create", "--name", "app"][..], &networks, &["--", "sleep", "1d"]];
-    cluster.founder().weft_ok(&create.concat())?;
+    cluster.first_manager().weft_ok(&create.concat())?;
     for (name, task) in [
         ("db.example", "Shop_db.1"),
         ("db.example.right", "blog_db.1"),
@@ -170,25 +171,24 @@ fn names_belong_to_networks(cluster: &Cluster) -> anyhow::Result<()> {
         let page = cluster.in_task_ok("app.1", &ask)?;
         assert_eq!(Whoami::parse(&page)?.task, task, "{name}");
     }
-    // Its own host name, by what a program gets from libc.
+    // A task resolves its own host name through libc.
     let own = cluster.in_task_ok("blog_db.1", &["sh", "-c", "getent hosts $(hostname)"])?;
     assert!(own.contains("blog_db-1"), "{own}");
     Ok(())
 }
 
 #[test]
-fn a_cluster_with_ports_of_its_own_works_beside_one_that_has_the_usual_ones() -> anyhow::Result<()>
-{
+fn a_cluster_with_custom_ports_works_next_to_one_with_the_default_ports() -> anyhow::Result<()> {
     let ports = ["--vxlan-port", "7789", "--wireguard-port", "51900"];
     let cluster = Cluster::start_with("ports", 1, 1, &ports)?;
-    // What Swarm mode leaves on a node: the same port, and the identifier that the first network gets.
+    // What Swarm mode leaves on a node: the same port, and the VXLAN ID of the first network.
     let swarm = "ip link add swarm type vxlan id 4097 dstport 4789";
     for node in cluster.nodes() {
-        let words: Vec<&str> = swarm.split(' ').collect();
-        assert!(node.sh(&words)?.success());
+        let args: Vec<&str> = swarm.split(' ').collect();
+        assert!(node.sh(&args)?.success());
         assert!(node.sh(&["ip", "link", "set", "swarm", "up"])?.success());
     }
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     manager.weft_ok(&["network", "create", "--opt", "encrypted=false", "clear"])?;
     manager.weft_ok(&["network", "create", "sealed"])?;
     for network in ["clear", "sealed"] {
@@ -216,14 +216,14 @@ fn a_cluster_with_ports_of_its_own_works_beside_one_that_has_the_usual_ones() ->
 #[test]
 fn services_scale_update_and_leave_drained_nodes() -> anyhow::Result<()> {
     let cluster = Cluster::start("life", 1, 2)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     manager.weft_ok(&["network", "create", "demo"])?;
     whoami(&cluster, "web", "demo", 2, Some("8000:8000"))?;
     manager.weft_ok(&["service", "scale", "web=4"])?;
     assert_eq!(cluster.running("web")?.len(), 4);
     manager.weft_ok(&["service", "scale", "web=2"])?;
     assert_eq!(cluster.running("web")?.len(), 2);
-    // All at once: each is made on what the one before has left.
+    // Concurrent updates: each is applied to the result of the previous one.
     std::thread::scope(|scope| {
         let scale = || manager.weft_ok(&["service", "scale", "--detach", "web=3", "web=2"]);
         for one in [(); 6].map(|()| scope.spawn(scale)) {
@@ -246,7 +246,7 @@ fn services_scale_update_and_leave_drained_nodes() -> anyhow::Result<()> {
         (tasks.len() == 2 && tasks.iter().all(|(_, node)| *node != drained)).then_some(())
     })?;
 
-    cluster.wait_answers(cluster.nodes(), 8000)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
     cluster.wait("the requests in the log", || {
         let logs = manager.weft_ok(&["service", "logs", "web"]).ok()?;
         (logs.contains("web.") && logs.contains("GET /")).then_some(())

@@ -1,5 +1,5 @@
-//! Debian as people install it, with systemd as first process: the package and its units, crashes of
-//! the daemon, an upgrade, reboot, power failure, removal.
+//! A standard Debian installation with systemd: the package and its units, daemon crashes, an
+//! upgrade, a reboot, a power failure, and removal.
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
@@ -12,9 +12,9 @@ use weft_rig::{Host, Rig, contract, poll};
 use weft_tests::{debian_package, get_from, weft_binary};
 
 /// Programs start slowly in a guest, and a machine may be busy.
-const CEILING: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Tasks of all services: three that end when they are asked to, one that does not, and a database.
+/// Tasks of all services: three that exit on SIGTERM, one that does not, and a database.
 const TASKS: usize = 5;
 const SERVICES: &str = "
     weft service create --name polite --replicas 3 -- \
@@ -23,11 +23,11 @@ const SERVICES: &str = "
         sh -c 'trap \"\" TERM; while :; do sleep 1; done'
     weft service create --name db --network host --mount source=db,target=/data -- \
         redis-server --dir /data --appendonly yes --appendfsync always";
-/// Counts in the database all the time, and ends with the first request that fails.
+/// Increments a counter in the database continuously, and exits at the first failed request.
 const VISITOR: &str = "systemd-run -q --unit visitor sh -c '
     while count=$(redis-cli incr visits); do echo $count >/root/visits; sleep 0.2; done'";
 
-/// Kills of the daemon, each in the middle of its work.
+/// Number of times that the daemon is killed while it is busy.
 const KILLS: usize = 10;
 
 /// A machine with Debian.
@@ -46,8 +46,8 @@ impl Machine {
     fn sh(&self, script: &str) -> anyhow::Result<String> {
         let mut shell = Command::new("sh");
         shell.args(["-euc", script]);
-        let output = self.host.run_within(CEILING, shell)?;
-        ensure!(output.success(), "{script}: {}", output.said());
+        let output = self.host.run_within(TIMEOUT, shell)?;
+        ensure!(output.success(), "{script}: {}", output.combined());
         Ok(output.stdout.trim().to_owned())
     }
 
@@ -73,20 +73,20 @@ impl Machine {
     }
 
     /// Checks that the database has every visit that it acknowledged.
-    fn keeps_visits(&self) -> anyhow::Result<()> {
+    fn check_visits(&self) -> anyhow::Result<()> {
         let kept = || self.sh("redis-cli get visits").ok()?.parse::<u64>().ok();
-        let kept = poll::until(CEILING, kept).context("an answer of the database")?;
-        let told: u64 = self.sh("cat /root/visits")?.parse().unwrap_or_default();
-        ensure!(kept > 0 && kept >= told, "{kept} of {told} visits are left");
+        let kept = poll::until(TIMEOUT, kept).context("a response from the database")?;
+        let reported: u64 = self.sh("cat /root/visits")?.parse().unwrap_or_default();
+        ensure!(kept > 0 && kept >= reported, "{kept} of {reported} visits are left");
         Ok(())
     }
 
     fn wait_running(&self) -> anyhow::Result<BTreeSet<(String, String)>> {
         let all = || self.running().ok().filter(|tasks| tasks.len() == TASKS);
-        poll::until(CEILING, all).with_context(|| {
-            let said = self.sh("{ weft service ps polite deaf db
+        poll::until(TIMEOUT, all).with_context(|| {
+            let output = self.sh("{ weft service ps polite deaf db
                    journalctl -b -n 50 -u weft -u weft-tasks; } 2>&1 || true");
-            format!("{TASKS} running tasks: {}", said.unwrap_or_default())
+            format!("{TASKS} running tasks: {}", output.unwrap_or_default())
         })
     }
 }
@@ -96,14 +96,14 @@ fn debian_with_the_package_survives_crashes_an_upgrade_a_reboot_and_a_power_fail
 -> anyhow::Result<()> {
     let rig = Rig::new("systemd", &weft_binary()?)?;
     let machine = Machine::start(&rig, "debian")?;
-    // Its tasks are programs, and every start of Docker takes the guest some seconds.
+    // Its tasks are processes, and each start of Docker takes the guest several seconds.
     machine.sh("systemctl disable --now docker.socket docker.service containerd.service 2>&1")?;
     let package = debian_package(&machine.host.dir())?.display().to_string();
     machine.install(&package)?;
     let complaints = machine.sh("systemd-analyze verify /lib/systemd/system/weft*.service 2>&1")?;
     assert_eq!(complaints, "");
 
-    // It is started, which means that commands work.
+    // Once the unit has started, commands work.
     machine.sh("systemctl -q is-enabled weft; weft cluster init")?;
     machine.sh(SERVICES)?;
     let tasks = machine.wait_running()?;
@@ -122,20 +122,20 @@ fn debian_with_the_package_survives_crashes_an_upgrade_a_reboot_and_a_power_fail
     assert_eq!(machine.running()?, tasks, "after {KILLS} crashes");
 
     let old = machine.daemon()?;
-    let said = machine.install(&package)?;
-    assert_ne!(machine.daemon()?, old, "an upgrade starts the new daemon: {said}");
+    let output = machine.install(&package)?;
+    assert_ne!(machine.daemon()?, old, "an upgrade starts the new daemon: {output}");
     assert_eq!(machine.running()?, tasks, "after an upgrade");
     machine.sh("systemctl -q is-active visitor").context("a request failed")?;
 
-    // In order: the tasks within their grace periods, then the daemon, then the rest.
-    // It may be off before it has answered. If it refused, it stays on.
+    // A graceful shutdown: the tasks within their grace periods, then the daemon, then the rest.
+    // The machine may be off before it responds. If the command fails, it stays on.
     drop(machine.sh("systemctl poweroff --no-block"));
     let is_off = || (!machine.host.is_on()).then_some(());
-    poll::until(CEILING, is_off).context("the machine did not stop")?;
+    poll::until(TIMEOUT, is_off).context("the machine did not stop")?;
     machine.host.power_on()?;
     let after = machine.wait_running()?;
     assert!(after.is_disjoint(&tasks), "a restart is a new task");
-    machine.keeps_visits()?;
+    machine.check_visits()?;
     let ends = machine.sh("weft service ps polite deaf db --format json")?;
     assert_eq!(ends.matches("stopped: exit code 0").count(), 4, "{ends}");
     assert_eq!(ends.matches("stopped: killed by SIGKILL").count(), 1, "{ends}");
@@ -146,11 +146,11 @@ fn debian_with_the_package_survives_crashes_an_upgrade_a_reboot_and_a_power_fail
     machine.host.power_off()?;
     machine.host.power_on()?;
     machine.wait_running()?;
-    machine.keeps_visits()?;
+    machine.check_visits()?;
 
     // No task is left without a daemon; the machine stays a member.
-    let said = machine.sh("dpkg --purge weft 2>&1")?;
-    assert!(said.contains("still part of a cluster"), "{said}");
+    let output = machine.sh("dpkg --purge weft 2>&1")?;
+    assert!(output.contains("still part of a cluster"), "{output}");
     let journal = machine.sh("journalctl -b -u weft")?;
     assert!(journal.contains("ending the tasks"), "{journal}");
     let left = machine.sh("ps -eo args | grep 'while [:];' || true
@@ -174,7 +174,7 @@ const STACK: &str = "services:
 ";
 
 #[test]
-fn two_fresh_machines_with_docker_serve_a_stack_by_the_words_of_the_readme() -> anyhow::Result<()> {
+fn two_fresh_machines_with_docker_serve_a_stack_by_following_the_readme() -> anyhow::Result<()> {
     let rig = Rig::new("fresh", &weft_binary()?)?;
     let client = rig.client()?;
     let [first, second] = [Machine::start(&rig, "first")?, Machine::start(&rig, "second")?];
@@ -186,21 +186,21 @@ fn two_fresh_machines_with_docker_serve_a_stack_by_the_words_of_the_readme() -> 
         fs::copy("/bin/busybox", dir.join("busybox")).context("busybox-static is missing")?;
         machine.sh(&format!("cp {}/busybox /bin; cd /tmp; {SITE}", dir.display()))?;
     }
-    let begun = Instant::now();
+    let started = Instant::now();
     for machine in [&first, &second] {
         machine.install(&machine.host.dir().join("weft.deb").display().to_string())?;
     }
-    let said = first.sh("weft cluster init")?;
-    let join = said.lines().find(|line| line.contains("weft cluster join --token"));
+    let output = first.sh("weft cluster init")?;
+    let join = output.lines().find(|line| line.contains("weft cluster join --token"));
     second.sh(join.context("no command for others")?)?;
     first.sh(&format!(
         "cat >/tmp/compose.yaml <<'END'\n{STACK}END\nweft stack deploy -c /tmp/compose.yaml shop"
     ))?;
     for machine in [&first, &second] {
         let url = format!("http://{}:8080/", machine.host.addr());
-        let page = poll::until(CEILING, || get_from(&client, &url).ok());
+        let page = poll::until(TIMEOUT, || get_from(&client, &url).ok());
         assert_eq!(page.context(url)?, "it works\n");
     }
-    println!("{:.0?} from the package to the answers of both machines", begun.elapsed());
+    println!("{:.0?} from the package to the responses of both machines", started.elapsed());
     Ok(())
 }

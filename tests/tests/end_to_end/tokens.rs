@@ -1,4 +1,4 @@
-//! Who gets in, and who is put out.
+//! Join tokens, approval of new nodes, and revocation.
 
 use serde_json::Value;
 use std::time::{Duration, Instant, SystemTime};
@@ -6,32 +6,32 @@ use weft_proto::time::{Clock, SystemClock};
 use weft_rig::{Host, contract};
 use weft_tests::Cluster;
 
-/// A machine that runs a daemon and is in no cluster.
+/// Creates a machine that runs a daemon and is in no cluster.
 fn machine(cluster: &Cluster, name: &str) -> anyhow::Result<Host> {
     let host = cluster.rig.host(name)?;
     host.start_daemon()?;
-    host.wait_ready(weft_tests::CEILING)?;
+    host.wait_ready(weft_tests::TIMEOUT)?;
     Ok(host)
 }
 
 fn token(cluster: &Cluster, args: &[&str]) -> anyhow::Result<String> {
     let words = [&["cluster", "join-token", "create", "-q"], args].concat();
-    Ok(cluster.founder().weft_ok(&words)?.trim().to_owned())
+    Ok(cluster.first_manager().weft_ok(&words)?.trim().to_owned())
 }
 
 fn join(cluster: &Cluster, host: &Host, token: &str) -> Vec<String> {
-    let manager = cluster.founder().addr().to_string();
+    let manager = cluster.first_manager().addr().to_string();
     contract::join(token, &manager, &host.addr().to_string())
 }
 
 fn row(cluster: &Cluster, hostname: &str) -> Option<Value> {
-    let nodes = cluster.ask(&["node", "ls", "--format", "json"]).ok()?;
+    let nodes = cluster.query_json(&["node", "ls", "--format", "json"]).ok()?;
     let rows = contract::rows(&nodes).to_vec();
     rows.into_iter().find(|row| row["hostname"] == hostname)
 }
 
 #[test]
-fn tokens_admit_as_many_as_they_say_for_as_long_as_they_say() -> anyhow::Result<()> {
+fn tokens_enforce_their_use_limit_and_lifetime() -> anyhow::Result<()> {
     let cluster = Cluster::start("tokens", 2, 0)?;
     let labelled = ["--role", "worker", "--uses", "1", "--label", "zone=a"];
     let once = token(&cluster, &labelled)?;
@@ -40,19 +40,20 @@ fn tokens_admit_as_many_as_they_say_for_as_long_as_they_say() -> anyhow::Result<
     let refused = n4.weft(&join(&cluster, &n4, &once))?;
     assert!(!refused.success(), "{refused:?}");
     assert!(refused.stderr.contains("used up"), "{}", refused.stderr);
-    let nodes = cluster.ask(&["node", "inspect", "n3"])?;
+    let nodes = cluster.query_json(&["node", "inspect", "n3"])?;
     assert_eq!(nodes[0]["spec"]["labels"]["zone"], "a", "{nodes}");
 
     let short = token(&cluster, &["--role", "worker", "--ttl", "1s", "--name", "short"])?;
     cluster.wait("an expired token", || {
-        let tokens = cluster.ask(&["cluster", "join-token", "ls", "--format", "json"]).ok()?;
+        let tokens =
+            cluster.query_json(&["cluster", "join-token", "ls", "--format", "json"]).ok()?;
         let rows = contract::rows(&tokens);
         rows.iter().any(|row| row["name"] == "short" && row["state"] == "expired").then_some(())
     })?;
     let refused = n4.weft(&join(&cluster, &n4, &short))?;
     assert!(refused.stderr.contains("expired"), "{}", refused.stderr);
 
-    // Removed at one manager, of no use at any.
+    // A token that is removed on one manager is invalid on all.
     let removed = token(&cluster, &["--role", "worker", "--name", "gone"])?;
     let other = &cluster.managers[1];
     other.weft_ok(&["cluster", "join-token", "rm", "gone"])?;
@@ -62,7 +63,7 @@ fn tokens_admit_as_many_as_they_say_for_as_long_as_they_say() -> anyhow::Result<
 }
 
 #[test]
-fn a_machine_waits_until_it_is_let_in_also_while_the_leader_changes() -> anyhow::Result<()> {
+fn a_machine_waits_for_approval_across_a_leader_change() -> anyhow::Result<()> {
     let cluster = Cluster::start("approve", 3, 0)?;
     let text = token(&cluster, &["--role", "worker", "--approve"])?;
     let (n4, n5) = (machine(&cluster, "n4")?, machine(&cluster, "n5")?);
@@ -88,20 +89,20 @@ fn a_machine_waits_until_it_is_let_in_also_while_the_leader_changes() -> anyhow:
                 )
             })?;
             leader.start_daemon()?;
-            leader.wait_ready(weft_tests::CEILING)?;
+            leader.wait_ready(weft_tests::TIMEOUT)?;
             cluster.wait("a rejection", || {
-                let run = cluster.founder().weft(&["node", "reject", "n5"]).ok()?;
+                let run = cluster.first_manager().weft(&["node", "reject", "n5"]).ok()?;
                 run.success().then_some(())
             })
         };
         let done = steps();
         if done.is_err() {
-            // Their commands would wait for ever.
+            // Their commands would wait forever.
             drop(n4.kill_daemon());
             drop(n5.kill_daemon());
         }
-        let told = (four.join(), five.join());
-        done.map(|()| told)
+        let reported = (four.join(), five.join());
+        done.map(|()| reported)
     })?;
     let panicked = |_| anyhow::anyhow!("the thread of a command panicked");
     let (told4, told5) = (tell4.map_err(panicked)??, tell5.map_err(panicked)??);
@@ -114,38 +115,42 @@ fn a_machine_waits_until_it_is_let_in_also_while_the_leader_changes() -> anyhow:
     cluster.down()
 }
 
-/// When each of the managers refused a node and cut its connections, after the command that began
-/// `since`, as their logs say. Waits until all have refused it. The bound is a second.
-fn cut_by(cluster: &Cluster, managers: &[&Host], since: SystemTime) -> anyhow::Result<()> {
+/// Waits until every manager has logged that it rejects a node, and prints how long after the
+/// command (`since`) each rejected it and closed its connections. The goal is one second.
+fn wait_for_rejection(
+    cluster: &Cluster,
+    managers: &[&Host],
+    since: SystemTime,
+) -> anyhow::Result<()> {
     for host in managers {
-        let what = format!("the word of {} that a node is refused", host.name());
+        let what = format!("{} to log that it rejects a node", host.name());
         let lines = cluster.wait(&what, || {
-            let lines = told_since(&host.log(), since);
+            let lines = rejections_since(&host.log(), since);
             let refused = lines.iter().any(|(_, line)| line.contains("is refused from now on"));
             refused.then_some(lines)
         })?;
         for (after, line) in lines {
-            let said = ["a removed node is", "cut a connection"];
-            let begin = said.iter().find_map(|words| line.find(words)).unwrap_or(0);
+            let output = ["a removed node is", "cut a connection"];
+            let begin = output.iter().find_map(|args| line.find(args)).unwrap_or(0);
             println!("{} {after:?} after the command: {}", host.name(), &line[begin..]);
         }
     }
     Ok(())
 }
 
-/// The lines of a log about refused nodes, and how long after `since` each was written.
-fn told_since(log: &str, since: SystemTime) -> Vec<(Duration, String)> {
+/// Returns the log lines about rejected nodes, and how long after `since` each was written.
+fn rejections_since(log: &str, since: SystemTime) -> Vec<(Duration, String)> {
     let line = |line: &str| {
         let about = ["is refused from now on", "this identity was revoked"];
-        about.iter().any(|words| line.contains(words)).then_some(())?;
-        let at = humantime(line.split_ascii_whitespace().next()?)?;
+        about.iter().any(|args| line.contains(args)).then_some(())?;
+        let at = parse_timestamp(line.split_ascii_whitespace().next()?)?;
         Some((at.duration_since(since).ok()?, line.to_owned()))
     };
     log.lines().filter_map(line).collect()
 }
 
-/// A moment of today as logs write it, `2026-12-01T04:34:28.419732Z`, by the clock's present day.
-fn humantime(text: &str) -> Option<SystemTime> {
+/// Parses a log timestamp such as `2026-12-01T04:34:28.419732Z`, assuming that it is from today.
+fn parse_timestamp(text: &str) -> Option<SystemTime> {
     let time = text.strip_suffix('Z')?.split_once('T')?.1;
     let mut parts = time.split(':');
     let mut part = || parts.next()?.parse::<f64>().ok();
@@ -159,7 +164,7 @@ fn humantime(text: &str) -> Option<SystemTime> {
 #[test]
 fn a_revoked_node_is_cut_off_at_every_manager_and_by_every_peer() -> anyhow::Result<()> {
     let cluster = Cluster::start("revoke", 3, 2)?;
-    let (manager, bad, good) = (cluster.founder(), &cluster.workers[0], &cluster.workers[1]);
+    let (manager, bad, good) = (cluster.first_manager(), &cluster.workers[0], &cluster.workers[1]);
     manager.weft_ok(&["network", "create", "net"])?;
     manager.weft_ok(&[
         "service",
@@ -189,16 +194,16 @@ fn a_revoked_node_is_cut_off_at_every_manager_and_by_every_peer() -> anyhow::Res
         let get = ["curl", "-sS", "-m", "1", url.as_str()];
         cluster.in_task(&ours, &get).is_ok_and(|output| output.status.success())
     };
-    cluster.wait("a way between the two tasks", || reaches().then_some(()))?;
+    cluster.wait("a path between the two tasks", || reaches().then_some(()))?;
 
-    let (begun, begun_at) = (Instant::now(), SystemClock.now());
+    let (started, begun_at) = (Instant::now(), SystemClock.now());
     manager.weft_ok(&["node", "revoke", bad.name()])?;
-    cluster.wait("no way between the two tasks", || (!reaches()).then_some(()))?;
-    println!("peers sent nothing any more {:?} after the command", begun.elapsed());
+    cluster.wait("no path between the two tasks", || (!reaches()).then_some(()))?;
+    println!("peers sent nothing any more {:?} after the command", started.elapsed());
     cluster.wait("no session of the revoked node", || {
         (cluster.state_of(bad)? == "none").then_some(())
     })?;
-    println!("the node knew {:?} after the command", begun.elapsed());
+    println!("the node knew {:?} after the command", started.elapsed());
     for host in &cluster.managers {
         let nodes = host.weft_json(&["node", "ls", "--format", "json"])?;
         let rows = contract::rows(&nodes);
@@ -206,23 +211,23 @@ fn a_revoked_node_is_cut_off_at_every_manager_and_by_every_peer() -> anyhow::Res
     }
 
     let all: Vec<&Host> = cluster.managers.iter().collect();
-    cut_by(&cluster, &all, begun_at)?;
+    wait_for_rejection(&cluster, &all, begun_at)?;
 
-    // A manager goes only while the others can decide without it: then its connections for the log are
-    // cut too.
+    // A manager can be removed only while the others have a quorum without it. Its Raft connections
+    // are closed too.
     let begun_at = SystemClock.now();
     manager.weft_ok(&["node", "revoke", cluster.managers[2].name()])?;
     cluster.wait_for_voters(2)?;
-    cut_by(&cluster, &all[..2], begun_at)?;
+    wait_for_rejection(&cluster, &all[..2], begun_at)?;
     let itself = manager.weft(&["node", "revoke", manager.name()])?;
     assert!(itself.stderr.contains("itself"), "{}", itself.stderr);
     cluster.down()
 }
 
 #[test]
-fn of_two_machines_with_one_identity_the_second_is_refused_and_told_of() -> anyhow::Result<()> {
+fn a_second_machine_with_the_same_identity_is_rejected_and_reported() -> anyhow::Result<()> {
     let cluster = Cluster::start("double", 2, 1)?;
-    let (manager, victim) = (cluster.founder(), &cluster.workers[0]);
+    let (manager, victim) = (cluster.first_manager(), &cluster.workers[0]);
     // A thief copies the state of the victim's disk to another machine.
     let thief = cluster.rig.host("thief")?;
     let copied = std::process::Command::new("cp")
@@ -232,12 +237,13 @@ fn of_two_machines_with_one_identity_the_second_is_refused_and_told_of() -> anyh
         .status()?;
     assert!(copied.success());
     thief.start_daemon()?;
-    cluster.wait("the word of a second machine", || {
+    cluster.wait("a report of a second machine", || {
         let row = row(&cluster, victim.name())?;
         let message = row["message"].as_str()?.to_owned();
         message.contains("another machine has its identity").then_some(())
     })?;
-    // A genuine restart is no double: the victim is back, and the thief still is not let in.
+    // A genuine restart is not taken for a duplicate: the victim is back, and the thief is still
+    // rejected.
     victim.kill_daemon()?;
     victim.start_daemon()?;
     cluster.wait_for_nodes(3)?;

@@ -1,20 +1,20 @@
-//! Data stays with its service, whatever happens to its tasks and nodes.
+//! Volume data stays with its service through failures of tasks and nodes.
 
 use weft_rig::Host;
 use weft_tests::Cluster;
 
-/// Tells in the volume that it began, and fails when somebody leaves the file `end` there.
+/// Records its start in the volume, and fails when the file `end` appears there.
 const PROGRAM: &str = "echo began >> /data/lives; \
     until test -e /data/end; do sleep 0.1; done; rm /data/end; exit 1";
 
-/// The node with the volume, and how often a task has begun with it.
+/// The node with the volume, and the number of tasks that have started with it.
 struct Data<'a> {
     cluster: &'a Cluster,
     home: &'a Host,
 }
 
 impl Data<'_> {
-    /// Waits until the task runs, and checks that it found what the ones before it wrote.
+    /// Waits until the task runs, and checks that it found what earlier tasks wrote.
     #[track_caller]
     fn holds(&self, lives: usize, after: &str) -> anyhow::Result<()> {
         self.cluster.wait(&format!("the task after {after}"), || {
@@ -25,25 +25,25 @@ impl Data<'_> {
         })
     }
 
-    /// Waits until `service ps` says that the task waits for its node, and why.
+    /// Waits until `service ps` reports that the task waits for its node, and why.
     fn is_waited_for(&self, why: &str) -> anyhow::Result<()> {
         let node = self.home.name();
-        let words = format!("waits for node {node}, which has volume db and is {why}");
-        self.cluster.wait(&words, || {
+        let args = format!("waits for node {node}, which has volume db and is {why}");
+        self.cluster.wait(&args, || {
             self.cluster
-                .ask(&["service", "ps", "db", "--format", "json"])
+                .query_json(&["service", "ps", "db", "--format", "json"])
                 .ok()?
                 .to_string()
-                .contains(&words)
+                .contains(&args)
                 .then_some(())
         })
     }
 }
 
 #[test]
-fn a_volume_keeps_its_data_and_its_task_through_everything() -> anyhow::Result<()> {
+fn a_volume_keeps_its_data_and_its_task_through_every_failure() -> anyhow::Result<()> {
     let cluster = Cluster::start("volumes", 1, 2)?;
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let create = "service create --name db --mount source=db,target=/data --restart-delay 100ms \
                   --constraint node.role==worker --";
     let create: Vec<&str> = create.split_whitespace().collect();
@@ -59,41 +59,41 @@ fn a_volume_keeps_its_data_and_its_task_through_everything() -> anyhow::Result<(
     data.holds(3, "a crash")?;
 
     let drain = ["node", "update", "--availability", "drain", name];
-    let said = manager.weft(&drain)?;
+    let output = manager.weft(&drain)?;
     assert!(
-        said.stderr.contains("db.1 stops and waits") && said.stderr.contains("data is in db"),
+        output.stderr.contains("db.1 stops and waits") && output.stderr.contains("data is in db"),
         "{}",
-        said.said()
+        output.combined()
     );
     data.is_waited_for("drained")?;
     manager.weft_ok(&["node", "update", "--availability", "active", name])?;
     data.holds(4, "a drain")?;
 
-    // Cut off, its task goes on writing; there must be no other.
+    // The partitioned task keeps writing, so no second task may start.
     home.cut()?;
     data.is_waited_for("down")?;
-    let listed = cluster.ask(&["volume", "ls", "--format", "json"])?;
+    let listed = cluster.query_json(&["volume", "ls", "--format", "json"])?;
     assert_eq!(listed[0]["name"], "db", "{listed}");
     assert_eq!(listed[0]["nodes"][0]["hostname"], name, "{listed}");
     let refused = manager.weft(&["node", "rm", name])?;
-    assert!(refused.stderr.contains("only data of volume db"), "{}", refused.said());
+    assert!(refused.stderr.contains("only data of volume db"), "{}", refused.combined());
     home.heal()?;
     data.holds(5, "the loss and return of its node")?;
 
     let refused = manager.weft(&["volume", "rm", "db"])?;
-    assert!(refused.stderr.contains("in use by service db"), "{}", refused.said());
+    assert!(refused.stderr.contains("in use by service db"), "{}", refused.combined());
     manager.weft_ok(&["service", "rm", "db"])?;
     let files = home.state_dir().join("volumes/db/data/lives");
     assert!(files.exists(), "a service leaves its volumes behind");
-    cluster.wait("the volume to be in nobody's use", || {
+    cluster.wait("the volume to be unused", || {
         let left = manager.weft_ok(&["volume", "ls", "-q", "--filter", "dangling=true"]);
         (left.ok()?.trim() == "db").then_some(())
     })?;
-    let said = manager.weft(&["volume", "rm", "db"])?;
+    let output = manager.weft(&["volume", "rm", "db"])?;
     assert!(
-        said.success() && said.stderr.contains(&format!("its data on {name} is deleted")),
+        output.success() && output.stderr.contains(&format!("its data on {name} is deleted")),
         "{}",
-        said.said()
+        output.combined()
     );
     cluster.wait("the volume to be deleted", || {
         (!home.state_dir().join("volumes/db").exists()).then_some(())

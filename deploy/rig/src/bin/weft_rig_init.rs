@@ -1,5 +1,5 @@
 //! Runs as the init process (PID 1) of a guest; the kernel starts it with the host's directory as
-//! its argument. A guest with a system of its own starts it as a service, with `--in-system`.
+//! its argument. A guest with its own OS image starts it as a service, with `--in-system`.
 #![forbid(unsafe_code)]
 
 use std::path::Path;
@@ -8,7 +8,10 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let mut args = std::env::args_os().skip(1);
     let Some(dir) = args.next() else {
-        eprintln!("weft-rig-init: started by a guest's kernel, with the directory of its host");
+        eprintln!(
+            "weft-rig-init: must be started by a guest's kernel, with its host directory as the \
+             argument"
+        );
         return ExitCode::FAILURE;
     };
     let in_system = args.next().is_some_and(|arg| arg == "--in-system");

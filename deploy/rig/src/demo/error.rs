@@ -1,6 +1,7 @@
 //! Errors of `weft demo`, with instructions for newcomers.
 
 use crate::error::RigError;
+use weft_proto::error_chain::error_chain;
 
 /// Error of `weft demo`: the failed operation, its cause, and what to do.
 #[derive(Debug, thiserror::Error)]
@@ -31,7 +32,7 @@ pub enum DemoError {
     /// A step of `up` failed; the demo was removed again.
     #[error(
         "{step} failed: {}{}\nThe demo was removed again. {hint}",
-        crate::error::chain(source.as_ref()),
+        error_chain(source.as_ref()),
         logs_part(logs)
     )]
     Step {

@@ -19,14 +19,15 @@ use crate::layout::Layout;
 use crate::rig::Rig;
 use crate::{contract, nsenter, task};
 
-/// Interval of looks at the child. A signal tells its end at once, unless another thread gets that.
-const LOOK: u8 = 100; // ms
+/// Polling interval of the child. SIGCHLD reports its exit immediately, unless another thread
+/// receives the signal.
+const POLL_INTERVAL_MS: u8 = 100; // ms
 
 /// Runs `command` with this process's standard streams on node `target` (`n1`) or in task `target`
-/// (`redis.1`), and returns its exit status. Who ends this process ends the program.
+/// (`redis.1`), and returns its exit status. Termination signals are forwarded to the command.
 ///
 /// # Errors
-/// [`DemoError::NotUp`], [`DemoError::NoTarget`], or the program cannot be started.
+/// [`DemoError::NotUp`], [`DemoError::NoTarget`], or the command cannot be started.
 pub fn exec(layout: &Layout, target: &str, command: &[String]) -> Result<ExitStatus, DemoError> {
     let Some((program, args)) = command.split_first() else {
         return Err(DemoError::NoCommand { target: target.to_owned() });
@@ -52,23 +53,23 @@ pub fn exec(layout: &Layout, target: &str, command: &[String]) -> Result<ExitSta
     Ok(wait(&mut child, &signals).map_err(fail)?)
 }
 
-/// Receives by a descriptor that a child has ended, or that somebody wants to end this process. Interrupts
-/// from the terminal reach the child by themselves.
+/// Creates a signalfd for SIGCHLD and the termination signals. The child receives interrupts from
+/// the terminal directly.
 fn catch_signals() -> io::Result<SignalFd> {
     let mask: SigSet = [Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGHUP].into_iter().collect();
     mask.thread_block()?;
     Ok(SignalFd::with_flags(&mask, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?)
 }
 
-/// Waits for a child, and passes signals on to it.
+/// Waits for a child, and forwards signals to it.
 fn wait(child: &mut Child, signals: &SignalFd) -> io::Result<ExitStatus> {
     let pid = Pid::from_raw(i32::try_from(child.id()).map_err(io::Error::other)?);
     loop {
         if let Some(status) = child.try_wait()? {
             return Ok(status);
         }
-        match poll(&mut [PollFd::new(signals.as_fd(), PollFlags::POLLIN)], LOOK) {
-            // Interrupted where somebody stopped this process for a while.
+        match poll(&mut [PollFd::new(signals.as_fd(), PollFlags::POLLIN)], POLL_INTERVAL_MS) {
+            // `EINTR` occurs if this process was stopped and continued.
             Ok(_) | Err(Errno::EINTR) => {}
             Err(error) => return Err(error.into()),
         }
@@ -96,9 +97,12 @@ fn task_process(hosts: &[Host], name: &str) -> Result<i32, DemoError> {
     let no_target = || DemoError::NoTarget { name: name.to_owned() };
     let (service, _) = name.split_once('.').ok_or_else(no_target)?;
     // Any manager will do: the first may have been killed in the demo.
-    let answer = hosts.iter().find_map(|host| host.weft_json(&contract::service_ps(service)).ok());
-    let id =
-        answer.as_ref().and_then(|answer| contract::task_id(answer, name)).ok_or_else(no_target)?;
+    let response =
+        hosts.iter().find_map(|host| host.weft_json(&contract::service_ps(service)).ok());
+    let id = response
+        .as_ref()
+        .and_then(|response| contract::task_id(response, name))
+        .ok_or_else(no_target)?;
     let dirs: Vec<PathBuf> =
         hosts.iter().flat_map(|host| [host.state_dir(), host.run_dir()]).collect();
     task::process(&dirs, &id).ok_or_else(no_target)
@@ -109,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_empty_command_is_refused_before_anything_else() {
+    fn an_empty_command_is_rejected_first() {
         let error = exec(&Layout::demo(), "n1", &[]).unwrap_err();
         assert!(matches!(error, DemoError::NoCommand { .. }));
     }

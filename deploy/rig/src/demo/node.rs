@@ -9,24 +9,24 @@ use crate::layout::Layout;
 use crate::rig::Rig;
 use crate::{contract, poll};
 
-/// Longest time for the managers to hear of a daemon that is back.
-const SEEN: Duration = Duration::from_secs(10);
+/// Timeout for the managers to notice a restarted daemon.
+const READY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Stands for the current leader.
+/// Alias for the current leader.
 const LEADER: &str = "leader";
 
 /// Kills the daemon of a node (`n2`, or `leader`); its tasks keep running. Returns the node's name.
 ///
 /// # Errors
-/// [`DemoError::NotUp`], [`DemoError::NoTarget`], or it does not die.
+/// [`DemoError::NotUp`], [`DemoError::NoTarget`], or it does not exit.
 pub fn kill(layout: &Layout, node: &str) -> Result<String, DemoError> {
     let host = find(hosts(layout)?, node)?;
     host.kill_daemon()?;
     Ok(host.name().to_owned())
 }
 
-/// Restarts the daemon of a node, and waits until it answers and the cluster has the node as ready. Where
-/// nobody leads, it has none as ready, and that is no error.
+/// Restarts the daemon of a node, and waits until it responds and the node is ready. Without a
+/// leader no node is listed as ready, which is not an error.
 ///
 /// # Errors
 /// [`DemoError::NotUp`], [`DemoError::NoTarget`], or it does not start.
@@ -39,7 +39,7 @@ pub fn start(layout: &Layout, node: &str) -> Result<String, DemoError> {
         let nodes = manager.weft_json(&contract::node_ls());
         nodes.is_ok_and(|nodes| contract::has_ready_node(&nodes, host.name()))
     };
-    poll::until(SEEN, || hosts.iter().any(is_ready).then_some(()));
+    poll::until(READY_TIMEOUT, || hosts.iter().any(is_ready).then_some(()));
     Ok(host.name().to_owned())
 }
 

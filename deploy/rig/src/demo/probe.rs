@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_success_counts_as_an_answer() {
+    fn only_a_2xx_status_counts_as_success() {
         assert!(is_success(b"HTTP/1.1 200"));
         assert!(!is_success(b"HTTP/1.1 502"));
         assert!(!is_success(b"SSH-2.0-Open"));

@@ -22,14 +22,14 @@ pub(crate) const PROGRAMS: [(&str, &str); 2] =
 /// Services of the demo. Tasks see the machine's files but write to their own copy, so Debian's
 /// stock configuration serves all three replicas of nginx.
 pub(crate) fn services() -> Vec<ServiceOrder> {
-    let words = |line: &[&str]| line.iter().map(|&word| word.to_owned()).collect::<Vec<_>>();
+    let args = |line: &[&str]| line.iter().map(|&word| word.to_owned()).collect::<Vec<_>>();
     vec![
         ServiceOrder {
             name: "web",
             replicas: 3,
             network: NETWORK,
             publish: Some("8080:80"),
-            command: words(&["nginx", "-g", "daemon off;"]),
+            command: args(&["nginx", "-g", "daemon off;"]),
         },
         ServiceOrder {
             name: "redis",
@@ -37,14 +37,14 @@ pub(crate) fn services() -> Vec<ServiceOrder> {
             network: NETWORK,
             publish: None,
             // Reached by name from other tasks, hence no protected mode; keeps nothing on disk.
-            command: words(&["redis-server", "--save", "", "--protected-mode", "no"]),
+            command: args(&["redis-server", "--save", "", "--protected-mode", "no"]),
         },
         ServiceOrder {
             name: "whoami",
             replicas: 5,
             network: NETWORK,
             publish: Some("8000:8000"),
-            command: words(&["weft", "whoami"]),
+            command: args(&["weft", "whoami"]),
         },
     ]
 }

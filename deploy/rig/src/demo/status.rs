@@ -6,9 +6,10 @@ use std::net::Ipv4Addr;
 use crate::daemon::DaemonState;
 use crate::demo::error::DemoError;
 use crate::demo::{probe, stack};
-use crate::error::{RigError, chain};
+use crate::error::RigError;
 use crate::layout::Layout;
 use crate::rig::Rig;
+use weft_proto::error_chain::error_chain;
 
 /// Status of a node, as seen from outside the cluster.
 #[derive(Debug, Clone)]
@@ -19,7 +20,7 @@ pub struct NodeStatus {
     pub addr: Ipv4Addr,
     /// State of the daemon.
     pub daemon: DaemonState,
-    /// Whether nginx and whoami answer on this node.
+    /// Whether nginx and whoami respond on this node.
     pub answers: [bool; 2],
 }
 
@@ -28,7 +29,7 @@ pub struct NodeStatus {
 pub struct Status {
     /// Nodes.
     pub nodes: Vec<NodeStatus>,
-    /// Nodes and services as the first answering manager lists them, or the error.
+    /// Nodes and services as listed by the first manager that responds, or the error.
     pub cluster: Result<String, String>,
 }
 
@@ -42,7 +43,7 @@ pub fn status(layout: &Layout) -> Result<Status, DemoError> {
         opened => opened?,
     };
     let hosts = rig.hosts();
-    let look = |host: &crate::Host| NodeStatus {
+    let check = |host: &crate::Host| NodeStatus {
         node: host.name().to_owned(),
         addr: host.addr(),
         daemon: host.daemon(),
@@ -54,12 +55,12 @@ pub fn status(layout: &Layout) -> Result<Status, DemoError> {
         let tables = host
             .weft_ok(&["node", "ls"])
             .and_then(|nodes| Ok(format!("{nodes}\n{}", host.weft_ok(&["service", "ls"])?)));
-        cluster = tables.map_err(|error| chain(&error));
+        cluster = tables.map_err(|error| error_chain(&error));
         if cluster.is_ok() {
             break;
         }
     }
-    Ok(Status { nodes: hosts.iter().map(look).collect(), cluster })
+    Ok(Status { nodes: hosts.iter().map(check).collect(), cluster })
 }
 
 impl fmt::Display for Status {
@@ -71,7 +72,7 @@ impl fmt::Display for Status {
             let daemon = match &line.daemon {
                 DaemonState::Absent => "stopped".to_owned(),
                 DaemonState::Running(id) => format!("running (PID {})", id.pid),
-                DaemonState::Ended(how) => format!("exited: {how}"),
+                DaemonState::Exited(how) => format!("exited: {how}"),
             };
             let (node, addr) = (&line.node, line.addr.to_string());
             writeln!(f, "{node:<5} {addr:<12} {web:<10} {whoami:<10} {daemon}")?;

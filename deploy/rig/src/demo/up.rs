@@ -15,7 +15,7 @@ use crate::rig::Rig;
 use crate::state::RigState;
 use crate::{contract, subnet};
 
-/// Timeout for a daemon to answer: it creates its databases and syncs them.
+/// Timeout for a daemon to respond: it creates its databases and syncs them.
 pub(super) const DAEMON: Duration = Duration::from_secs(30);
 
 /// Timeout for the cluster or a service to be ready, on two busy cores.
@@ -41,9 +41,10 @@ pub struct Summary {
 }
 
 /// Starts the demo: hosts, daemons, cluster, network, services. Returns when every published port
-/// answers on every node. On failure everything is removed again.
+/// responds on every node. On failure everything is removed again.
 ///
-/// `layout` is [`Layout::demo`], except in tests; `weft` is the program to run as daemon, command line and sample service.
+/// `layout` is [`Layout::demo`], except in tests; `weft` is the binary to run as daemon, CLI and
+/// sample service.
 ///
 /// # Errors
 /// [`DemoError`] has the failed step, its cause, and what to do.
@@ -97,7 +98,7 @@ impl Steps<'_> {
         (self.progress)(Progress::Begin(step.to_owned()));
         let result = work().map_err(|source| {
             let quoted =
-                matches!(&source, RigError::TimedOut { .. } | RigError::DaemonEnded { .. });
+                matches!(&source, RigError::TimedOut { .. } | RigError::DaemonExited { .. });
             let logs = rig.filter(|_| !quoted).map(Rig::log_tails).unwrap_or_default();
             DemoError::Step { step: step.to_owned(), source: Box::new(source), logs, hint }
         })?;
@@ -174,8 +175,8 @@ fn form_cluster(rig: &Rig, hosts: &[Host], steps: &mut Steps<'_>) -> Result<(), 
     }
     steps.run(Some(rig), "wait for all nodes to be ready", HINT_SLOW, || {
         rig.wait_for("all five nodes are ready", READY, || {
-            let answer = first.weft_json(&contract::node_ls()).ok()?;
-            (contract::ready_nodes(&answer) == hosts.len()).then_some(())
+            let response = first.weft_json(&contract::node_ls()).ok()?;
+            (contract::ready_nodes(&response) == hosts.len()).then_some(())
         })
     })
 }
@@ -203,14 +204,14 @@ fn wait_for_answers(rig: &Rig, hosts: &[Host], steps: &mut Steps<'_>) -> Result<
         steps.run(Some(rig), &step, HINT_SLOW, || {
             let what = format!("{} tasks of {} run", order.replicas, order.name);
             rig.wait_for(&what, READY, || {
-                let answer = first.weft_json(&contract::service_ps(order.name)).ok()?;
-                let running = u32::try_from(contract::running_tasks(&answer)).ok()?;
+                let response = first.weft_json(&contract::service_ps(order.name)).ok()?;
+                let running = u32::try_from(contract::running_tasks(&response)).ok()?;
                 (running == order.replicas).then_some(())
             })
         })?;
     }
     for port in [stack::WEB, stack::WHOAMI] {
-        let step = format!("wait for port {port} to answer on every node");
+        let step = format!("wait for port {port} to respond on every node");
         steps.run(Some(rig), &step, HINT_SLOW, || {
             hosts.iter().try_for_each(|host| {
                 let what = format!("http://{}:{port} answers", host.addr());
@@ -221,7 +222,7 @@ fn wait_for_answers(rig: &Rig, hosts: &[Host], steps: &mut Steps<'_>) -> Result<
     Ok(())
 }
 
-/// Checks Debian's program directories, not `PATH`, since tasks get a fixed PATH too.
+/// Checks Debian's standard directories, not `PATH`, since tasks get a fixed PATH too.
 fn is_installed(program: &str) -> bool {
     let dirs = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
     dirs.iter().any(|dir| Path::new(dir).join(program).exists())

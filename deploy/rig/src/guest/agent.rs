@@ -17,8 +17,8 @@ use nix::unistd::Pid;
 
 use super::protocol;
 use super::protocol::{Exec, Job, JobResult, SignalRequest, suffix};
-use crate::error::chain;
 use crate::{nsenter, task};
+use weft_proto::error_chain::error_chain;
 
 /// Polling interval of the shared directory, which does not support inotify. Short compared to
 /// starting a program, long compared to reading a directory.
@@ -30,11 +30,11 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 /// Serves jobs until the guest is powered off.
 pub(super) fn serve(host_dir: &Path, state: &Path) -> io::Result<Infallible> {
     let mut server = GuestAgent {
-        mail: protocol::dir(host_dir),
+        protocol_dir: protocol::dir(host_dir),
         state: state.to_owned(),
         running: BTreeMap::new(),
     };
-    protocol::write_atomic(&server.mail.join(protocol::READY), &())?;
+    protocol::write_atomic(&server.protocol_dir.join(protocol::READY), &())?;
     loop {
         server.take()?;
         server.reap()?;
@@ -43,7 +43,7 @@ pub(super) fn serve(host_dir: &Path, state: &Path) -> io::Result<Infallible> {
 }
 
 struct GuestAgent {
-    mail: PathBuf,
+    protocol_dir: PathBuf,
     state: PathBuf,
     /// First process of each job, and its file name without a suffix.
     running: BTreeMap<Pid, PathBuf>,
@@ -51,7 +51,7 @@ struct GuestAgent {
 
 impl GuestAgent {
     fn take(&mut self) -> io::Result<()> {
-        for entry in fs::read_dir(&self.mail)? {
+        for entry in fs::read_dir(&self.protocol_dir)? {
             let path = entry?.path();
             let kind = path.extension().and_then(|kind| kind.to_str());
             match kind {
@@ -82,7 +82,7 @@ impl GuestAgent {
     }
 
     fn start(&self, path: &Path, run: &Exec) -> Result<Pid, String> {
-        let told = |error: io::Error| error.to_string();
+        let reported = |error: io::Error| error.to_string();
         let (program, args) = run.words.split_first().ok_or("no program")?;
         let mut command = Command::new(program);
         command.args(args).stdin(Stdio::null()).process_group(0);
@@ -101,13 +101,13 @@ impl GuestAgent {
             None => [suffix::OUT, suffix::ERR].map(|part| File::create(path.with_extension(part))),
         };
         let [out, err] = outputs;
-        command.stdout(out.map_err(told)?).stderr(err.map_err(told)?);
+        command.stdout(out.map_err(reported)?).stderr(err.map_err(reported)?);
         let child = match &run.task {
-            None => command.spawn().map_err(told)?,
+            None => command.spawn().map_err(reported)?,
             Some(id) => {
                 let pid = task::process(&[&self.state], id)
                     .ok_or_else(|| format!("{} {id}", protocol::NO_TASK))?;
-                nsenter::spawn(pid, &mut command).map_err(|error| chain(&error))?
+                nsenter::spawn(pid, &mut command).map_err(|error| error_chain(&error))?
             }
         };
         i32::try_from(child.id()).map(Pid::from_raw).map_err(|error| error.to_string())

@@ -46,12 +46,12 @@ impl JobHandle {
         self.base.with_extension(suffix)
     }
 
-    /// The result, once it has ended.
+    /// Returns the result, once the job has finished.
     pub(crate) fn end(&self) -> Option<JobResult> {
         protocol::read(&self.part(suffix::END)).ok()
     }
 
-    /// Requests to send a signal to it.
+    /// Asks the guest to send a signal to the job.
     pub(crate) fn signal(&self, signal: Signal, group: bool) -> io::Result<()> {
         let signal = signal as i32;
         protocol::write_atomic(&self.part(suffix::SIGNAL), &SignalRequest { signal, group })
@@ -79,10 +79,10 @@ pub(crate) fn is_no_such_task(why: &io::Error) -> bool {
 /// Converts a command to a job.
 pub(crate) fn to_exec(command: &Command) -> Exec {
     let text = |word: &OsStr| word.to_string_lossy().into_owned();
-    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    let args = std::iter::once(command.get_program()).chain(command.get_args());
     let env = command.get_envs();
     Exec {
-        words: words.map(text).collect(),
+        words: args.map(text).collect(),
         env: env.map(|(name, value)| (text(name), value.map(text))).collect(),
         dir: command.get_current_dir().map(Path::to_owned),
         ..Exec::default()
@@ -109,7 +109,7 @@ pub(crate) fn submit(host: &Host, job: &Job) -> Result<JobHandle, RigError> {
     Ok(handle)
 }
 
-/// Runs a job on a guest to its end, and kills it after `limit`.
+/// Runs a job on a guest to completion, and kills it after `limit`.
 ///
 /// # Errors
 /// [`RigError::GuestOff`], [`RigError::Spawn`], [`RigError::TooSlow`].
@@ -122,7 +122,7 @@ pub(crate) fn run(host: &Host, job: &Job, limit: Duration) -> Result<Output, Rig
     let wait = |limit| {
         let ended = poll::until(limit, || match handle.end() {
             Some(end) => Some(Ok(end)),
-            // The guest may have powered off right after the job ended.
+            // The guest may have powered off right after the job finished.
             None if !host.is_on() => Some(handle.end().ok_or_else(|| host.off())),
             None => None,
         });
@@ -155,7 +155,7 @@ pub(crate) fn run(host: &Host, job: &Job, limit: Duration) -> Result<Output, Rig
                 command,
                 host: name,
                 limit,
-                said: format!("{stderr} {stdout}"),
+                output: format!("{stderr} {stdout}"),
             });
         }
     };
@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_keeps_its_words_variables_and_directory_as_a_job() {
+    fn a_job_keeps_the_arguments_environment_and_directory_of_its_command() {
         let mut command = Command::new("curl");
         command.args(["-s", "x y"]).env("A", "1").env_remove("B");
         command.current_dir("/tmp");

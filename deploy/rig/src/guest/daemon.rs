@@ -17,12 +17,12 @@ use crate::{contract, poll};
 impl Host {
     pub(crate) fn start_guest_daemon(&self, options: &[&str]) -> Result<ProcessId, RigError> {
         let machine = self.machine().ok_or_else(|| self.off())?;
-        let mut words = vec![self.weft_path().display().to_string()];
-        words.extend(contract::daemon(&self.state_dir(), &self.run_dir()));
-        words.extend(options.iter().map(|option| (*option).to_owned()));
+        let mut args = vec![self.weft_path().display().to_string()];
+        args.extend(contract::daemon(&self.state_dir(), &self.run_dir()));
+        args.extend(options.iter().map(|option| (*option).to_owned()));
         let parent = self.layout().cgroup(self.name());
         let run = Exec {
-            words,
+            words: args,
             env: vec![
                 (contract::CGROUP_PARENT_ENV.to_owned(), Some(parent)),
                 (contract::ENGINE_ENV.0.to_owned(), Some(contract::ENGINE_ENV.1.to_owned())),
@@ -46,12 +46,14 @@ impl Host {
         };
         match (handle.end(), self.machine()) {
             (Some(JobResult::Exited(code)), _) => {
-                DaemonState::Ended(format!("exit status: {code}"))
+                DaemonState::Exited(format!("exit status: {code}"))
             }
-            (Some(JobResult::Killed(signal)), _) => DaemonState::Ended(format!("signal: {signal}")),
-            (Some(JobResult::Failed(why)), _) => DaemonState::Ended(why),
+            (Some(JobResult::Killed(signal)), _) => {
+                DaemonState::Exited(format!("signal: {signal}"))
+            }
+            (Some(JobResult::Failed(why)), _) => DaemonState::Exited(why),
             (None, Some(machine)) => DaemonState::Running(machine),
-            (None, None) => DaemonState::Ended("its machine is off".to_owned()),
+            (None, None) => DaemonState::Exited("its machine is off".to_owned()),
         }
     }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::protocol::BootConfig;
 use super::{agent, protocol, setup};
 
-/// Serves jobs in a guest whose system has its own first process. Returns only on errors.
+/// Serves jobs in a guest that has its own init system. Returns only on errors.
 pub fn run_in_system(host_dir: &Path) -> std::io::Error {
     let serve = || {
         let boot: BootConfig = protocol::read(&protocol::boot_file(host_dir))?;
@@ -18,7 +18,7 @@ pub fn run_in_system(host_dir: &Path) -> std::io::Error {
     }
 }
 
-/// Sets up the guest's system, and serves jobs for ever. Returns only on errors; the kernel stops
+/// Sets up the guest's system, and serves jobs forever. Returns only on errors; the kernel stops
 /// when its init process exits.
 pub fn run(host_dir: &Path) -> std::io::Error {
     match setup_and_serve(host_dir) {

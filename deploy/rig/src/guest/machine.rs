@@ -52,7 +52,7 @@ impl Host {
     /// for a namespace.
     ///
     /// # Errors
-    /// [`RigError::Boot`] with the console when it does not come up.
+    /// [`RigError::Boot`] with the console output if it does not boot.
     pub fn power_on(&self) -> Result<(), RigError> {
         let Some(guest) = self.guest_config() else {
             return Ok(());
@@ -60,7 +60,7 @@ impl Host {
         if self.is_on() {
             return Ok(());
         }
-        self.lay_out(&self.boot_config(guest))?;
+        self.create_files(&self.boot_config(guest))?;
         self.start_kernel(guest)?;
         let ready = protocol::dir(&self.dir()).join(protocol::READY);
         let up = poll::until(BOOT_TIMEOUT, || {
@@ -139,15 +139,15 @@ impl Host {
     }
 
     /// Creates the shared directories and the disk. Removes jobs from before a power failure.
-    fn lay_out(&self, boot: &BootConfig) -> Result<(), RigError> {
-        let (dir, mail) = (self.dir(), protocol::dir(&self.dir()));
-        let old = fs::remove_dir_all(&mail);
+    fn create_files(&self, boot: &BootConfig) -> Result<(), RigError> {
+        let (dir, protocol_dir) = (self.dir(), protocol::dir(&self.dir()));
+        let old = fs::remove_dir_all(&protocol_dir);
         if let Err(error) = old
             && error.kind() != io::ErrorKind::NotFound
         {
-            return Err(file("remove", &mail)(error));
+            return Err(file("remove", &protocol_dir)(error));
         }
-        for dir in [&mail, &boot.run, &boot.state, &dir.join("uml")] {
+        for dir in [&protocol_dir, &boot.run, &boot.state, &dir.join("uml")] {
             fs::create_dir_all(dir).map_err(file("create", dir))?;
         }
         let disk = vm_command::disk(&dir);
@@ -203,7 +203,7 @@ fn ran(command: &mut Command) -> Result<(), RigError> {
         command: line,
         host: host(),
         status: output.status,
-        said: String::from_utf8_lossy(&output.stderr).into_owned(),
+        output: String::from_utf8_lossy(&output.stderr).into_owned(),
     })
 }
 

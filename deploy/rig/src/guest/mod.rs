@@ -1,13 +1,12 @@
 //! Runs hosts as virtual machines (guests), with their own kernel, disk and power.
 //!
-//! A guest's kernel is a program of this machine (user-mode Linux), or a distribution's in QEMU.
-//! Its root is this machine's file system, read-only, so that a newly built daemon runs in it
-//! without installation; its state is on a disk image that survives a reboot; and it is started in
-//! the network namespace that a host of the other kind would be, so that cutting its network,
-//! killing all of it and sweeping what was left need no word about guests.
+//! A guest's kernel is either user-mode Linux or a distribution kernel in QEMU. Its root is this
+//! machine's file system, read-only, so that a newly built daemon runs in it without installation.
+//! Its state is on a disk image that survives a reboot. The virtual machine runs in the host's
+//! network namespace, so partitions, kills and cleanup need no special cases for guests.
 //!
-//! Inside, [`init`] is the first process. It takes commands from a directory that both sides see
-//! ([`mail`]): a network would be cut with the cable, and every interface shows in the product.
+//! Inside, [`init`] is PID 1. It receives commands through a shared directory (see `protocol`),
+//! because partitions would also cut a control network, and Weft would see its interface.
 
 mod agent;
 pub(crate) mod client;
@@ -27,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::RigError;
 
-/// Name of a guest's init program, in the same directory as the daemon's.
+/// Name of a guest's init binary, in the same directory as the daemon's.
 pub const INIT: &str = "weft-rig-init";
 
 /// Memory in megabytes: enough for a manager and some tasks of a debug build, and their files on a
@@ -39,14 +38,14 @@ const MEMORY: u32 = 512;
 pub struct GuestConfig {
     /// Kernel.
     pub kernel: Kernel,
-    /// Path of the init program, [`INIT`].
+    /// Path of the init binary, [`INIT`].
     pub init: PathBuf,
     /// Memory in megabytes.
     pub memory: u32,
     /// Additional kernel parameters.
     pub words: Vec<String>,
-    /// Disk with a system of its own, which the guest boots instead of this machine's. Nothing is
-    /// written to it.
+    /// OS disk image that the guest boots instead of this machine's file system. It is never
+    /// modified.
     #[serde(default)]
     pub system: Option<PathBuf>,
 }
@@ -54,27 +53,28 @@ pub struct GuestConfig {
 /// Kernel of a guest, which determines the hypervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kernel {
-    /// User-mode Linux: a program of this machine.
+    /// User-mode Linux, which runs as a process on this machine.
     UserMode(PathBuf),
-    /// A distribution's, with modules that are loaded on demand, in QEMU, many times slower unless
-    /// `WEFT_QEMU_ACCEL` is `kvm`. The directory holds `vmlinuz`, `initrd` and `modules`.
+    /// A distribution kernel in QEMU, with modules that are loaded on demand. Many times slower
+    /// unless `WEFT_QEMU_ACCEL` is `kvm`. The directory contains `vmlinuz`, `initrd` and `modules`.
     Distribution(PathBuf),
 }
 
 impl GuestConfig {
-    /// A guest of the usual size with this first process and the kernel that
-    /// `deploy/build-uml-kernel.sh` built on this machine, or that `WEFT_UML_KERNEL` names. Nothing is
-    /// built here: that takes minutes.
+    /// A guest of the default size with this init binary, and the kernel that
+    /// `deploy/build-uml-kernel.sh` built on this machine or the one in `WEFT_UML_KERNEL`. Does not
+    /// build anything, which would take minutes.
     ///
     /// # Errors
-    /// [`RigError::NoKernel`] and [`RigError::NoInit`] say how to build what is missing.
+    /// [`RigError::NoKernel`] and [`RigError::NoInit`] explain how to build what is missing.
     pub fn built(init: &Path) -> Result<Self, RigError> {
         let kernel = cached("build-uml-kernel.sh")?;
         Self::of(Kernel::UserMode(kernel), init)
     }
 
-    /// The same with the distribution's kernel that `deploy/fetch-debian-kernel.sh` fetched, or that
-    /// `WEFT_DEBIAN_KERNEL` names. Nothing is fetched here.
+    /// Like [`GuestConfig::built`], with the distribution kernel that
+    /// `deploy/fetch-debian-kernel.sh` fetched or the one in `WEFT_DEBIAN_KERNEL`. Does not fetch
+    /// anything.
     ///
     /// # Errors
     /// As [`GuestConfig::built`].
@@ -83,8 +83,8 @@ impl GuestConfig {
         Self::of(Kernel::Distribution(kernel), init)
     }
 
-    /// A guest with Debian as people install it, whose first process is systemd, from the disk that
-    /// `deploy/build-debian-guest.sh` made. Nothing is made here.
+    /// A guest with a standard Debian installation and systemd, from the disk image that
+    /// `deploy/build-debian-guest.sh` built. Does not build anything.
     ///
     /// # Errors
     /// As [`GuestConfig::built`].
@@ -110,15 +110,15 @@ fn checkout() -> Option<&'static Path> {
 fn cached(script: &str) -> Result<PathBuf, RigError> {
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let script = deploy.join(script);
-    let asked =
+    let requested =
         Command::new(&script).arg("--cached").output().map_err(|source| RigError::Spawn {
             program: script.display().to_string(),
             host: "this machine".to_owned(),
             source,
         })?;
-    let said = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    if asked.status.success() {
-        return Ok(said(&asked.stdout).into());
+    let output = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if requested.status.success() {
+        return Ok(output(&requested.stdout).into());
     }
-    Err(RigError::NoKernel { said: said(&asked.stderr) })
+    Err(RigError::NoKernel { output: output(&requested.stderr) })
 }

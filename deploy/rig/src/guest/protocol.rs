@@ -77,7 +77,7 @@ pub(crate) struct Exec {
 pub(crate) enum JobResult {
     /// Exit status.
     Exited(i32),
-    /// Number of the signal that ended it.
+    /// Number of the signal that killed it.
     Killed(i32),
     /// It could not be started.
     Failed(String),
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_is_read_as_it_was_posted() {
+    fn a_job_is_read_as_it_was_written() {
         let dir = tempfile::tempdir().unwrap();
         let job = Job::Exec(Exec {
             words: vec!["sh".to_owned(), "-c".to_owned(), "exit 3".to_owned()],

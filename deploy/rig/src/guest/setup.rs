@@ -8,9 +8,9 @@ use nix::sys::resource::{Resource, setrlimit};
 
 use super::protocol;
 use super::protocol::{BootConfig, Hardware};
-use crate::error::chain;
 use crate::rig::HOST_LINK;
 use crate::{link, poll};
+use weft_proto::error_chain::error_chain;
 
 /// Directory of kernel modules.
 const MODULES: &str = "/lib/modules";
@@ -18,7 +18,7 @@ const MODULES: &str = "/lib/modules";
 /// Directories programs write to. The root is read-only, and shared with the machine and all guests.
 const WRITTEN: [&str; 5] = ["/run", "/tmp", "/var/lib", "/var/log", "/var/tmp"];
 
-/// Open files a process may have, as service managers of today grant it.
+/// Limit of open files per process, as set by current service managers.
 const OPEN_FILES: u64 = 524_288;
 
 /// Timeout for the disk's device to appear.
@@ -26,7 +26,7 @@ const DEVICE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 impl Hardware {
     /// Name of the first network interface.
-    fn card(&self) -> &'static str {
+    fn interface(&self) -> &'static str {
         match self {
             Hardware::UserMode => "vec0",
             Hardware::Virtio { .. } => "eth0",
@@ -111,11 +111,11 @@ fn kernel_file_systems() -> io::Result<()> {
 pub(super) fn network(boot: &BootConfig) -> io::Result<()> {
     link::with_links(async |links| {
         links.set_up("lo", true).await?;
-        links.rename(boot.hardware.card(), HOST_LINK).await?;
+        links.rename(boot.hardware.interface(), HOST_LINK).await?;
         links.address(HOST_LINK, boot.addr, boot.bits).await?;
         links.set_up(HOST_LINK, true).await
     })
-    .map_err(|error| io::Error::other(chain(&error)))
+    .map_err(|error| io::Error::other(error_chain(&error)))
 }
 
 fn mount(source: &str, kind: &str, at: &Path, flags: MsFlags, data: &str) -> io::Result<()> {

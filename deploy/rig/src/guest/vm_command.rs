@@ -30,7 +30,7 @@ pub(super) fn disk(dir: &Path) -> PathBuf {
     dir.join("disk.img")
 }
 
-/// What a guest with a system of its own changed on its disk.
+/// Copy-on-write file with the changes to a guest's OS disk image.
 fn changes(dir: &Path) -> PathBuf {
     dir.join("changes.cow")
 }
@@ -60,7 +60,7 @@ fn user_mode(program: &Path, vm: &VmOptions<'_>) -> Command {
         format!("uml_dir={}/", vm.dir.join("uml").display()),
         format!("vec0:transport=tap,ifname={TAP},depth=128,gro=1,mac={}", mac(vm.boot.addr)),
         "con=null con0=null,fd:1 quiet".to_owned(),
-        // System calls of trusted programs take half the time so.
+        // Halves the cost of system calls, and is safe for trusted programs.
         "seccomp=on".to_owned(),
         vm.guest.words.join(" "),
     ]);
@@ -74,7 +74,7 @@ fn user_mode(program: &Path, vm: &VmOptions<'_>) -> Command {
         ]),
         Some(system) => kernel.args([
             "root=/dev/ubda rw".to_owned(),
-            // What the guest writes goes to the first file, which is made when it is missing.
+            // The guest's writes go to the first file, which is created if it is missing.
             format!("ubd0={},{}", changes(vm.dir).display(), system.display()),
             format!("weft.dir={dir} weft.init={init}"),
         ]),
@@ -85,7 +85,7 @@ fn user_mode(program: &Path, vm: &VmOptions<'_>) -> Command {
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "what a machine can accelerate is said to its tests from outside, not to the product"
+    reason = "the accelerator depends on the test machine, and is not a setting of the product"
 )]
 fn in_qemu(dir: &Path, vm: &VmOptions<'_>) -> Command {
     let mut machine = Command::new("qemu-system-x86_64");
@@ -95,10 +95,10 @@ fn in_qemu(dir: &Path, vm: &VmOptions<'_>) -> Command {
     machine.args(["-display", "none", "-m", &vm.guest.memory.to_string()]);
     machine.arg("-kernel").arg(dir.join("vmlinuz"));
     machine.arg("-initrd").arg(dir.join("initrd"));
-    let (init, told) = (vm.guest.init.display(), vm.dir.display());
-    // On a kernel panic, as when the init process exits, the virtual machine ends.
+    let (init, reported) = (vm.guest.init.display(), vm.dir.display());
+    // The virtual machine exits on a kernel panic, such as when the init process exits.
     let more = vm.guest.words.join(" ");
-    let line = format!("console=ttyS0 quiet panic=-1 {more} -- {init} {told}");
+    let line = format!("console=ttyS0 quiet panic=-1 {more} -- {init} {reported}");
     machine.args(["-append", &line]);
     let console = vm.console.display();
     let console = format!("file,id=console,append=on,path={console}");
@@ -106,9 +106,9 @@ fn in_qemu(dir: &Path, vm: &VmOptions<'_>) -> Command {
     let disk = disk(vm.dir);
     let disk = format!("if=virtio,format=raw,file={}", disk.display());
     machine.args(["-drive", &disk]);
-    let card = format!("virtio-net-pci,netdev=wire,mac={}", mac(vm.boot.addr));
+    let interface = format!("virtio-net-pci,netdev=wire,mac={}", mac(vm.boot.addr));
     let wire = format!("tap,id=wire,ifname={TAP},script=no,downscript=no");
-    machine.args(["-netdev", &wire, "-device", &card]);
+    machine.args(["-netdev", &wire, "-device", &interface]);
     share(&mut machine, "root", Path::new("/"), true);
     share(&mut machine, HOST_TAG, vm.dir, false);
     for (index, dir) in vm.boot.shown.iter().enumerate() {
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_guest_has_a_card_of_its_own_that_is_no_multicast_address() {
+    fn every_guest_has_a_unique_unicast_mac_address() {
         assert_eq!(mac(Ipv4Addr::new(10, 77, 0, 11)), "52:54:0a:4d:00:0b");
     }
 }

@@ -42,15 +42,15 @@ impl TestCluster {
     ) -> anyhow::Result<TestCluster> {
         let found = || {
             let machines = Machines::Namespaces;
-            Cluster::found(rig(options)?, &machines, managers, workers, &[])
+            Cluster::start_on_rig(rig(options)?, &machines, managers, workers, &[])
         };
-        let cluster = block_in_place(found).context("found a cluster")?;
+        let cluster = block_in_place(found).context("create a cluster")?;
         Ok(TestCluster { inner: cluster })
     }
 
     /// The first manager.
-    pub(crate) fn founder(&self) -> &Host {
-        self.inner.founder()
+    pub(crate) fn first_manager(&self) -> &Host {
+        self.inner.first_manager()
     }
 
     /// Starts a service on a network, with these options, and waits until this many tasks run.
@@ -62,11 +62,11 @@ impl TestCluster {
         command: &[&str],
         count: usize,
     ) -> anyhow::Result<()> {
-        let mut words = vec!["service", "create", "--name", name, "--network", network];
-        words.extend(options);
-        words.push("--");
-        words.extend(command);
-        self.founder().weft_ok(&words)?;
+        let mut args = vec!["service", "create", "--name", name, "--network", network];
+        args.extend(options);
+        args.push("--");
+        args.extend(command);
+        self.first_manager().weft_ok(&args)?;
         self.inner.wait_running(name, count)?;
         Ok(())
     }
@@ -81,8 +81,8 @@ impl TestCluster {
     /// Creates a network with these options, and returns the path from a task on the first node to
     /// one on the second.
     pub(crate) fn path(&self, network: &str, options: &[&str]) -> anyhow::Result<Path> {
-        let words = [&["network", "create"], options, &[network]].concat();
-        self.founder().weft_ok(&words)?;
+        let args = [&["network", "create"], options, &[network]].concat();
+        self.first_manager().weft_ok(&args)?;
         let nodes = self.inner.nodes().count();
         let everywhere = ["--mode", "global"];
         self.serve(network, network, &everywhere, &["sleep", "infinity"], nodes)?;
@@ -107,7 +107,7 @@ impl TestCluster {
 
     /// The running tasks of a service.
     pub(crate) fn tasks(&self, service: &str) -> anyhow::Result<Vec<Task>> {
-        let found = self.inner.ask(&["service", "ps", service, "--format", "json"])?;
+        let found = self.inner.query_json(&["service", "ps", service, "--format", "json"])?;
         let runs = |task: &&Value| task["state"] == "running" && task["desired_state"] == "running";
         contract::rows(&found).iter().filter(runs).map(|task| self.task(task)).collect()
     }

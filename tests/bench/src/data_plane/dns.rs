@@ -1,4 +1,4 @@
-//! Sends DNS queries over UDP, and counts the answers.
+//! Sends DNS queries over UDP, and counts the responses.
 
 use anyhow::{Context, ensure};
 use std::io::ErrorKind;
@@ -7,53 +7,53 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 use weft_kernel::netns::Netns;
 
-/// Sockets that ask at the same time, each on a thread of its own.
+/// Number of concurrent sockets, each on its own thread.
 const CLIENTS: usize = 4;
-/// Queries of each that wait for an answer, so that a resolver never idles.
+/// Outstanding queries per socket, so that the resolver never idles.
 const WINDOW: usize = 16;
-/// Time after which an answer counts as lost.
-const LOST: Duration = Duration::from_millis(200);
-/// Largest answer without EDNS (RFC 1035, section 4.2.1).
-const ANSWER: usize = 512;
+/// Timeout after which a query counts as lost.
+const TIMEOUT: Duration = Duration::from_millis(200);
+/// Maximum response size without EDNS (RFC 1035, section 4.2.1).
+const MAX_RESPONSE_BYTES: usize = 512;
 
 /// Encodes a DNS query for the IPv4 addresses of a name (RFC 1035, section 4).
-pub(crate) fn question(labels: &[&str]) -> Vec<u8> {
+pub(crate) fn encode_query(labels: &[&str]) -> Vec<u8> {
     // Any ID; recursion desired; one question.
-    let mut question = vec![7, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+    let mut encode_query = vec![7, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     for label in labels {
-        question.extend(u8::try_from(label.len()));
-        question.extend(label.as_bytes());
+        encode_query.extend(u8::try_from(label.len()));
+        encode_query.extend(label.as_bytes());
     }
     // End of the name, type A, class IN.
-    question.extend([0, 0, 1, 0, 1]);
-    question
+    encode_query.extend([0, 0, 1, 0, 1]);
+    encode_query
 }
 
-/// Answered queries, and those that were lost.
+/// Numbers of successful and lost queries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Answers {
+pub(crate) struct QueryCounts {
     /// With at least one record.
     pub(crate) good: u32,
-    /// Without an answer in time.
+    /// Without a response in time.
     pub(crate) lost: u32,
 }
 
-/// Asks `resolver` for the addresses of a name from this namespace, as fast as it answers.
-pub(crate) fn ask(
+/// Queries `resolver` for the addresses of a name from this namespace, as fast as it responds.
+pub(crate) fn run_queries(
     from: &Netns,
     resolver: SocketAddr,
     labels: &[&str],
     time: Duration,
-) -> anyhow::Result<Answers> {
-    let question = question(labels);
-    let client = || from.run_in(|| ask_from_here(resolver, &question, time))?;
-    let answers = thread::scope(|scope| {
+) -> anyhow::Result<QueryCounts> {
+    let encode_query = encode_query(labels);
+    let client = || from.run_in(|| run_client(resolver, &encode_query, time))?;
+    let responses = thread::scope(|scope| {
         [(); CLIENTS]
             .map(|()| scope.spawn(client))
             .map(|client| client.join().ok().context("a client panicked"))
     });
-    let mut all = Answers::default();
-    for one in answers {
+    let mut all = QueryCounts::default();
+    for one in responses {
         let one = one??;
         all.good += one.good;
         all.lost += one.lost;
@@ -61,29 +61,34 @@ pub(crate) fn ask(
     Ok(all)
 }
 
-fn ask_from_here(resolver: SocketAddr, question: &[u8], time: Duration) -> anyhow::Result<Answers> {
+fn run_client(
+    resolver: SocketAddr,
+    encode_query: &[u8],
+    time: Duration,
+) -> anyhow::Result<QueryCounts> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
     socket.connect(resolver)?;
-    socket.set_read_timeout(Some(LOST))?;
-    let (start, mut answers, mut buffer) = (Instant::now(), Answers::default(), [0; ANSWER]);
-    let send = || (0..WINDOW).try_for_each(|_| socket.send(question).map(drop));
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    let (start, mut responses, mut buffer) =
+        (Instant::now(), QueryCounts::default(), [0; MAX_RESPONSE_BYTES]);
+    let send = || (0..WINDOW).try_for_each(|_| socket.send(encode_query).map(drop));
     send()?;
     while start.elapsed() < time {
         match socket.recv(&mut buffer) {
             Ok(length) => {
-                let answer = buffer.get(..length).unwrap_or_default();
-                ensure!(has_records(answer), "no address in the answer {answer:?}");
-                answers.good += 1;
-                socket.send(question)?;
+                let response = buffer.get(..length).unwrap_or_default();
+                ensure!(has_records(response), "no address in the response {response:?}");
+                responses.good += 1;
+                socket.send(encode_query)?;
             }
             Err(error) if is_timeout(&error) => {
-                answers.lost += u32::try_from(WINDOW)?;
+                responses.lost += u32::try_from(WINDOW)?;
                 send()?;
             }
             Err(error) => return Err(error.into()),
         }
     }
-    Ok(answers)
+    Ok(responses)
 }
 
 fn is_timeout(error: &io::Error) -> bool {
@@ -91,8 +96,8 @@ fn is_timeout(error: &io::Error) -> bool {
 }
 
 /// Reads the code and the number of answers from the header (RFC 1035, section 4.1.1).
-fn has_records(answer: &[u8]) -> bool {
-    let [_, _, _, flags, _, _, high, low, ..] = answer else {
+fn has_records(response: &[u8]) -> bool {
+    let [_, _, _, flags, _, _, high, low, ..] = response else {
         return false;
     };
     flags & 0x0f == 0 && u16::from_be_bytes([*high, *low]) > 0
@@ -103,14 +108,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_names_the_tasks_of_a_service() {
-        let question = question(&["tasks", "web"]);
-        assert_eq!(question[12..], *b"\x05tasks\x03web\0\0\x01\0\x01");
+    fn a_query_names_the_tasks_of_a_service() {
+        let encode_query = encode_query(&["tasks", "web"]);
+        assert_eq!(encode_query[12..], *b"\x05tasks\x03web\0\0\x01\0\x01");
     }
 
     #[test]
-    fn only_an_answer_with_an_address_counts() {
-        let header = |code, answers| [7, 7, 0x81, code, 0, 1, 0, answers, 0, 0, 0, 0];
+    fn only_a_response_with_an_address_counts() {
+        let header = |code, responses| [7, 7, 0x81, code, 0, 1, 0, responses, 0, 0, 0, 0];
         assert!(has_records(&header(0x80, 1)));
         assert!(!has_records(&header(0x80, 0)));
         assert!(!has_records(&header(0x83, 1)), "no such name");

@@ -1,8 +1,8 @@
-//! Builds the overlay network to compare with, by Debian's standard tools: VXLAN between two hosts,
-//! optionally over WireGuard.
+//! Builds the overlay network to compare with, using Debian's standard tools: VXLAN between two
+//! hosts, optionally over WireGuard.
 
 use crate::data_plane;
-use crate::data_plane::traffic::Ended;
+use crate::data_plane::traffic::KillOnDrop;
 use crate::data_plane::{TempNetns, run};
 use anyhow::Context;
 use base64::Engine;
@@ -72,8 +72,8 @@ impl ManualOverlay {
                 &["set", &vxlan, "mtu", &mtu, "master", &bridge],
                 &["set", &port, "mtu", &mtu, "master", &bridge],
             ];
-            for words in on_host {
-                run(&host, &[&["ip", "link"], words].concat())?;
+            for args in on_host {
+                run(&host, &[&["ip", "link"], args].concat())?;
             }
             for device in [&bridge, &vxlan, &port] {
                 run(&host, &["ip", "link", "set", device, "up"])?;
@@ -111,7 +111,7 @@ pub(crate) enum Cipher {
 /// An encrypted tunnel between two hosts.
 #[derive(Debug)]
 pub(crate) struct Tunnel {
-    _processes: Vec<Ended>,
+    _processes: Vec<KillOnDrop>,
 }
 
 impl Tunnel {
@@ -133,7 +133,7 @@ impl Tunnel {
             command.args(["--foreground", &device]);
             command.stdout(Stdio::null()).stderr(Stdio::null());
             let process = host.spawn(&mut command)?.context("start wireguard-go")?;
-            processes.push(Ended(process));
+            processes.push(KillOnDrop(process));
         }
         let [one, two] = hosts;
         for (number, host, other, public) in [(1, one, two, &keys[1]), (2, two, one, &keys[0])] {

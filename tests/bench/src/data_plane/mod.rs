@@ -12,11 +12,11 @@ mod traffic;
 mod vip_client;
 
 pub(crate) use cluster::{Task, TestCluster};
-pub(crate) use dns::{Answers, ask};
+pub(crate) use dns::{QueryCounts, run_queries};
 pub(crate) use manual_overlay::{Cipher, ManualOverlay, Plan, Tunnel};
 pub(crate) use namespace::{TempNetns, run};
 pub(crate) use path::{Path, measure};
-pub(crate) use prober::{ProbeTarget, Prober, RESOLVER, knows};
+pub(crate) use prober::{ProbeTarget, Prober, RESOLVER, is_reachable};
 pub(crate) use server::Server;
-pub(crate) use traffic::{Connected, connections, round_trips, throughput};
+pub(crate) use traffic::{ConnectionRate, connections, round_trips, throughput};
 pub(crate) use vip_client::VipClient;

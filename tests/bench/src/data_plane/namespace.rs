@@ -37,7 +37,7 @@ impl Drop for TempNetns {
     }
 }
 
-/// Runs a program in a namespace to its end, and returns what it printed; a failure exit is an error.
+/// Runs a command in a namespace, and returns its output; a non-zero exit status is an error.
 pub(crate) fn run(netns: &Netns, words: &[&str]) -> anyhow::Result<String> {
     let (program, args) = words.split_first().context("no program")?;
     let output = netns

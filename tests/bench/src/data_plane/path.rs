@@ -30,32 +30,32 @@ pub(crate) fn measure(
     report: &mut Report,
 ) -> anyhow::Result<()> {
     let time = options.time();
-    let look = |path: &Path| -> anyhow::Result<(f64, f64)> {
+    let check = |path: &Path| -> anyhow::Result<(f64, f64)> {
         let rate = throughput(&path.from, &path.to, path.addr, time)?;
         Ok((rate, round_trips(&path.from, &path.to, path.addr, time / 5)?))
     };
     let (mut own, mut other) = (Vec::new(), Vec::new());
     for our_turn in interleaved(options.rounds) {
         if our_turn {
-            own.push(block_in_place(|| look(ours))?);
+            own.push(block_in_place(|| check(ours))?);
         } else if let Some((_, path)) = theirs {
-            other.push(block_in_place(|| look(path))?);
+            other.push(block_in_place(|| check(path))?);
         }
     }
-    let (rates, waits): (Vec<_>, Vec<_>) = own.into_iter().unzip();
-    let (their_rates, their_waits): (Vec<_>, Vec<_>) = other.into_iter().unzip();
+    let (rates, latencies): (Vec<_>, Vec<_>) = own.into_iter().unzip();
+    let (their_rates, their_latencies): (Vec<_>, Vec<_>) = other.into_iter().unzip();
     let what = "one TCP stream between tasks of two nodes";
     let mut rates = Measurement::new(metric, what, "Gbit/s", Better::More, rates);
-    let what = "a byte there and back, p50";
-    let mut waits = Measurement::new(metric, what, "us", Better::Less, waits);
+    let what = "round trip of one byte, p50";
+    let mut latencies = Measurement::new(metric, what, "us", Better::Less, latencies);
     if let Some((name, _)) = theirs {
         let Goal { first, moonshot } = goal;
-        rates = rates.beside(name, their_rates).goal(first, moonshot);
-        waits = waits.beside(name, their_waits);
+        rates = rates.compared_with(name, their_rates).goal(first, moonshot);
+        latencies = latencies.compared_with(name, their_latencies);
         // The same ratio, for round trips per second.
-        waits = waits.goal(1.0 / first.min(1.0), 1.0 / moonshot.min(1.0));
+        latencies = latencies.goal(1.0 / first.min(1.0), 1.0 / moonshot.min(1.0));
     }
     report.add(rates);
-    report.add(waits);
+    report.add(latencies);
     Ok(())
 }

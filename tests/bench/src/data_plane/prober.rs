@@ -1,7 +1,7 @@
 //! Probes a service from a task continuously, and records when traffic was last sent to a failed
 //! node.
 
-use crate::data_plane::dns::question;
+use crate::data_plane::dns::encode_query;
 use crate::data_plane::traffic::RESET;
 use anyhow::Context;
 use nix::sys::socket::setsockopt;
@@ -21,7 +21,7 @@ use weft_kernel::netns::Netns;
 const PAUSE: Duration = Duration::from_millis(5);
 /// Timeout after which a connection counts as sent to the failed node: shorter than the kernel's
 /// first SYN retransmission after a second.
-const LOST: Duration = Duration::from_millis(900);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(900);
 /// DNS resolver of tasks.
 pub(crate) const RESOLVER: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(127, 0, 0, 11)), 53);
@@ -44,44 +44,44 @@ pub(crate) struct ProbeTarget {
 pub(crate) struct Prober {
     stop: Arc<AtomicBool>,
     connects: JoinHandle<anyhow::Result<Option<Instant>>>,
-    asks: JoinHandle<anyhow::Result<Option<Instant>>>,
+    queries: JoinHandle<anyhow::Result<Option<Instant>>>,
 }
 
 impl Prober {
     /// Starts both threads.
-    pub(crate) fn start(from: &Netns, aim: &ProbeTarget) -> anyhow::Result<Prober> {
+    pub(crate) fn start(from: &Netns, target: &ProbeTarget) -> anyhow::Result<Prober> {
         let stop = Arc::new(AtomicBool::new(false));
         let begin = |work: fn(&ProbeTarget, &AtomicBool) -> anyhow::Result<Option<Instant>>| {
-            let (from, aim, stop) = (from.clone(), aim.clone(), Arc::clone(&stop));
-            thread::Builder::new().spawn(move || from.run_in(|| work(&aim, &stop))?)
+            let (from, target, stop) = (from.clone(), target.clone(), Arc::clone(&stop));
+            thread::Builder::new().spawn(move || from.run_in(|| work(&target, &stop))?)
         };
-        Ok(Prober { connects: begin(connect)?, asks: begin(ask)?, stop })
+        Ok(Prober { connects: begin(connect)?, queries: begin(run_queries)?, stop })
     }
 
     /// Stops both threads. Returns the start of the last connection that was sent to the failed
-    /// node, and of the last DNS query whose answer contained it.
+    /// node, and of the last DNS query whose response contained it.
     pub(crate) fn stop(self) -> anyhow::Result<[Option<Instant>; 2]> {
         self.stop.store(true, Ordering::Relaxed);
-        let [connects, asks] = [self.connects, self.asks].map(JoinHandle::join);
-        let panicked = "somebody who tried panicked";
+        let [connects, queries] = [self.connects, self.queries].map(JoinHandle::join);
+        let panicked = "a prober thread panicked";
         let connected = connects.ok().context(panicked)??;
-        Ok([connected, asks.ok().context(panicked)??])
+        Ok([connected, queries.ok().context(panicked)??])
     }
 }
 
-fn connect(aim: &ProbeTarget, stop: &AtomicBool) -> anyhow::Result<Option<Instant>> {
-    let Some(at) = aim.at else { return Ok(None) };
+fn connect(target: &ProbeTarget, stop: &AtomicBool) -> anyhow::Result<Option<Instant>> {
+    let Some(at) = target.at else { return Ok(None) };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let (mut under_way, mut last) = (JoinSet::new(), None);
         while !stop.load(Ordering::Relaxed) {
-            let begun = Instant::now();
+            let started = Instant::now();
             under_way.spawn(async move {
-                let connected = timeout(LOST, TcpStream::connect(at)).await;
+                let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(at)).await;
                 if let Ok(Ok(stream)) = &connected {
                     setsockopt(stream, Linger, &RESET)?;
                 }
-                io::Result::Ok(connected.is_err().then_some(begun))
+                io::Result::Ok(connected.is_err().then_some(started))
             });
             tokio::time::sleep(PAUSE).await;
             while let Some(done) = under_way.try_join_next() {
@@ -95,12 +95,12 @@ fn connect(aim: &ProbeTarget, stop: &AtomicBool) -> anyhow::Result<Option<Instan
     })
 }
 
-fn ask(aim: &ProbeTarget, stop: &AtomicBool) -> anyhow::Result<Option<Instant>> {
+fn run_queries(target: &ProbeTarget, stop: &AtomicBool) -> anyhow::Result<Option<Instant>> {
     let (socket, mut last) = (socket()?, None);
     while !stop.load(Ordering::Relaxed) {
-        let begun = Instant::now();
-        if named(&socket, aim)? {
-            last = Some(begun);
+        let started = Instant::now();
+        if resolves_failed_task(&socket, target)? {
+            last = Some(started);
         }
         thread::sleep(PAUSE);
     }
@@ -108,13 +108,13 @@ fn ask(aim: &ProbeTarget, stop: &AtomicBool) -> anyhow::Result<Option<Instant>> 
 }
 
 /// Checks that a task can reach the node that will fail, both by connection and by DNS.
-pub(crate) fn knows(from: &Netns, aim: &ProbeTarget) -> anyhow::Result<bool> {
+pub(crate) fn is_reachable(from: &Netns, target: &ProbeTarget) -> anyhow::Result<bool> {
     from.run_in(|| {
-        let reached = aim.at.is_none_or(|at| {
-            let to = (aim.silent, at.port()).into();
+        let reached = target.at.is_none_or(|at| {
+            let to = (target.silent, at.port()).into();
             std::net::TcpStream::connect_timeout(&to, TIMEOUT).is_ok()
         });
-        Ok(reached && named(&socket()?, aim)?)
+        Ok(reached && resolves_failed_task(&socket()?, target)?)
     })?
 }
 
@@ -125,11 +125,11 @@ fn socket() -> io::Result<UdpSocket> {
     Ok(socket)
 }
 
-/// Checks whether the DNS answer contains the failed task; `false` without an answer.
-fn named(socket: &UdpSocket, aim: &ProbeTarget) -> io::Result<bool> {
-    socket.send(&question(&["tasks", &aim.service]))?;
-    let mut answer = [0; 2048];
-    let length = socket.recv(&mut answer).unwrap_or(0);
-    let answer = answer.get(..length).unwrap_or_default();
-    Ok(answer.windows(4).any(|part| part == aim.silent.octets()))
+/// Checks whether the DNS response contains the failed task; `false` without a response.
+fn resolves_failed_task(socket: &UdpSocket, target: &ProbeTarget) -> io::Result<bool> {
+    socket.send(&encode_query(&["tasks", &target.service]))?;
+    let mut response = [0; 2048];
+    let length = socket.recv(&mut response).unwrap_or(0);
+    let response = response.get(..length).unwrap_or_default();
+    Ok(response.windows(4).any(|part| part == target.silent.octets()))
 }

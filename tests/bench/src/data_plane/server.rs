@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use weft_kernel::netns::Netns;
 
 /// Listen backlog: the kernel's maximum.
-const QUEUE: i32 = 4096;
+const BACKLOG: i32 = 4096;
 
 /// A TCP server in a namespace, which handles one connection after the other. Stopped when dropped.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Closes each connection at once.
+    /// Closes each connection immediately.
     pub(crate) fn closing(netns: &Netns, port: u16) -> anyhow::Result<Server> {
         Server::new(netns, port, drop)
     }
@@ -39,7 +39,7 @@ impl Server {
         let bind = || TcpListener::bind(SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)));
         let listener = netns.run_in(bind)?.context("listen")?;
         // A full backlog would delay clients by a second.
-        listen(&listener, Backlog::new(QUEUE)?)?;
+        listen(&listener, Backlog::new(BACKLOG)?)?;
         let own = listener.try_clone()?;
         let thread = thread::Builder::new().spawn(move || {
             loop {

@@ -27,7 +27,7 @@ pub(super) const RESET: linger = linger { l_onoff: 1, l_linger: 0 };
 
 /// Result of a connection benchmark.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Connected {
+pub(crate) struct ConnectionRate {
     /// Connections per second.
     pub(crate) rate: f64,
     /// CPU time per connection in microseconds, of the client and of the kernel on its behalf: on a
@@ -35,14 +35,14 @@ pub(crate) struct Connected {
     pub(crate) cost: f64,
 }
 
-/// Opens connections one after the other, to these addresses in turn.
+/// Opens connections sequentially, rotating through these addresses.
 pub(crate) fn connections(
     from: &Netns,
     to: &[SocketAddr],
     time: Duration,
-) -> anyhow::Result<Connected> {
+) -> anyhow::Result<ConnectionRate> {
     from.run_in(|| {
-        let (start, before, mut count) = (Instant::now(), used()?, 0u32);
+        let (start, before, mut count) = (Instant::now(), thread_cpu_time()?, 0u32);
         for to in to.iter().cycle() {
             let stream = TcpStream::connect_timeout(to, TIMEOUT)
                 .with_context(|| format!("connection {count} to {to}"))?;
@@ -54,12 +54,15 @@ pub(crate) fn connections(
             }
         }
         let (took, count) = (start.elapsed(), f64::from(count));
-        anyhow::Ok(Connected { rate: count / took.as_secs_f64(), cost: (used()? - before) / count })
+        anyhow::Ok(ConnectionRate {
+            rate: count / took.as_secs_f64(),
+            cost: (thread_cpu_time()? - before) / count,
+        })
     })?
 }
 
 /// CPU time of this thread in microseconds.
-fn used() -> anyhow::Result<f64> {
+fn thread_cpu_time() -> anyhow::Result<f64> {
     let usage = getrusage(UsageWho::RUSAGE_THREAD)?;
     let both = usage.user_time() + usage.system_time();
     Ok(to_f64(usize::try_from(both.num_microseconds())?))
@@ -76,14 +79,14 @@ pub(crate) fn round_trips(
     from.run_in(|| {
         let mut stream = TcpStream::connect_timeout(&(addr, ECHO).into(), TIMEOUT)?;
         stream.set_nodelay(true)?;
-        let (start, mut waits, mut byte) = (Instant::now(), Vec::new(), [7]);
+        let (start, mut latencies, mut byte) = (Instant::now(), Vec::new(), [7]);
         while start.elapsed() < time {
             let sent = Instant::now();
             stream.write_all(&byte)?;
             stream.read_exact(&mut byte)?;
-            waits.push(sent.elapsed().as_secs_f64() * 1e6);
+            latencies.push(sent.elapsed().as_secs_f64() * 1e6);
         }
-        anyhow::Ok(median(&waits))
+        anyhow::Ok(median(&latencies))
     })?
 }
 
@@ -98,31 +101,31 @@ pub(crate) fn throughput(
     let mut command = Command::new("iperf3");
     command.args(["--server", "--one-off", "--port", &port]);
     command.stdout(Stdio::null()).stderr(Stdio::null());
-    let _server = Ended(to.run_in(|| command.spawn())?.context("start iperf3")?);
+    let _server = KillOnDrop(to.run_in(|| command.spawn())?.context("start iperf3")?);
     let (addr, time) = (addr.to_string(), time.as_secs().max(1).to_string());
     let mut command = Command::new("iperf3");
     command.args(["--client", &addr, "--port", &port, "--time", &time]);
     // Skips TCP's slow start.
     command.args(["--omit", "1", "--json"]);
-    let mut said = String::new();
+    let mut reported = String::new();
     // Connections are refused until the server listens.
     let found = poll::until(TIMEOUT, || {
         let output = from.run_in(|| command.output()).ok()?.ok()?;
-        said = String::from_utf8_lossy(&output.stdout).into_owned();
-        let report: Value = serde_json::from_str(&said).ok()?;
+        reported = String::from_utf8_lossy(&output.stdout).into_owned();
+        let report: Value = serde_json::from_str(&reported).ok()?;
         report.pointer("/end/sum_received/bits_per_second")?.as_f64()
     });
     let Some(bits) = found else {
-        bail!("iperf3 to {addr}: {said}");
+        bail!("iperf3 to {addr}: {reported}");
     };
     Ok(bits / 1e9)
 }
 
 /// A child process that is killed when dropped.
 #[derive(Debug)]
-pub(crate) struct Ended(pub(crate) Child);
+pub(crate) struct KillOnDrop(pub(crate) Child);
 
-impl Drop for Ended {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         drop(self.0.kill().and_then(|()| self.0.wait()));
     }

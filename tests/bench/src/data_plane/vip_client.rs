@@ -1,4 +1,4 @@
-//! Sets up a client namespace with virtual IPs for many services, by the worker's own code.
+//! Sets up a client namespace with virtual IPs for many services, using the worker's own code.
 
 use crate::data_plane::{TempNetns, run};
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use weft_worker::network::task::vip::{Vip, Vips};
 /// Virtual IP of the first service; the others follow.
 const FIRST: Ipv4Addr = Ipv4Addr::new(10, 201, 0, 1);
 
-/// A client namespace, connected to the namespace in which all tasks answer.
+/// A client namespace, connected to the namespace in which all tasks listen.
 #[derive(Debug)]
 pub(crate) struct VipClient {
     space: TempNetns,
@@ -48,13 +48,13 @@ impl VipClient {
             number,
             services,
         };
-        caller.cable(server)?;
+        caller.connect_to(server)?;
         caller.see(false);
         caller.program().await?;
         Ok(caller)
     }
 
-    fn cable(&self, server: &TempNetns) -> anyhow::Result<()> {
+    fn connect_to(&self, server: &TempNetns) -> anyhow::Result<()> {
         let (here, there) = (self.space.netns(), server.netns());
         let far = format!("caller{}", self.number);
         let at = server.path().display().to_string();

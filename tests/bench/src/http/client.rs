@@ -1,6 +1,6 @@
-//! Connects to a proxy, with TLS or without, and never waits for it afterwards.
+//! Implements a non-blocking client of a proxy, with or without TLS.
 
-use crate::http::conversation::{Conversation, Protocol};
+use crate::http::codec::{Codec, Protocol};
 use crate::http::site::HOST;
 use anyhow::ensure;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
@@ -10,9 +10,10 @@ use std::io::{BufRead, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::sync::Arc;
 use std::time::Instant;
-use weft_tests::CEILING;
+use weft_tests::TIMEOUT;
 
-/// Returns the settings of clients that trust this certificate. They offer one cipher, so all proxies use the same.
+/// Returns a client configuration that trusts this certificate. It offers one cipher suite, so that
+/// all proxies use the same.
 pub(super) fn tls_config(root: CertificateDer<'_>) -> anyhow::Result<Arc<ClientConfig>> {
     let mut roots = RootCertStore::empty();
     roots.add(root)?;
@@ -28,11 +29,11 @@ pub(super) fn tls_config(root: CertificateDer<'_>) -> anyhow::Result<Arc<ClientC
     Ok(Arc::new(config))
 }
 
-/// A connection to a proxy. Each request is known by its beginning.
+/// A connection to a proxy. Each request is identified by its start time.
 pub(super) struct Client {
     pub(super) socket: TcpStream,
     tls: Option<ClientConnection>,
-    conversation: Conversation<Instant>,
+    codec: Codec<Instant>,
 }
 
 impl Client {
@@ -51,22 +52,22 @@ impl Client {
         };
         let mut socket = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(CEILING))?;
+        socket.set_read_timeout(Some(TIMEOUT))?;
         if let Some(tls) = &mut tls {
             tls.complete_io(&mut socket)?;
         }
         socket.set_nonblocking(true)?;
-        Ok(Self { socket, tls, conversation: Conversation::new(protocol) })
+        Ok(Self { socket, tls, codec: Codec::new(protocol) })
     }
 
-    /// Begins a request. It leaves with `send`.
-    pub(super) fn ask(&mut self, began: Instant) {
-        self.conversation.ask(began);
+    /// Queues a request for the next `send`.
+    pub(super) fn request(&mut self, started: Instant) {
+        self.codec.request(started);
     }
 
-    /// Sends what there is. The kernel always has room for a few requests.
+    /// Sends the queued requests. The socket buffer always has space for a few.
     pub(super) fn send(&mut self) -> anyhow::Result<()> {
-        let unsent = &mut self.conversation.unsent;
+        let unsent = &mut self.codec.unsent;
         match &mut self.tls {
             None => self.socket.write_all(unsent)?,
             Some(tls) => {
@@ -80,16 +81,16 @@ impl Client {
         Ok(())
     }
 
-    /// Reads once, when there is something, and adds the requests that are answered now.
-    pub(super) fn receive(&mut self, answered: &mut Vec<Instant>) -> anyhow::Result<()> {
+    /// Reads once from a readable socket, and appends the requests that have completed.
+    pub(super) fn receive(&mut self, completed: &mut Vec<Instant>) -> anyhow::Result<()> {
         let Some(tls) = &mut self.tls else {
             let mut bytes = [0; 512];
             let count = self.socket.read(&mut bytes)?;
-            ensure!(count > 0, "the proxy has closed a connection");
-            return self.conversation.receive(&bytes[..count], answered);
+            ensure!(count > 0, "the proxy closed a connection");
+            return self.codec.receive(&bytes[..count], completed);
         };
         let count = tls.read_tls(&mut self.socket)?;
-        ensure!(count > 0, "the proxy has closed a connection");
+        ensure!(count > 0, "the proxy closed a connection");
         tls.process_new_packets()?;
         loop {
             let mut reader = tls.reader();
@@ -98,8 +99,8 @@ impl Client {
                 bytes => bytes?,
             };
             let count = bytes.len();
-            ensure!(count > 0, "the proxy has ended TLS");
-            self.conversation.receive(bytes, answered)?;
+            ensure!(count > 0, "the proxy closed the TLS session");
+            self.codec.receive(bytes, completed)?;
             reader.consume(count);
         }
     }

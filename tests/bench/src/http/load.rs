@@ -1,10 +1,10 @@
 //! Generates HTTP load in short turns, over connections that stay open between them.
 //!
-//! A shared machine changes its speed from one second to the next. wrk and h2load cannot pause, so each proxy would
-//! meet another machine.
+//! The speed of a shared machine changes from one second to the next. wrk and h2load cannot pause,
+//! so each proxy would be measured under different conditions.
 
 use crate::http::client::Client;
-use crate::http::conversation::Protocol;
+use crate::http::codec::Protocol;
 use anyhow::{Context, ensure};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
@@ -14,42 +14,44 @@ use rustls::ClientConfig;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use weft_tests::CEILING;
+use weft_tests::TIMEOUT;
 
-/// How long a proxy gets load at a time.
+/// Duration of one proxy's turn.
 pub(crate) const TURN: Duration = Duration::from_millis(50);
-/// Beginning of a turn, in which times do not count: the proxy before it has filled the caches.
-const LEAD: Duration = Duration::from_millis(5);
-/// Stands for the timer among the numbers of connections.
+/// Start of a turn, during which latencies are ignored: the caches still hold the previous proxy's
+/// data.
+const WARM_UP: Duration = Duration::from_millis(5);
+/// Event token of the timer; the other tokens are connection numbers.
 const TIMER: u64 = u64::MAX;
 
 /// When requests are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
-    /// Closed loop: the next one after each answer.
+    /// Closed loop: the next request is sent after each response.
     Full,
-    /// Open loop: this many a second, at random times (a Poisson process). Waiting for a free connection counts.
+    /// Open loop: this many per second, at random times (a Poisson process). Latency includes
+    /// waiting for a free connection.
     Rate(u32),
 }
 
-/// What the clients of a proxy saw in one turn.
+/// Results of one turn of a proxy.
 #[derive(Debug, Default)]
-pub(crate) struct Answers {
-    /// Number of all answers.
+pub(crate) struct TurnResult {
+    /// Number of responses.
     pub(crate) count: usize,
-    /// Times to the answers, in milliseconds.
+    /// Latencies in milliseconds.
     pub(crate) times: Vec<f64>,
 }
 
 /// The clients of one proxy.
 pub(crate) struct Load {
     clients: Vec<Client>,
-    /// A client's number for each request that it may begin.
+    /// One entry with a client's number for each request that it may start.
     free: VecDeque<usize>,
     ready: Epoll,
     timer: TimerFd,
-    /// The same for all proxies.
-    chance: SmallRng,
+    /// Has the same seed for all proxies.
+    rng: SmallRng,
 }
 
 impl Load {
@@ -80,63 +82,63 @@ impl Load {
             free: (0..streams).flat_map(|_| 0..connections).collect(),
             ready,
             timer,
-            chance: SmallRng::seed_from_u64(seed),
+            rng: SmallRng::seed_from_u64(seed),
         })
     }
 
-    /// Sends requests for one turn, and waits for all their answers.
-    pub(crate) fn turn(&mut self, pace: Pace) -> anyhow::Result<Answers> {
-        let mut seen = Answers::default();
+    /// Sends requests for one turn, and waits for all responses.
+    pub(crate) fn turn(&mut self, pace: Pace) -> anyhow::Result<TurnResult> {
+        let mut seen = TurnResult::default();
         let all = self.free.len();
-        let began = Instant::now();
-        let counted = began + LEAD..began + TURN;
-        let mut due = began;
-        let (mut waiting, mut answered) = (VecDeque::new(), Vec::new());
+        let started = Instant::now();
+        let counted = started + WARM_UP..started + TURN;
+        let mut due = started;
+        let (mut waiting, mut completed) = (VecDeque::new(), Vec::new());
         let mut events = [EpollEvent::empty(); 128];
         let mut woken = vec![EpollEvent::new(EpollFlags::EPOLLIN, TIMER)];
         loop {
             for event in woken.drain(..) {
                 if event.data() != TIMER {
                     let number = event.data().try_into()?;
-                    self.client(number)?.receive(&mut answered)?;
-                    self.free.extend(answered.iter().map(|_| number));
+                    self.client(number)?.receive(&mut completed)?;
+                    self.free.extend(completed.iter().map(|_| number));
                 }
                 let now = Instant::now();
-                seen.count += answered.len();
-                let times = answered
+                seen.count += completed.len();
+                let times = completed
                     .drain(..)
-                    .filter(|began| counted.contains(began))
-                    .map(|began| (now - began).as_secs_f64() * 1e3);
+                    .filter(|started| counted.contains(started))
+                    .map(|started| (now - started).as_secs_f64() * 1e3);
                 seen.times.extend(times);
                 match pace {
                     Pace::Full if now < counted.end => waiting.resize(self.free.len(), now),
                     Pace::Rate(rate) if due <= now && due < counted.end => {
                         while due <= now && due < counted.end {
                             waiting.push_back(now);
-                            due += pause(rate, &mut self.chance);
+                            due += pause(rate, &mut self.rng);
                         }
                         self.wake_after(due.saturating_duration_since(now))?;
                     }
                     Pace::Full => due = counted.end,
                     Pace::Rate(_) => {}
                 }
-                self.ask(&mut waiting)?;
+                self.request(&mut waiting)?;
             }
             if due >= counted.end && self.free.len() == all {
                 return Ok(seen);
             }
-            let count = self.ready.wait(&mut events, EpollTimeout::try_from(CEILING)?)?;
-            ensure!(count > 0, "the proxy does not answer");
+            let count = self.ready.wait(&mut events, EpollTimeout::try_from(TIMEOUT)?)?;
+            ensure!(count > 0, "the proxy does not respond");
             woken.extend(events.iter().take(count));
         }
     }
 
-    /// Sends the requests for which a connection is free. Those of one connection leave together.
-    fn ask(&mut self, waiting: &mut VecDeque<Instant>) -> anyhow::Result<()> {
-        while let (Some(&number), Some(&began)) = (self.free.front(), waiting.front()) {
+    /// Sends the requests for which a connection is free, in one write per connection.
+    fn request(&mut self, waiting: &mut VecDeque<Instant>) -> anyhow::Result<()> {
+        while let (Some(&number), Some(&started)) = (self.free.front(), waiting.front()) {
             self.free.pop_front();
             waiting.pop_front();
-            self.client(number)?.ask(began);
+            self.client(number)?.request(started);
             if waiting.is_empty() || self.free.front() != Some(&number) {
                 self.client(number)?.send()?;
             }
@@ -149,15 +151,15 @@ impl Load {
     }
 
     fn wake_after(&self, time: Duration) -> nix::Result<()> {
-        // No time at all would stop the timer.
+        // A duration of zero would disarm the timer.
         let once = Expiration::OneShot(time.max(Duration::from_nanos(1)).into());
         self.timer.set(once, TimerSetTimeFlags::empty())
     }
 }
 
 /// Returns the time between two requests.
-fn pause(rate: u32, chance: &mut impl Rng) -> Duration {
-    let part: f64 = chance.random();
+fn pause(rate: u32, rng: &mut impl Rng) -> Duration {
+    let part: f64 = rng.random();
     Duration::from_secs_f64(-(1.0 - part).ln() / f64::from(rate))
 }
 
@@ -167,8 +169,8 @@ mod tests {
 
     #[test]
     fn pauses_differ_and_add_up_to_the_rate() {
-        let mut chance = SmallRng::seed_from_u64(1);
-        let pauses: Vec<Duration> = (0..10_000).map(|_| pause(10_000, &mut chance)).collect();
+        let mut rng = SmallRng::seed_from_u64(1);
+        let pauses: Vec<Duration> = (0..10_000).map(|_| pause(10_000, &mut rng)).collect();
         let all: Duration = pauses.iter().sum();
         assert!((all.as_secs_f64() - 1.0).abs() < 0.05, "{all:?}");
         assert!(pauses.iter().any(|pause| pause.as_micros() > 500));

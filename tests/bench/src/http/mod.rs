@@ -1,16 +1,16 @@
-//! Tools for measuring HTTP proxies on one core: Weft's router, Debian's HAProxy and nginx, a server behind
-//! them, and load; and a soak of whole clusters.
+//! Tools for measuring HTTP proxies on one core: Weft's router, Debian's HAProxy and nginx, a
+//! backend and a load generator. Also a soak test of whole clusters.
 
 mod client;
-mod conversation;
+mod codec;
 mod load;
 mod proxy;
 mod site;
 mod soak;
 mod weft_router;
 
-pub(crate) use conversation::Protocol;
-pub(crate) use load::{Answers, Load, Pace, TURN};
+pub(crate) use codec::Protocol;
+pub(crate) use load::{Load, Pace, TURN, TurnResult};
 pub(crate) use proxy::{Log, Proxy, Software};
 pub(crate) use site::Site;
 pub(crate) use soak::soak;

@@ -1,4 +1,4 @@
-//! Starts HTTP proxies with equal settings: one thread, and kept connections to the server.
+//! Starts HTTP proxies with equal settings: one thread, and keep-alive connections to the backend.
 
 use crate::http::site::{HOST, nginx};
 use crate::http::weft_router::WeftRouter;
@@ -9,14 +9,14 @@ use std::path::PathBuf;
 use std::process::Child;
 use weft_worker::http_router::ENVIRONMENT;
 
-/// Whether a proxy writes an access log. That of the peers is as the configuration in their packages says.
+/// Whether a proxy writes an access log. The peers log as in their packages' default configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Log {
     Off,
     On,
 }
 
-/// A program that routes HTTP requests.
+/// An HTTP proxy implementation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Software {
     /// `weft http-router` of this build.
@@ -27,7 +27,7 @@ pub(crate) enum Software {
     Nginx,
 }
 
-/// A running proxy. Ended when dropped.
+/// A running proxy. Killed when dropped.
 pub(crate) struct Proxy {
     /// For HTTP and HTTPS.
     ports: [u16; 2],
@@ -36,8 +36,8 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    /// Starts a proxy with routes for this number of host names, and waits until it accepts connections.
-    /// Those that run at the same time need a `number` each.
+    /// Starts a proxy with routes for this many host names, and waits until it accepts connections.
+    /// Proxies that run concurrently need different values of `number`.
     pub(crate) fn start(
         site: &Site,
         number: u16,
@@ -47,7 +47,7 @@ impl Proxy {
     ) -> anyhow::Result<Proxy> {
         let ports = [8080 + number, 8440 + number];
         let dir = site.dir().join(format!("router-{number}"));
-        let words = match software {
+        let args = match software {
             Software::Weft(weft) => {
                 let environment = ENVIRONMENT.map(|(name, value)| format!("{name}={value}"));
                 let (weft, dir) = (weft.display().to_string(), dir.display().to_string());
@@ -60,21 +60,21 @@ impl Proxy {
             Software::Haproxy => {
                 let name = format!("haproxy-{number}.conf");
                 let config = site.write(&name, &haproxy_config(site, ports, log))?;
-                // As Weft's, its log is a file in memory. Without a log it stays empty.
+                // Like Weft's, its log is a file in memory. It stays empty if logging is off.
                 let log = site.dir().join(format!("{name}.log"));
                 let (config, log) = (config.display(), log.display());
                 let line = format!("exec haproxy -db -f {config} >{log}");
                 ["sh", "-c", &line].map(str::to_owned).to_vec()
             }
             Software::Nginx => {
-                // It would add to the log of the one before, which is in memory.
+                // Otherwise it would append to the previous proxy's log, which is in memory.
                 site.write("nginx-access.log", "")?;
                 let config = nginx_config(site, ports, log, routes);
                 let config = site.write(&format!("nginx-{number}.conf"), &config)?;
                 nginx(site.dir(), &config)
             }
         };
-        let mut proxy = Proxy { ports, process: site.spawn_proxy(&words)?, _router: None };
+        let mut proxy = Proxy { ports, process: site.spawn_proxy(&args)?, _router: None };
         if let Software::Weft(_) = software {
             let router = WeftRouter::configure(site, &dir, ports, log == Log::On, routes)?;
             proxy._router = Some(router);
@@ -85,7 +85,8 @@ impl Proxy {
         Ok(proxy)
     }
 
-    /// Connects clients to it, inside of `Site::generate`. `seed`: of the times of their requests.
+    /// Connects clients to it. Call it inside `Site::generate`. `seed` determines the times of
+    /// their requests.
     pub(crate) fn connect(
         &self,
         site: &Site,
@@ -107,7 +108,7 @@ impl Drop for Proxy {
     }
 }
 
-/// The name of a route; the first one is the one that load asks for.
+/// Returns the host name of a route. The load generator requests the first one.
 pub(super) fn host(number: usize) -> String {
     match number {
         0 => HOST.to_owned(),

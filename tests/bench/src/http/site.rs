@@ -1,4 +1,4 @@
-//! Sets up a namespace with a server that answers at the address of a task, and a certificate.
+//! Sets up a namespace with a backend that listens on the address of a task, and a certificate.
 
 use crate::data_plane::{TempNetns, run};
 use crate::http::client::tls_config;
@@ -13,22 +13,22 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use tempfile::TempDir;
 use weft_rig::poll;
-use weft_tests::CEILING;
+use weft_tests::TIMEOUT;
 
-/// The name that clients ask for.
+/// The host name that clients request.
 pub(crate) const HOST: &str = "bench.example.com";
 /// Address and port of the server.
 pub(crate) const SERVER: (Ipv4Addr, u16) = (Ipv4Addr::new(10, 255, 1, 10), 8000);
-/// What the server answers.
+/// The body of the server's responses.
 pub(super) const BODY: &str = "hello\n";
 
 const SERVER_CONFIG: &str = "daemon off;\nmaster_process off;\npid server.pid;\nevents { worker_connections 8192; }\n\
                              http {\n access_log off;\n keepalive_requests 1000000000;\n\
                              server { listen 10.255.1.10:8000; location / { return 200 \"hello\\n\"; } }\n}\n";
 
-/// The place of a measurement. Everything in it ends when it is dropped.
+/// The environment of a measurement. Everything in it is stopped when it is dropped.
 pub(crate) struct Site {
-    // Dropped first: it is mounted in the folder.
+    // Dropped first, since it is mounted in the directory.
     netns: TempNetns,
     dir: TempDir,
     server: Option<Child>,
@@ -38,28 +38,28 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    /// Starts the server, and waits until it answers.
+    /// Starts the server, and waits until it responds.
     pub(crate) fn new() -> anyhow::Result<Site> {
         // In memory, as the router's directory below /run is on real machines.
         let dir = tempfile::tempdir_in("/dev/shm")?;
         let netns = TempNetns::new(dir.path().join("netns"))?;
-        let made = rcgen::generate_simple_self_signed([HOST.to_owned()])?;
+        let created = rcgen::generate_simple_self_signed([HOST.to_owned()])?;
         let mut site = Site {
             netns,
             dir,
             server: None,
             cores: cores()?,
-            tls: tls_config(made.cert.der().clone())?,
+            tls: tls_config(created.cert.der().clone())?,
         };
         let addr = format!("{}/32", SERVER.0);
         run(site.netns.netns(), &["ip", "link", "set", "lo", "up"])?;
         run(site.netns.netns(), &["ip", "address", "add", &addr, "dev", "lo"])?;
-        // One file for both: nginx and HAProxy read it so, too.
-        let pem = made.cert.pem() + &made.signing_key.serialize_pem();
+        // The certificate and its key are in one file, which nginx and HAProxy accept too.
+        let pem = created.cert.pem() + &created.signing_key.serialize_pem();
         fs::write(site.certificate(), pem)?;
         let config = site.write("server.conf", SERVER_CONFIG)?;
-        let words = nginx(site.dir(), &config);
-        site.server = Some(site.spawn(site.cores[1], &words)?);
+        let args = nginx(site.dir(), &config);
+        site.server = Some(site.spawn(site.cores[1], &args)?);
         site.wait_for(SERVER.into())?;
         Ok(site)
     }
@@ -81,12 +81,12 @@ impl Site {
         Ok(path)
     }
 
-    /// Starts a proxy on the core that no other program here uses.
-    pub(crate) fn spawn_proxy(&self, words: &[String]) -> anyhow::Result<Child> {
-        self.spawn(self.cores[0], words)
+    /// Starts a proxy on the core that no other process here uses.
+    pub(crate) fn spawn_proxy(&self, args: &[String]) -> anyhow::Result<Child> {
+        self.spawn(self.cores[0], args)
     }
 
-    /// Generates load on the other core, which the server has too.
+    /// Generates load on the other core, which is shared with the server.
     pub(crate) fn generate<T: Send>(
         &self,
         load: impl FnOnce() -> anyhow::Result<T> + Send,
@@ -94,7 +94,7 @@ impl Site {
         self.netns.netns().run_in(|| {
             let mut core = CpuSet::new();
             core.set(self.cores[1].try_into()?)?;
-            // Of this thread, which ends with the load.
+            // Affects only this thread, which exits with the load.
             sched_setaffinity(Pid::from_raw(0), &core)?;
             load()
         })?
@@ -103,20 +103,20 @@ impl Site {
     /// Waits until something accepts connections.
     pub(crate) fn wait_for(&self, at: SocketAddr) -> anyhow::Result<()> {
         let connect = || TcpStream::connect(at).ok();
-        poll::until(CEILING, || self.netns.netns().run_in(connect).ok()?)
-            .with_context(|| format!("nothing answers at {at}"))?;
+        poll::until(TIMEOUT, || self.netns.netns().run_in(connect).ok()?)
+            .with_context(|| format!("nothing listens on {at}"))?;
         Ok(())
     }
 
-    fn spawn(&self, core: u32, words: &[String]) -> anyhow::Result<Child> {
+    fn spawn(&self, core: u32, args: &[String]) -> anyhow::Result<Child> {
         let mut command = Command::new("taskset");
         command
             .args(["-c", &core.to_string()])
-            .args(words)
+            .args(args)
             .stdin(Stdio::null())
             .stdout(Stdio::null());
         let child = self.netns.netns().run_in(|| command.spawn())?;
-        child.with_context(|| format!("start {words:?}"))
+        child.with_context(|| format!("start {args:?}"))
     }
 }
 
@@ -131,11 +131,12 @@ impl Drop for Site {
 /// Command line of an nginx that writes nothing outside `dir`.
 pub(super) fn nginx(dir: &Path, config: &Path) -> Vec<String> {
     let (dir, config) = (dir.display(), config.display());
-    let words = format!("nginx -e stderr -p {dir} -c {config}");
-    words.split(' ').map(str::to_owned).collect()
+    let args = format!("nginx -e stderr -p {dir} -c {config}");
+    args.split(' ').map(str::to_owned).collect()
 }
 
-/// The first and the last core that this process may use. A proxy has one for itself, if there are two.
+/// The first and the last core that this process may use. If there are two, one is dedicated to the
+/// proxy.
 fn cores() -> anyhow::Result<[u32; 2]> {
     let status = fs::read_to_string("/proc/self/status")?;
     parse_cores(&status).context("/proc/self/status names no core")
@@ -153,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proxy_has_a_core_for_itself_if_there_are_two() {
+    fn a_proxy_has_a_dedicated_core_if_there_are_two() {
         let cores = |list: &str| parse_cores(&format!("Name:\tx\nCpus_allowed_list:\t{list}\n"));
         assert_eq!(cores("0-1"), Some([0, 1]));
         assert_eq!(cores("3,5-7"), Some([3, 7]));

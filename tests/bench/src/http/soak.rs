@@ -16,13 +16,13 @@ use weft_tests::{
 
 /// Connections of each kind to each node.
 const CONNECTIONS: usize = 4;
-/// Seconds that a connection is used for.
-const SLICE: usize = 20;
-/// Pause between two texts on a websocket.
+/// Lifetime of a connection in seconds.
+const CONNECTION_SECONDS: usize = 20;
+/// Pause between two WebSocket messages.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Lines of the access logs that are shown when requests have failed.
 const REASONS: usize = 10;
-/// Port of the tasks that echo text.
+/// Port of the WebSocket echo tasks.
 const CHAT_PORT: &str = "2015";
 
 /// Routes of the service that changes: balanced by tasks and by services (the two modes of Docker's Interlock),
@@ -36,7 +36,7 @@ const TARGET_LABELS: [&str; 6] = [
     "com.docker.lb.backend_mode=vip",
 ];
 
-/// How clients ask: an option of h2load, the address, and the port of the nodes.
+/// Kinds of clients: an option of h2load, the URL, and the port of the nodes.
 const CLIENTS: [(&str, &str, u16); 4] = [
     ("--h1", "http://tasks/", 80),
     ("--no-tls-proto=h2c", "http://services/", 80),
@@ -44,14 +44,14 @@ const CLIENTS: [(&str, &str, u16); 4] = [
     ("--npn-list=h2", "https://tls.example.com/", 443),
 ];
 
-/// What the clients saw.
+/// Results of the clients.
 #[derive(Debug, Default)]
-pub(crate) struct Seen {
-    /// Answered requests, and texts that came back by websockets.
-    pub(crate) answered: usize,
-    /// Requests without a good answer, and websockets that could not be opened.
+pub(crate) struct SoakResult {
+    /// Successful requests, and echoed WebSocket messages.
+    pub(crate) succeeded: usize,
+    /// Failed requests, and WebSockets that could not be opened.
     pub(crate) failed: usize,
-    /// Websockets that ended with their tasks.
+    /// WebSockets that were closed because their tasks stopped.
     pub(crate) ended: usize,
     /// Updates, scalings, drains, certificates and kills.
     pub(crate) changes: usize,
@@ -59,26 +59,26 @@ pub(crate) struct Seen {
     pub(crate) reasons: Vec<String>,
 }
 
-/// Sends this many requests with HTTP/1.1, HTTP/2, TLS and websockets to all nodes of a cluster, at `rate` a second,
-/// while services are updated and scaled, nodes drained, certificates replaced, and tasks and the leader killed. At
-/// least all of these changes are made once.
-pub(crate) fn soak(cluster: &Cluster, requests: usize, rate: usize) -> anyhow::Result<Seen> {
-    let founder = cluster.founder();
-    let (_, certificate) = self_signed_certificate(founder, "soak")?;
-    founder.weft_ok(&["secret", "create", "soak", &certificate])?;
+/// Sends this many requests with HTTP/1.1, HTTP/2, TLS and WebSockets to all nodes of a cluster, at
+/// `rate` per second, while services are updated and scaled, nodes drained, certificates replaced,
+/// and tasks and the leader killed. Each of these changes happens at least once.
+pub(crate) fn soak(cluster: &Cluster, requests: usize, rate: usize) -> anyhow::Result<SoakResult> {
+    let first_manager = cluster.first_manager();
+    let (_, certificate) = self_signed_certificate(first_manager, "soak")?;
+    first_manager.weft_ok(&["secret", "create", "soak", &certificate])?;
     let target = ["service", "create", "--name", "target", "--replicas", "3"];
     let labels =
         TARGET_LABELS.iter().flat_map(|label| ["--label", label]).chain(["--"]).collect::<Vec<_>>();
-    founder.weft_ok(&[&target[..], &labels, &SLOW_TO_LISTEN].concat())?;
+    first_manager.weft_ok(&[&target[..], &labels, &SLOW_TO_LISTEN].concat())?;
     let chat = ["service", "create", "--name", "chat", "--replicas", "2"];
     let port = format!("weft.http.port={CHAT_PORT}");
     let route = ["--label", "weft.http.host=chat", "--label", &port, "--"];
     let server = ["python3", "-c", WEBSOCKET_SERVER, CHAT_PORT];
-    founder.weft_ok(&[&chat[..], &route, &server].concat())?;
+    first_manager.weft_ok(&[&chat[..], &route, &server].concat())?;
     let clients = Clients {
         cluster,
         enough: AtomicBool::new(false),
-        answered: AtomicUsize::new(0),
+        succeeded: AtomicUsize::new(0),
         failed: AtomicUsize::new(0),
         ended: AtomicUsize::new(0),
     };
@@ -95,7 +95,7 @@ pub(crate) fn soak(cluster: &Cluster, requests: usize, rate: usize) -> anyhow::R
             for client in CLIENTS {
                 let (clients, note) = (&clients, &note);
                 scope.spawn(move || {
-                    if let Err(error) = clients.ask(node, client, each) {
+                    if let Err(error) = clients.request(node, client, each) {
                         note(Err(error));
                     }
                 });
@@ -107,8 +107,8 @@ pub(crate) fn soak(cluster: &Cluster, requests: usize, rate: usize) -> anyhow::R
         while !clients.enough.load(Relaxed) {
             let changed = change(cluster, changes);
             changes += 1;
-            let all = clients.answered.load(Relaxed);
-            eprintln!("{all} answered, {} failed", clients.failed.load(Relaxed));
+            let all = clients.succeeded.load(Relaxed);
+            eprintln!("{all} succeeded, {} failed", clients.failed.load(Relaxed));
             if changed.is_err() || all >= requests && changes >= CHANGES {
                 note(changed);
             }
@@ -120,8 +120,8 @@ pub(crate) fn soak(cluster: &Cluster, requests: usize, rate: usize) -> anyhow::R
     if let Some(error) = errors.into_iter().next() {
         return Err(error.context(format!("{failed} requests had failed before")));
     }
-    Ok(Seen {
-        answered: clients.answered.load(Relaxed),
+    Ok(SoakResult {
+        succeeded: clients.succeeded.load(Relaxed),
         failed,
         ended: clients.ended.load(Relaxed),
         changes,
@@ -135,16 +135,16 @@ pub(crate) fn soak(cluster: &Cluster, requests: usize, rate: usize) -> anyhow::R
 /// Changes of one round.
 const CHANGES: usize = ROLLING_UPDATE_STEPS.len() + 4;
 
-/// Makes the change with this number.
+/// Applies the change with this number.
 fn change(cluster: &Cluster, number: usize) -> anyhow::Result<()> {
     let at = number % CHANGES;
-    // The founder may just start again.
-    let run = |words: &[&str]| -> anyhow::Result<()> {
+    // The first manager may be restarting.
+    let run = |args: &[&str]| -> anyhow::Result<()> {
         cluster
             .leader()?
-            .weft_ok_within(4 * cluster.ceiling(), words)
+            .weft_ok_within(4 * cluster.timeout(), args)
             .map(drop)
-            .with_context(|| format!("{words:?}"))
+            .with_context(|| format!("{args:?}"))
     };
     if let Some(step) = ROLLING_UPDATE_STEPS.get(at) {
         return run(step);
@@ -152,7 +152,7 @@ fn change(cluster: &Cluster, number: usize) -> anyhow::Result<()> {
     match at - ROLLING_UPDATE_STEPS.len() {
         0 => run(&["service", "update", "chat", "--force"]),
         1 => {
-            let (_, certificate) = self_signed_certificate(cluster.founder(), "soak")?;
+            let (_, certificate) = self_signed_certificate(cluster.first_manager(), "soak")?;
             run(&["secret", "update", "soak", &certificate])
         }
         2 => {
@@ -160,7 +160,7 @@ fn change(cluster: &Cluster, number: usize) -> anyhow::Result<()> {
             let before = cluster.processes(&tasks)?;
             let (task, _) = tasks.get(number % tasks.len()).context("a task")?;
             cluster.kill_task(task)?;
-            cluster.wait("another task for the killed one", || {
+            cluster.wait("a replacement for the killed task", || {
                 let tasks = cluster.running("target").ok()?;
                 let now = cluster.processes(&tasks).ok()?;
                 (now.len() == before.len() && now != before).then_some(())
@@ -176,16 +176,16 @@ fn change(cluster: &Cluster, number: usize) -> anyhow::Result<()> {
 struct Clients<'a> {
     cluster: &'a Cluster,
     enough: AtomicBool,
-    answered: AtomicUsize,
+    succeeded: AtomicUsize,
     failed: AtomicUsize,
     ended: AtomicUsize,
 }
 
 impl Clients<'_> {
-    /// Sends requests to a node, `rate` a second by each connection.
-    fn ask(&self, node: &Host, how: (&str, &str, u16), rate: usize) -> anyhow::Result<()> {
+    /// Sends requests to a node, at `rate` per second on each connection.
+    fn request(&self, node: &Host, how: (&str, &str, u16), rate: usize) -> anyhow::Result<()> {
         let (protocol, url, port) = how;
-        let count = CONNECTIONS * rate * SLICE;
+        let count = CONNECTIONS * rate * CONNECTION_SECONDS;
         let mut command = Command::new("h2load");
         command
             .arg(format!("--connect-to={}:{port}", node.addr()))
@@ -195,18 +195,18 @@ impl Clients<'_> {
             .args([protocol, url]);
         while !self.enough.load(Relaxed) {
             let output = self.cluster.client.netns().run(|| command.output())??;
-            let said = String::from_utf8_lossy(&output.stdout);
-            let counts =
-                RequestCounts::parse(&said).with_context(|| format!("h2load says {said}"))?;
-            ensure!(counts.succeeded > 0, "no answer from {}: {said}", node.name());
-            self.answered.fetch_add(counts.succeeded, Relaxed);
-            // Those that were never sent are missing in h2load's own count.
+            let reported = String::from_utf8_lossy(&output.stdout);
+            let counts = RequestCounts::parse(&reported)
+                .with_context(|| format!("h2load says {reported}"))?;
+            ensure!(counts.succeeded > 0, "no response from {}: {reported}", node.name());
+            self.succeeded.fetch_add(counts.succeeded, Relaxed);
+            // h2load's own count omits requests that were never sent.
             self.failed.fetch_add(count - counts.succeeded, Relaxed);
         }
         Ok(())
     }
 
-    /// Sends texts by a websocket, and opens another one when its task ends.
+    /// Sends messages over a WebSocket, and reconnects when its task stops.
     fn chat(&self, node: &Host) {
         let at = (node.addr(), 80).into();
         while !self.enough.load(Relaxed) {
@@ -220,7 +220,7 @@ impl Clients<'_> {
                     self.ended.fetch_add(1, Relaxed);
                     break;
                 }
-                self.answered.fetch_add(1, Relaxed);
+                self.succeeded.fetch_add(1, Relaxed);
                 sleep(PAUSE);
             }
         }

@@ -1,4 +1,4 @@
-//! Tells a router its routes, as the daemon does.
+//! Sends routes to a router, as the daemon does.
 
 use crate::http::Site;
 use crate::http::proxy::host;
@@ -17,7 +17,7 @@ use weft_proto::object::Data;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::{SecretOrConfigId, ServiceId, TaskId, wire};
 use weft_rig::poll;
-use weft_tests::CEILING;
+use weft_tests::TIMEOUT;
 
 const SECRET: &str = "cert";
 
@@ -25,7 +25,7 @@ const SECRET: &str = "cert";
 pub(super) struct WeftRouter(UnixStream);
 
 impl WeftRouter {
-    /// Sends the routes, and waits until the router works by them.
+    /// Sends the routes, and waits until the router has applied them.
     pub(super) fn configure(
         site: &Site,
         dir: &Path,
@@ -42,7 +42,7 @@ impl WeftRouter {
             access_log,
         };
         let socket = dir.join("control.sock");
-        let stream = poll::until(CEILING, || UnixStream::connect(&socket).ok());
+        let stream = poll::until(TIMEOUT, || UnixStream::connect(&socket).ok());
         let mut router = WeftRouter(stream.context("the router does not start")?);
         let snapshot = wire::Assignments::from(&assignments(site, settings, routes)?);
         let bytes = snapshot.encode_length_delimited_to_vec();

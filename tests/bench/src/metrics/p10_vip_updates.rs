@@ -39,16 +39,16 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         };
         let (mut all, mut each, mut reloads) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..options.rounds {
-            let mut waits = Vec::new();
+            let mut latencies = Vec::new();
             for update in 0..UPDATES {
                 caller.see(update % 2 == 0);
                 sleep(PAUSE).await;
                 let start = Instant::now();
                 caller.program().await?;
-                waits.push(start.elapsed().as_secs_f64() * 1e3);
+                latencies.push(start.elapsed().as_secs_f64() * 1e3);
             }
-            each.push(median(&waits));
-            all.extend(waits);
+            each.push(median(&latencies));
+            all.extend(latencies);
             if !options.no_peers {
                 reloads.push(block_in_place(reload)?);
             }
@@ -56,21 +56,21 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         let size = f64::from(*services);
         ours.push((size, median(&all)));
         theirs.push((size, median(&reloads)));
-        let what = format!("one endpoint's update, {services} services");
-        let finding = Measurement::new("P10", what, "ms", Better::Less, each);
-        report.add(finding.beside("nft -f", reloads.clone()));
-        let what = format!("the same, p99 of {}", all.len());
+        let what = format!("endpoint update, {services} services");
+        let measurement = Measurement::new("P10", what, "ms", Better::Less, each);
+        report.add(measurement.compared_with("nft -f", reloads.clone()));
+        let what = format!("endpoint update, p99 of {}", all.len());
         let p99 = vec![quantile_of(&all, 0.99)];
-        let finding = Measurement::new("P10", what, "ms", Better::Less, p99);
+        let measurement = Measurement::new("P10", what, "ms", Better::Less, p99);
         // First goal: fifty times as fast as the reload; then 2 ms.
         let fiftieth = Spread::of(&reloads).map_or(MOONSHOT, |reload| reload.median / 50.0);
-        report.add(finding.goal(fiftieth.max(MOONSHOT), MOONSHOT));
+        report.add(measurement.goal(fiftieth.max(MOONSHOT), MOONSHOT));
     }
     for (name, points) in [("an update", ours), ("`nft -f`", theirs)] {
         if let Some(slope) = growth(&points) {
             report.note(format!(
-                "P10: the time of {name} grows with the number of services by slope {slope:.2} in \
-                 logarithmic scales (1 is proportional)"
+                "P10: the time of {name} grows with the number of services with a log-log slope \
+                 of {slope:.2} (1 is proportional)"
             ));
         }
     }

@@ -30,9 +30,9 @@ pub(crate) fn run(
             block_in_place(|| ManualOverlay::new(&cluster.inner.rig, hosts, plan))
         })
         .transpose()
-        .context("a VXLAN network by hand")?;
+        .context("set up a manual VXLAN network")?;
     let path = manual_overlay.as_ref().map(ManualOverlay::path);
-    let theirs = path.as_ref().map(|path| ("VXLAN by hand", path));
+    let theirs = path.as_ref().map(|path| ("manual VXLAN", path));
     let goal = Goal { first: 0.97, moonshot: 1.0 };
     measure("P11", options, &ours, theirs, goal, report)
 }

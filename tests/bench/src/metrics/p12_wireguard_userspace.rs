@@ -14,8 +14,7 @@ pub(crate) fn run(
     report: &mut Report,
 ) -> anyhow::Result<()> {
     let goal = Goal { first: 3.0, moonshot: 10.0 };
-    let peer = ("wireguard-go", Cipher::Process);
-    encrypted("P12", options, cluster, peer, goal, report)
+    encrypted("P12", options, cluster, "wireguard-go", Cipher::Process, goal, report)
 }
 
 /// Measures an encrypted network in comparison to a manually configured one over this tunnel.
@@ -23,7 +22,8 @@ pub(super) fn encrypted(
     metric: &'static str,
     options: &Options,
     cluster: &TestCluster,
-    (peer, cipher): (&str, Cipher),
+    peer: &str,
+    cipher: Cipher,
     goal: Goal,
     report: &mut Report,
 ) -> anyhow::Result<()> {
@@ -41,7 +41,7 @@ pub(super) fn encrypted(
         Ok((ManualOverlay::new(&cluster.inner.rig, hosts, plan)?, tunnel))
     });
     let manual_overlay = block_in_place(|| manual_overlay.transpose())
-        .with_context(|| format!("a tunnel of {peer} by hand"))?;
+        .with_context(|| format!("set up a manual {peer} tunnel"))?;
     let path = manual_overlay.as_ref().map(|(network, _)| network.path());
     let theirs = path.as_ref().map(|path| (peer, path));
     measure(metric, options, &ours, theirs, goal, report)

@@ -23,13 +23,13 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// Memory of the guest in megabytes.
 const MEMORY: u32 = 1_536;
 
-/// Measures in a guest, or here when this is one.
+/// Measures in a guest, or directly if this process already runs in one.
 pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     if options.inside {
         let cluster = TestCluster::start(options, 1, 1)?;
         let goal = Goal { first: 0.95, moonshot: 1.0 };
-        let peer = ("wg by hand", Cipher::Kernel);
-        return encrypted("P13", options, &cluster, peer, goal, report);
+        let peer = "manual WireGuard";
+        return encrypted("P13", options, &cluster, peer, Cipher::Kernel, goal, report);
     }
     let rig = rig(options)?;
     let found = block_in_place(|| in_guest(options, &rig)).context("in a guest")?;
@@ -52,7 +52,7 @@ fn in_guest(options: &Options, rig: &Rig) -> anyhow::Result<Report> {
     }
     let turns = u32::try_from(2 * options.rounds)?;
     let ended = guest.run_within(TIMEOUT + options.time() * 2 * turns, bench)?;
-    ensure!(ended.success(), "{}", ended.said());
+    ensure!(ended.success(), "{}", ended.combined());
     let results = guest.sh(&["cat", &format!("{OUT}/results.json")])?;
     serde_json::from_str(&results.stdout).context("its results")
 }

@@ -1,9 +1,11 @@
-//! P14: measures DNS answers per second of a task's resolver, beside unbound.
+//! P14: measures DNS responses per second of a task's resolver, in comparison to unbound.
 //!
-//! Both are asked over loopback, in a namespace of their own, for a name that they know themselves.
-//! The clients share the processors with them, which pulls the ratio towards 1.
+//! Both are queried over loopback, each in its own namespace, for a name that they serve locally.
+//! The clients share the CPUs with them, which pulls the ratio towards 1.
 
-use crate::data_plane::{Answers, RESOLVER, TempNetns, TestCluster, ask, run as run_in};
+use crate::data_plane::{
+    QueryCounts, RESOLVER, TempNetns, TestCluster, run as run_in, run_queries,
+};
 use crate::options::Options;
 use crate::report::{Better, Measurement, Report};
 use crate::stats::interleaved;
@@ -15,46 +17,44 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tokio::task::block_in_place;
 use weft_rig::poll;
-use weft_tests::CEILING;
+use weft_tests::TIMEOUT;
 
-/// The service, and the name that unbound knows.
+/// Name of the service, and of unbound's record.
 const NAME: &str = "named";
-/// Duration of a question that only finds out whether there is an answer.
-const TRY: Duration = Duration::from_millis(10);
+/// Duration of a readiness check.
+const READINESS_CHECK: Duration = Duration::from_millis(10);
 
 /// Measures both in alternating rounds.
 pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     let cluster = TestCluster::start(options, 1, 0)?;
     block_in_place(|| {
-        let founder = cluster.founder();
-        founder.weft_ok(&["network", "create", NAME])?;
+        let first_manager = cluster.first_manager();
+        first_manager.weft_ok(&["network", "create", NAME])?;
         cluster.serve(NAME, NAME, &[], &["sleep", "infinity"], 1)?;
         let task = cluster.tasks(NAME)?.into_iter().next().context("the task does not run")?;
         let dir = tempfile::tempdir()?;
-        let unbound = match options.no_peers {
-            true => None,
-            false => Some(Unbound::start(dir.path())?),
-        };
+        let unbound = if options.no_peers { None } else { Some(Unbound::start(dir.path())?) };
         let (mut ours, mut theirs, mut lost) = (Vec::new(), Vec::new(), 0);
-        let rate = |answers: Answers| f64::from(answers.good) / options.time().as_secs_f64();
+        let rate =
+            |responses: QueryCounts| f64::from(responses.good) / options.time().as_secs_f64();
         for our_turn in interleaved(options.rounds) {
             if our_turn {
-                let answers = ask(&task.netns, RESOLVER, &[NAME], options.time())?;
-                lost += answers.lost;
-                ours.push(rate(answers));
+                let responses = run_queries(&task.netns, RESOLVER, &[NAME], options.time())?;
+                lost += responses.lost;
+                ours.push(rate(responses));
             } else if let Some(unbound) = &unbound {
-                theirs.push(rate(unbound.ask(options.time())?));
+                theirs.push(rate(unbound.run_queries(options.time())?));
             }
         }
-        let what = "DNS answers/s of a task's resolver";
-        let finding = Measurement::new("P14", what, "/s", Better::More, ours);
-        report.add(finding.beside("unbound", theirs).goal(1.0, 2.0));
-        report.note(format!("P14: {lost} queries to Weft had no answer in time"));
+        let what = "DNS responses/s of a task's resolver";
+        let measurement = Measurement::new("P14", what, "/s", Better::More, ours);
+        report.add(measurement.compared_with("unbound", theirs).goal(1.0, 2.0));
+        report.note(format!("P14: {lost} queries to Weft timed out"));
         Ok(())
     })
 }
 
-/// An unbound in a namespace of its own. Ended when dropped.
+/// An unbound in its own namespace. Killed when dropped.
 struct Unbound {
     netns: TempNetns,
     process: Child,
@@ -71,14 +71,15 @@ impl Unbound {
         command.stdin(Stdio::null()).stderr(Stdio::null());
         let process = netns.netns().run_in(|| command.spawn())?;
         let unbound = Unbound { netns, process: process.context("start unbound")? };
-        let answers = || unbound.ask(TRY).ok().filter(|answers| answers.good > 0);
-        poll::until(CEILING, answers).context("unbound does not answer")?;
+        let responses =
+            || unbound.run_queries(READINESS_CHECK).ok().filter(|responses| responses.good > 0);
+        poll::until(TIMEOUT, responses).context("unbound does not respond")?;
         Ok(unbound)
     }
 
-    fn ask(&self, time: Duration) -> anyhow::Result<Answers> {
+    fn run_queries(&self, time: Duration) -> anyhow::Result<QueryCounts> {
         let own = SocketAddr::from((Ipv4Addr::LOCALHOST, 53));
-        ask(self.netns.netns(), own, &[NAME], time)
+        run_queries(self.netns.netns(), own, &[NAME], time)
     }
 }
 
@@ -88,7 +89,7 @@ impl Drop for Unbound {
     }
 }
 
-/// As many threads as the machine has processors, and one name. It talks to nobody else.
+/// Returns a configuration with one thread per CPU, one name, and no upstream servers.
 fn config(dir: &Path) -> String {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let dir = dir.display();

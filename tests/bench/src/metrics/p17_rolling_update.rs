@@ -14,15 +14,15 @@ use std::time::Duration;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 use weft_rig::Netns;
-use weft_tests::{CEILING, Load, LoadOptions, ROLLING_UPDATE_STEPS, SLOW_TO_LISTEN};
+use weft_tests::{Load, LoadOptions, ROLLING_UPDATE_STEPS, SLOW_TO_LISTEN, TIMEOUT};
 
 const PORT: u16 = 8000;
 /// Duration of the measurement without changes.
-const REST: Duration = Duration::from_secs(5);
+const BASELINE_TIME: Duration = Duration::from_secs(5);
 /// Clients of each kind in the task, for about as many requests as from outside.
 const INSIDE: usize = 5;
 
-/// Measures on a cluster of five nodes, until enough requests were answered.
+/// Measures on a cluster of five nodes, until enough requests have completed.
 pub(crate) fn run(
     options: &Options,
     cluster: &TestCluster,
@@ -32,8 +32,8 @@ pub(crate) fn run(
 }
 
 fn measure(options: &Options, cluster: &TestCluster, report: &mut Report) -> anyhow::Result<()> {
-    let founder = cluster.founder();
-    founder.weft_ok(&["network", "create", "rolled"])?;
+    let first_manager = cluster.first_manager();
+    first_manager.weft_ok(&["network", "create", "rolled"])?;
     let published = ["--replicas", "3", "--publish", "8000:8000"];
     cluster.serve("target", "rolled", &published, &SLOW_TO_LISTEN, 3)?;
     let elsewhere = ["--constraint", "node.hostname==n5"];
@@ -48,30 +48,30 @@ fn measure(options: &Options, cluster: &TestCluster, report: &mut Report) -> any
     let inside = [SocketAddr::from((vip, PORT)); INSIDE];
     let inside = Load::start(&Netns::at(&caller.path), &inside, manners)?;
 
-    std::thread::sleep(REST);
-    let rested = [&mesh, &inside].map(Load::answered);
+    std::thread::sleep(BASELINE_TIME);
+    let rested = [&mesh, &inside].map(Load::succeeded);
     let (start, mut changes) = (Instant::now(), 0);
     let limit = Duration::from_secs(options.ceiling);
     let rolled = ROLLING_UPDATE_STEPS.iter().cycle().try_for_each(|change| {
-        let enough = mesh.answered() + inside.answered() >= options.requests;
+        let enough = mesh.succeeded() + inside.succeeded() >= options.requests;
         if enough && changes >= ROLLING_UPDATE_STEPS.len() || start.elapsed() >= limit {
             return Err(None);
         }
         changes += 1;
-        founder.weft_ok_within(4 * CEILING, change).map(drop).map_err(Some)
+        first_manager.weft_ok_within(4 * TIMEOUT, change).map(drop).map_err(Some)
     });
     let changing = start.elapsed();
-    let both = [(mesh, "published ports"), (inside, "a virtual address")];
+    let both = [(mesh, "published ports"), (inside, "a virtual IP")];
     for ((load, what), rested) in both.into_iter().zip(rested) {
         let load = load.stop()?;
-        let rate = |answered: usize, time: Duration| -> anyhow::Result<Vec<f64>> {
-            Ok(vec![f64::from(u32::try_from(answered)?) / time.as_secs_f64()])
+        let rate = |succeeded: usize, time: Duration| -> anyhow::Result<Vec<f64>> {
+            Ok(vec![f64::from(u32::try_from(succeeded)?) / time.as_secs_f64()])
         };
-        let meanwhile = rate(load.answered - rested, changing)?;
-        let answered = format!("requests/s through {what} meanwhile");
-        let answered = Measurement::new("P17", answered, "/s", Better::More, meanwhile);
-        report.add(answered.beside("while nothing changes", rate(rested, REST)?));
-        let (failed, all) = (load.failed.len(), load.answered + load.failed.len());
+        let meanwhile = rate(load.succeeded - rested, changing)?;
+        let succeeded = format!("requests/s through {what} during changes");
+        let succeeded = Measurement::new("P17", succeeded, "/s", Better::More, meanwhile);
+        report.add(succeeded.compared_with("without changes", rate(rested, BASELINE_TIME)?));
+        let (failed, all) = (load.failed.len(), load.succeeded + load.failed.len());
         let what = format!("failed requests of {all} through {what}, {changes} changes");
         let failed = vec![f64::from(u32::try_from(failed)?)];
         report.add(Measurement::new("P17", what, "", Better::Less, failed).goal(0.0, 0.0));

@@ -7,7 +7,7 @@
 use crate::comparison::{ETCD, rig};
 use crate::load::{Client, Operation};
 use crate::options::{Metric, Options};
-use crate::peers::{CEILING, Etcd, Group, Weft, memory};
+use crate::peers::{Etcd, Group, TIMEOUT, Weft, memory};
 use crate::report::{Better, Measurement, Report};
 use crate::stats::{growth, interleaved, to_f64};
 use anyhow::Context;
@@ -27,7 +27,7 @@ const FILLERS: usize = 64;
 /// Bytes in a megabyte.
 const MB: f64 = 1048576.0;
 
-struct Bed {
+struct Testbed {
     weft: Weft,
     etcd: Option<Etcd>,
     tasks: usize,
@@ -46,72 +46,73 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     } else {
         Some(Etcd::start(&rig, 1, size).await.context("start etcd")?)
     };
-    let mut bed = Bed { weft, etcd, tasks: 0, services: 0, _rig: rig };
+    let mut testbed = Testbed { weft, etcd, tasks: 0, services: 0, _rig: rig };
     sleep(SETTLE).await;
-    let empty = bed.memory()?;
+    let empty = testbed.memory()?;
     if options.wants(Metric::P18) {
-        let finding = Measurement::new(
+        let measurement = Measurement::new(
             "P18",
             "memory of a manager, empty",
             "MB",
             Better::Less,
             vec![empty.0],
         );
-        report.add(finding.goal(40.0, 25.0));
-        let finding = Measurement::new(
+        report.add(measurement.goal(40.0, 25.0));
+        let measurement = Measurement::new(
             "P18",
             "memory of a manager, empty",
             "MB",
             Better::Less,
             vec![empty.0],
         );
-        report.add(finding.beside(ETCD, empty.1.into_iter().collect()));
+        report.add(measurement.compared_with(ETCD, empty.1.into_iter().collect()));
         let used = mb(Weft::pid(&agent)?)?;
-        let finding =
+        let measurement =
             Measurement::new("P18", "memory of an agent, idle", "MB", Better::Less, vec![used]);
-        report.add(finding.goal(20.0, 12.0));
+        report.add(measurement.goal(20.0, 12.0));
     }
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for &tasks in &options.state {
-        if !bed.grow(tasks, options).await? {
+        if !testbed.grow(tasks, options).await? {
             report.note(format!(
-                "P18, P19: {tasks} tasks were not there after {} s; sizes from there on are not measured",
+                "P18, P19: {tasks} tasks were not created within {} s; larger sizes are not \
+                 measured",
                 options.ceiling
             ));
             break;
         }
         if options.wants(Metric::P18) {
-            let now = bed.memory()?;
+            let now = testbed.memory()?;
             let each = |used: f64, empty: f64| (used - empty) * MB / to_f64(tasks) / 1024.0;
             let weft = each(now.0, empty.0);
-            let what = format!("memory of a manager for one of {tasks} tasks");
-            let mut finding = Measurement::new("P18", what, "KiB", Better::Less, vec![weft]);
+            let what = format!("memory of a manager per task, {tasks} tasks");
+            let mut measurement = Measurement::new("P18", what, "KiB", Better::Less, vec![weft]);
             ours.push((to_f64(tasks), now.0 - empty.0));
             if let (Some(used), Some(empty)) = (now.1, empty.1) {
                 theirs.push((to_f64(tasks), used - empty));
-                finding = finding.beside(ETCD, vec![each(used, empty)]);
+                measurement = measurement.compared_with(ETCD, vec![each(used, empty)]);
             } else {
-                finding = finding.goal(4.0, 1.0);
+                measurement = measurement.goal(4.0, 1.0);
             }
-            report.add(finding);
+            report.add(measurement);
         }
         if options.wants(Metric::P19) {
-            bed.restarts(tasks, options, report).await?;
+            testbed.restarts(tasks, options, report).await?;
         }
     }
     for (name, points) in [("a manager", ours), (ETCD, theirs)] {
         if let Some(slope) = growth(&points) {
             report.note(format!(
-                "P18: what {name} needs beyond its empty self grows with the number of tasks by \
-                 slope {slope:.2} in logarithmic scales (1 is proportional); goal: 4 / 1 KiB for \
-                 each of 100,000"
+                "P18: the memory of {name} above its empty baseline grows with the number of \
+                 tasks with a log-log slope of {slope:.2} (1 is proportional); goal: 4 / 1 KiB \
+                 per task at 100,000"
             ));
         }
     }
     Ok(())
 }
 
-impl Bed {
+impl Testbed {
     /// Current memory usage of both sides, in megabytes.
     fn memory(&self) -> anyhow::Result<(f64, Option<f64>)> {
         let theirs = self.etcd.as_ref().map(|etcd| mb(etcd.pid(0)?)).transpose()?;
@@ -125,7 +126,7 @@ impl Bed {
         let from = self.tasks;
         while self.tasks < tasks {
             let some = (tasks - self.tasks).min(REPLICAS);
-            let spec = nowhere(self.services, some);
+            let spec = unschedulable_service(self.services, some);
             let name = spec.name.clone();
             let spec = Some(spec);
             control
@@ -137,10 +138,10 @@ impl Bed {
                 let service = name.clone();
                 let request = wire::ListTasksRequest { service, ..Default::default() };
                 let found = control.list_tasks(request).await?.into_inner().tasks;
-                let told = |task: &wire::Task| {
+                let reported = |task: &wire::Task| {
                     task.status.as_ref().is_some_and(|status| status.message.contains("no"))
                 };
-                if found.len() == some && found.iter().all(told) {
+                if found.len() == some && found.iter().all(reported) {
                     break;
                 }
                 if Instant::now() > deadline {
@@ -172,13 +173,13 @@ impl Bed {
             }
         }
         let what = format!("cold start with {tasks} tasks, to the first read");
-        let finding = Measurement::new("P19", what, "ms", Better::Less, ours);
-        report.add(finding.beside(ETCD, theirs).goal(0.5, 0.25));
+        let measurement = Measurement::new("P19", what, "ms", Better::Less, ours);
+        report.add(measurement.compared_with(ETCD, theirs).goal(0.5, 0.25));
         Ok(())
     }
 }
 
-/// Time from the start of the program to its first linearizable answer, in milliseconds. The files
+/// Time from the start of the process to its first linearizable read, in milliseconds. The files
 /// are still in the page cache.
 async fn restart<G: Group>(group: &G) -> anyhow::Result<f64> {
     group.kill(0)?;
@@ -187,7 +188,7 @@ async fn restart<G: Group>(group: &G) -> anyhow::Result<f64> {
     group.restart(0).await?;
     let mut clients = group.clients(1).await?;
     let client = clients.first_mut().context("no client")?;
-    client.ask(Operation::Read).await?;
+    client.call(Operation::Read).await?;
     Ok(start.elapsed().as_secs_f64() * 1e3)
 }
 
@@ -199,13 +200,13 @@ fn mb(pid: i32) -> anyhow::Result<f64> {
 fn worker(rig: &Rig, weft: &Weft) -> anyhow::Result<Host> {
     let host = rig.host("worker")?;
     host.start_daemon()?;
-    host.wait_ready(CEILING)?;
+    host.wait_ready(TIMEOUT)?;
     weft.join(&host, "worker")?;
     Ok(host)
 }
 
-/// A service whose tasks no node suits.
-fn nowhere(number: usize, replicas: usize) -> wire::ServiceSpec {
+/// A service whose tasks cannot be scheduled on any node.
+fn unschedulable_service(number: usize, replicas: usize) -> wire::ServiceSpec {
     wire::ServiceSpec {
         name: format!("nowhere-{number}"),
         task: Some(wire::TaskSpec {
@@ -225,16 +226,16 @@ fn nowhere(number: usize, replicas: usize) -> wire::ServiceSpec {
 /// Size of a task's record in bytes, measured by creating one.
 async fn task_size(weft: &Weft) -> anyhow::Result<usize> {
     let mut control = weft.control(0).await?;
-    let spec = Some(wire::ServiceSpec { name: "sample".to_owned(), ..nowhere(0, 1) });
+    let spec = Some(wire::ServiceSpec { name: "sample".to_owned(), ..unschedulable_service(0, 1) });
     let request = wire::CreateServiceRequest { spec, ..Default::default() };
     control.create_service(request).await?;
-    let deadline = Instant::now() + CEILING;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let tasks = control.list_tasks(wire::ListTasksRequest::default()).await?;
         if let Some(task) = tasks.into_inner().tasks.first() {
             return Ok(task.encoded_len());
         }
-        anyhow::ensure!(Instant::now() < deadline, "no task was made");
+        anyhow::ensure!(Instant::now() < deadline, "no task was created");
         sleep(Duration::from_millis(20)).await;
     }
 }

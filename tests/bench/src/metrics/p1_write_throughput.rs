@@ -2,7 +2,7 @@
 //! number of clients.
 //!
 //! Each client changes a label of its own service without tasks, by `UpdateService`, over its own
-//! connection, and waits for each answer. etcd's clients put a value of the size of the service's
+//! connection, and waits for each response. etcd's clients put a value of the size of the service's
 //! record.
 
 use crate::comparison::{Comparison, ETCD, LoadPattern, SWARM};
@@ -32,19 +32,20 @@ pub(crate) async fn run(
     let turns = comparison.turns(options.rounds, clients, how).await?;
     let (ours, theirs) = turns.each(LoadResult::rate);
     let what = format!("durable changes/s, 3 members, {clients} clients");
-    let finding = Measurement::new("P1", what, "/s", Better::More, ours.clone());
-    report.add(finding.beside(ETCD, theirs.clone()).goal(2.0, 5.0));
-    let (p50, etcd_p50) = turns.each(|seen| seen.wait(0.5));
-    let what = format!("the same: wait p50, {clients} clients");
-    report.add(Measurement::new("P1", what, "ms", Better::Less, p50).beside(ETCD, etcd_p50));
-    let (p99, etcd_p99) = turns.each(|seen| seen.wait(0.99));
-    let what = format!("the same: wait p99, {clients} clients");
-    report.add(Measurement::new("P1", what, "ms", Better::Less, p99).beside(ETCD, etcd_p99));
+    let measurement = Measurement::new("P1", what, "/s", Better::More, ours.clone());
+    report.add(measurement.compared_with(ETCD, theirs.clone()).goal(2.0, 5.0));
+    let (p50, etcd_p50) = turns.each(|seen| seen.latency(0.5));
+    let what = format!("write latency p50, {clients} clients");
+    report.add(Measurement::new("P1", what, "ms", Better::Less, p50).compared_with(ETCD, etcd_p50));
+    let (p99, etcd_p99) = turns.each(|seen| seen.latency(0.99));
+    let what = format!("write latency p99, {clients} clients");
+    report.add(Measurement::new("P1", what, "ms", Better::Less, p99).compared_with(ETCD, etcd_p99));
     let (cost, etcd_cost) = turns.each(LoadResult::cost);
-    let what = format!("processor time of all members for one, {clients} clients");
-    report.add(Measurement::new("P1", what, "us", Better::Less, cost).beside(ETCD, etcd_cost));
+    let what = format!("CPU time of all members per write, {clients} clients");
+    report
+        .add(Measurement::new("P1", what, "us", Better::Less, cost).compared_with(ETCD, etcd_cost));
     let each = |of: fn(&crate::hardware_baseline::HardwareBaseline) -> f64| {
-        turns.yardsticks.iter().map(of).collect()
+        turns.baselines.iter().map(of).collect()
     };
     report.add(Measurement::new(
         "disk",
@@ -91,10 +92,10 @@ async fn swarm(options: &Options, comparison: &Comparison, report: &mut Report) 
         Ok((memory, (ours, theirs))) => {
             let rates = |seen: &[LoadResult]| seen.iter().map(LoadResult::rate).collect();
             let what = format!("durable changes/s, 3 members, {clients} clients");
-            let finding = Measurement::new("P1", what, "/s", Better::More, rates(&ours));
-            report.add(finding.beside(SWARM, rates(&theirs)).goal(20.0, 100.0));
+            let measurement = Measurement::new("P1", what, "/s", Better::More, rates(&ours));
+            report.add(measurement.compared_with(SWARM, rates(&theirs)).goal(20.0, 100.0));
             report.note(format!(
-                "dockerd with an empty swarm has {} MB in memory",
+                "dockerd with an empty swarm uses {} MB of memory",
                 memory.proportional >> 20
             ));
         }
@@ -119,15 +120,18 @@ async fn curve(
         ours.push((size, median(&weft)));
         theirs.push((size, median(&etcd)));
         let what = format!("durable changes/s, {clients} clients");
-        report.add(Measurement::new("P1", what, "/s", Better::More, weft).beside(ETCD, etcd));
-        let what = format!("processor time of all members for one, {clients} clients");
-        report.add(Measurement::new("P1", what, "us", Better::Less, cost).beside(ETCD, etcd_cost));
+        report
+            .add(Measurement::new("P1", what, "/s", Better::More, weft).compared_with(ETCD, etcd));
+        let what = format!("CPU time of all members per write, {clients} clients");
+        report.add(
+            Measurement::new("P1", what, "us", Better::Less, cost).compared_with(ETCD, etcd_cost),
+        );
     }
     for (name, points) in [("Weft", ours), (ETCD, theirs)] {
         if let Some(slope) = growth(&points) {
             report.note(format!(
-                "P1: changes/s of {name} grow with the number of clients by slope {slope:.2} in \
-                 logarithmic scales (1 is proportional)"
+                "P1: changes/s of {name} grow with the number of clients with a log-log slope of \
+                 {slope:.2} (1 is proportional)"
             ));
         }
     }

@@ -1,11 +1,12 @@
-//! P22: measures what an HTTP request costs Weft's router, beside HAProxy and nginx, and its memory with
-//! thousands of routes.
+//! P22: measures the cost of an HTTP request in Weft's router, in comparison to HAProxy and nginx,
+//! and its memory usage with thousands of routes.
 //!
-//! The proxies run on one core and get load in turns, which they forward to the same server. All are measured without
-//! an access log, and with it. Weft also tells the server who asks, which the others are spared.
+//! The proxies run on one core and take turns at forwarding load to the same server. All are
+//! measured with and without an access log. Only Weft also passes the client's address to the
+//! server.
 
 use crate::comparison::weft_binary;
-use crate::http::{Answers, Load, Log, Pace, Protocol, Proxy, Site, Software, TURN};
+use crate::http::{Load, Log, Pace, Protocol, Proxy, Site, Software, TURN, TurnResult};
 use crate::options::Options;
 use crate::peers::{cpu, memory};
 use crate::report::{Better, Measurement, Report};
@@ -16,9 +17,10 @@ use rand::seq::SliceRandom;
 use std::time::Duration;
 use tokio::task::block_in_place;
 
-/// At full load, who is faster gets more requests. At a rate that each of them can take, all get the same.
+/// At full load, a faster proxy gets more requests. At a rate that all can sustain, they get the
+/// same number.
 const PACES: [Pace; 2] = [Pace::Full, Pace::Rate(12_800)];
-/// Load that does not count: a new process connects to the server, and reaches its memory for the first time.
+/// Warm-up, during which a new process connects to the server and faults in its memory.
 const WARM_UP: Duration = Duration::from_millis(100);
 
 const HAPROXY: &str = "haproxy 2.6";
@@ -33,22 +35,23 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
     })
 }
 
-/// What is measured, with its unit. Where the machine itself stands still for a hundredth of the time, it decides the
-/// p99 of a round, but not that of most turns. Only the former shows a proxy that stands still now and then.
-const FIGURES: [(&str, &str); 4] = [
-    ("processor time", "µs"),
+/// The measured quantities, with their units. If the machine itself stalls for 1 % of the time,
+/// that determines the p99 of a round, but not that of most turns. Only the former reveals a proxy
+/// that stalls occasionally.
+const QUANTITIES: [(&str, &str); 4] = [
+    ("CPU time", "µs"),
     ("median latency", "ms"),
     ("p99 latency", "ms"),
     ("p99 latency of the median turn", "ms"),
 ];
 
-/// The figures of one proxy, in one round and at one pace.
-type Figures = [f64; FIGURES.len()];
+/// The results of one proxy, in one round and at one pace.
+type Sample = [f64; QUANTITIES.len()];
 
-fn figures(spent: Duration, turns: &[Answers]) -> Figures {
+fn samples(spent: Duration, turns: &[TurnResult]) -> Sample {
     let count: usize = turns.iter().map(|turn| turn.count).sum();
     let times: Vec<f64> = turns.iter().flat_map(|turn| &turn.times).copied().collect();
-    let p99 = |turn: &Answers| quantile_of(&turn.times, 0.99);
+    let p99 = |turn: &TurnResult| quantile_of(&turn.times, 0.99);
     [
         spent.as_secs_f64() * 1e6 / to_f64(count),
         median(&times),
@@ -57,7 +60,7 @@ fn figures(spent: Duration, turns: &[Answers]) -> Figures {
     ]
 }
 
-/// Returns the build under test, and all that it is compared with.
+/// Returns the build under test, and the proxies that it is compared with.
 fn programs(options: &Options) -> anyhow::Result<Vec<Software>> {
     let weft = Software::Weft(weft_binary(options)?);
     let mut all = vec![weft.clone()];
@@ -77,14 +80,14 @@ fn requests(options: &Options, site: &Site, report: &mut Report) -> anyhow::Resu
         {
             let mut measured = PACES.map(|_| Vec::new());
             for seed in (0..).take(options.rounds) {
-                // Anew for each round: how the memory of a process lies in the caches changes its time by several
-                // percent, and stays as long as it runs.
+                // Restarted for each round: the memory layout of a process changes its CPU time by
+                // several percent, and is fixed for its lifetime.
                 let start = |(number, software)| Proxy::start(site, number, software, log, 1);
                 let proxies: Vec<_> = (0..).zip(&all).map(start).collect::<Result<_, _>>()?;
-                let figures =
+                let samples =
                     site.generate(|| round(site, &proxies, protocol, options.time(), seed))?;
-                for (rounds, figures) in measured.iter_mut().zip(figures) {
-                    rounds.push(figures);
+                for (rounds, samples) in measured.iter_mut().zip(samples) {
+                    rounds.push(samples);
                 }
             }
             for (pace, rounds) in PACES.into_iter().zip(measured) {
@@ -99,9 +102,9 @@ fn requests(options: &Options, site: &Site, report: &mut Report) -> anyhow::Resu
     Ok(())
 }
 
-/// Reports the figures of the first proxy, beside those of the others if there are any.
-fn compare(case: &str, all: &[Software], rounds: &[Vec<Figures>], report: &mut Report) {
-    for (figure, (what, unit)) in FIGURES.into_iter().enumerate() {
+/// Reports the results of the first proxy, in comparison to the others if there are any.
+fn compare(case: &str, all: &[Software], rounds: &[Vec<Sample>], report: &mut Report) {
+    for (figure, (what, unit)) in QUANTITIES.into_iter().enumerate() {
         let values = |proxy: usize| rounds.iter().map(|all| all[proxy][figure]).collect();
         let what = format!("{what} {case}");
         let ours = || Measurement::new("P22", &what, unit, Better::Less, values(0));
@@ -109,56 +112,57 @@ fn compare(case: &str, all: &[Software], rounds: &[Vec<Figures>], report: &mut R
             report.add(ours());
         }
         for (proxy, software) in all.iter().enumerate().skip(1) {
-            let beside = |name: &str| ours().beside(name, values(proxy));
+            let compared_with = |name: &str| ours().compared_with(name, values(proxy));
             report.add(match software {
-                Software::Haproxy => beside(HAPROXY).goal(1.0, 0.8),
-                Software::Nginx => beside(NGINX).goal(1.0, 0.8),
-                _ if all.first() == Some(software) => beside("itself"),
-                Software::Weft(build) => beside(&build.display().to_string()),
+                Software::Haproxy => compared_with(HAPROXY).goal(1.0, 0.8),
+                Software::Nginx => compared_with(NGINX).goal(1.0, 0.8),
+                _ if all.first() == Some(software) => compared_with("itself"),
+                Software::Weft(build) => compared_with(&build.display().to_string()),
             });
         }
     }
 }
 
-/// Returns the figures of all proxies at each pace, which they get for `time`.
+/// Returns the results of all proxies at each pace, measured for `time`.
 fn round(
     site: &Site,
     proxies: &[Proxy],
     protocol: Protocol,
     time: Duration,
     seed: u64,
-) -> anyhow::Result<Vec<Vec<Figures>>> {
+) -> anyhow::Result<Vec<Vec<Sample>>> {
     let spent = || -> anyhow::Result<Vec<Duration>> {
         proxies.iter().map(|proxy| cpu(proxy.pid()?)).collect()
     };
     let connect = |proxy: &Proxy| proxy.connect(site, protocol, seed);
     let mut loads: Vec<Load> = proxies.iter().map(connect).collect::<Result<_, _>>()?;
-    let mut chance = SmallRng::seed_from_u64(seed);
-    turns(&mut loads, Pace::Full, WARM_UP, &mut chance)?;
+    let mut rng = SmallRng::seed_from_u64(seed);
+    turns(&mut loads, Pace::Full, WARM_UP, &mut rng)?;
     let measure = |pace| {
         let before = spent()?;
-        let seen = turns(&mut loads, pace, time, &mut chance)?;
+        let seen = turns(&mut loads, pace, time, &mut rng)?;
         Ok(spent()?
             .into_iter()
             .zip(before)
             .zip(seen)
-            .map(|((after, before), seen)| figures(after.saturating_sub(before), &seen))
+            .map(|((after, before), seen)| samples(after.saturating_sub(before), &seen))
             .collect())
     };
     PACES.into_iter().map(measure).collect()
 }
 
-/// Gives each proxy load for `time` in all. Their order changes, so that none always follows the same one.
+/// Gives each proxy load for a total of `time`. Their order changes, so that none always follows
+/// the same one.
 fn turns(
     loads: &mut [Load],
     pace: Pace,
     time: Duration,
-    chance: &mut SmallRng,
-) -> anyhow::Result<Vec<Vec<Answers>>> {
-    let mut seen: Vec<Vec<Answers>> = loads.iter().map(|_| Vec::new()).collect();
+    rng: &mut SmallRng,
+) -> anyhow::Result<Vec<Vec<TurnResult>>> {
+    let mut seen: Vec<Vec<TurnResult>> = loads.iter().map(|_| Vec::new()).collect();
     let mut order: Vec<_> = loads.iter_mut().zip(&mut seen).collect();
     for _ in 0..time.as_micros().div_ceil(TURN.as_micros()) {
-        order.shuffle(chance);
+        order.shuffle(rng);
         for (load, seen) in &mut order {
             seen.push(load.turn(pace)?);
         }
@@ -174,14 +178,13 @@ fn sizes(options: &Options, site: &Site, report: &mut Report) -> anyhow::Result<
         anyhow::Ok(vec![megabytes])
     };
     let what = format!("memory with {} routes", options.routes_in_memory);
-    let finding =
+    let measurement =
         Measurement::new("P22", what, "MB", Better::Less, resident(Software::Weft(weft), Log::On)?);
-    report.add(match options.no_peers {
-        true => finding.goal(50.0, 40.0),
-        false => {
-            let theirs = resident(Software::Nginx, Log::Off)?;
-            finding.beside(NGINX, theirs).goal(1.0, 0.8)
-        }
+    report.add(if options.no_peers {
+        measurement.goal(50.0, 40.0)
+    } else {
+        let theirs = resident(Software::Nginx, Log::Off)?;
+        measurement.compared_with(NGINX, theirs).goal(1.0, 0.8)
     });
     Ok(())
 }

@@ -13,10 +13,10 @@ use tokio::task::block_in_place;
 use weft_proto::defaults::HEALTH_PORT;
 use weft_rig::Host;
 
-/// Tasks, and of the smoke test.
+/// Number of tasks, normally and in the smoke test.
 const TASKS: usize = 1_000;
 const FEW_TASKS: usize = 10;
-/// A node answers with the same page for a second.
+/// A node caches its page for a second.
 const PAGE_AGE: Duration = Duration::from_millis(1_100);
 
 /// Measures a manager and a worker of a cluster of five nodes.
@@ -26,15 +26,15 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
     block_in_place(|| {
         let replicas = tasks.to_string();
         let create = ["service", "create", "--name", "many", "--replicas"];
-        let words = [&create[..], &[replicas.as_str(), "--", "sleep", "1d"]].concat();
-        cluster.founder().weft_ok(&words)?;
+        let args = [&create[..], &[replicas.as_str(), "--", "sleep", "1d"]].concat();
+        cluster.first_manager().weft_ok(&args)?;
         for (role, node) in [("manager", "n1"), ("worker", "n5")] {
             let node = cluster.inner.node(node)?;
             let times: anyhow::Result<Vec<f64>> =
                 (0..options.rounds).map(|_| scrape(&cluster.inner.client, node)).collect();
             let what = format!("metrics of a {role}, {tasks} tasks in the cluster");
-            let finding = Measurement::new("P24", what, "ms", Better::Less, times?);
-            report.add(finding.goal(50.0, 20.0));
+            let measurement = Measurement::new("P24", what, "ms", Better::Less, times?);
+            report.add(measurement.goal(50.0, 20.0));
         }
         Ok(())
     })
@@ -45,12 +45,12 @@ fn scrape(client: &Host, node: &Host) -> anyhow::Result<f64> {
     thread::sleep(PAGE_AGE);
     let at = SocketAddr::from((node.addr(), HEALTH_PORT));
     let read = move || {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut stream = TcpStream::connect(at)?;
         stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
         let mut page = String::new();
         stream.read_to_string(&mut page)?;
-        Ok::<_, std::io::Error>((begun.elapsed(), page))
+        Ok::<_, std::io::Error>((started.elapsed(), page))
     };
     let (took, page) = client.netns().run(read)?.context("cannot read metrics")?;
     anyhow::ensure!(page.contains("\nweft_node_info{"), "{page}");

@@ -1,10 +1,11 @@
-//! P25: measures the start of a container, from `service create --image` to the first answer at its published
-//! port, beside `docker run` on the same machine, and the memory that a task takes beside its program.
+//! P25: measures the start of a container, from `service create --image` to the first response on
+//! its published port, in comparison to `docker run` on the same machine. Also measures the memory
+//! overhead of a task.
 //!
-//! The image is there already. `docker run` gets the network of the machine, which needs no preparation.
+//! The image is already present. `docker run` uses the host network, which needs no setup.
 
 use crate::data_plane::TestCluster;
-use crate::metrics::p21_service_create::{first_answer, timed};
+use crate::metrics::p21_service_create::{first_response, timed};
 use crate::options::Options;
 use crate::peers::memory;
 use crate::report::{Better, Measurement, Report};
@@ -18,7 +19,7 @@ use weft_tests::Docker;
 const IMAGE: &str = "site:1";
 const OUR_PORT: u16 = 8025;
 const THEIR_PORT: u16 = 8026;
-/// Tasks whose memory is measured, and of the smoke test.
+/// Number of tasks whose memory is measured, normally and in the smoke test.
 const TASKS: usize = 20;
 const FEW_TASKS: usize = 5;
 
@@ -32,7 +33,7 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
     let cluster = TestCluster::start(options, 3, 1)?;
     block_in_place(|| {
         let engine = Engine::start(cluster)?;
-        // The first one fills caches.
+        // The first start warms up the caches.
         engine.service_create()?;
         engine.docker_run()?;
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
@@ -41,16 +42,17 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
             theirs.push(engine.docker_run()?);
         }
         let longer = ours.iter().zip(&theirs).map(|(ours, theirs)| ours - theirs).collect();
-        let what = "`service create --image`, to the first answer";
-        let finding = Measurement::new("P25", what, "ms", Better::Less, ours);
-        report.add(finding.beside("docker run", theirs));
-        let finding = Measurement::new("P25", "the same, longer by", "ms", Better::Less, longer);
-        report.add(finding.goal(300.0, 150.0));
+        let what = "`service create --image`, to the first response";
+        let measurement = Measurement::new("P25", what, "ms", Better::Less, ours);
+        report.add(measurement.compared_with("docker run", theirs));
+        let measurement =
+            Measurement::new("P25", "container start, overhead", "ms", Better::Less, longer);
+        report.add(measurement.goal(300.0, 150.0));
         let tasks = if options.quick { FEW_TASKS } else { TASKS };
         let memory = engine.memory_per_task(tasks)?;
-        let what = format!("memory of a task beside its program, {tasks} tasks");
-        let finding = Measurement::new("P25", what, "MB", Better::Less, vec![memory]);
-        report.add(finding.goal(4.0, 3.5));
+        let what = format!("memory overhead per task, {tasks} tasks");
+        let measurement = Measurement::new("P25", what, "MB", Better::Less, vec![memory]);
+        report.add(measurement.goal(4.0, 3.5));
         Ok(())
     })
 }
@@ -65,7 +67,7 @@ impl Engine {
         worker.stop_daemon()?;
         let socket = docker.socket().display().to_string();
         worker.start_daemon_with(&["--container-engine", &socket])?;
-        worker.wait_ready(cluster.inner.ceiling())?;
+        worker.wait_ready(cluster.inner.timeout())?;
         Ok(Engine { cluster, docker })
     }
 
@@ -73,8 +75,8 @@ impl Engine {
         &self.cluster.inner.workers[0]
     }
 
-    /// Milliseconds from a command to the first answer at a port of the worker.
-    fn answers(
+    /// Milliseconds from a command to the first response on a port of the worker.
+    fn time_to_response(
         &self,
         port: u16,
         command: impl FnOnce() -> anyhow::Result<()>,
@@ -82,9 +84,9 @@ impl Engine {
         let client = &self.cluster.inner.client;
         let at = SocketAddr::from((self.worker().addr(), port));
         thread::scope(|scope| {
-            let answer = scope.spawn(|| client.netns().run(|| timed(|| first_answer(at)))?);
+            let response = scope.spawn(|| client.netns().run(|| timed(|| first_response(at)))?);
             command()?;
-            answer.join().ok().context("the client panicked")?
+            response.join().ok().context("the client panicked")?
         })
     }
 
@@ -93,16 +95,17 @@ impl Engine {
         let create = ["service", "create", "-d", "--name", "new", "--publish", &publish];
         let create =
             [&create[..], &["--image", IMAGE, "--pull", "never", "--stop-signal", "KILL"]].concat();
-        let founder = self.cluster.founder();
-        let answered = self.answers(OUR_PORT, || Ok(founder.weft_ok(&create).map(drop)?))?;
+        let first_manager = self.cluster.first_manager();
+        let answered =
+            self.time_to_response(OUR_PORT, || Ok(first_manager.weft_ok(&create).map(drop)?))?;
         self.remove_service()?;
         Ok(answered)
     }
 
     fn remove_service(&self) -> anyhow::Result<()> {
-        self.cluster.founder().weft_ok(&["service", "rm", "new"])?;
+        self.cluster.first_manager().weft_ok(&["service", "rm", "new"])?;
         let gone = || self.docker.run(&["ps", "-aq"]).ok()?.is_empty().then_some(());
-        self.cluster.inner.wait("the end of all containers", gone)
+        self.cluster.inner.wait("all containers to stop", gone)
     }
 
     fn docker_run(&self) -> anyhow::Result<f64> {
@@ -110,7 +113,7 @@ impl Engine {
         let run = ["run", "-d", "--name", "new", "--network", "host", IMAGE];
         let serve = ["httpd", "-f", "-p", &port, "-h", "/www"];
         let run = [&run[..], &serve].concat();
-        let answered = self.answers(THEIR_PORT, || self.docker.run(&run).map(drop))?;
+        let answered = self.time_to_response(THEIR_PORT, || self.docker.run(&run).map(drop))?;
         self.docker.run(&["rm", "-f", "new"])?;
         Ok(answered)
     }
@@ -122,7 +125,7 @@ impl Engine {
         let create = ["service", "create", "--name", "new", "--replicas", &replicas];
         let create =
             [&create[..], &["--image", IMAGE, "--pull", "never", "--stop-signal", "KILL"]].concat();
-        self.cluster.founder().weft_ok(&create)?;
+        self.cluster.first_manager().weft_ok(&create)?;
         self.cluster.inner.wait_running("new", tasks)?;
         let after = self.memory()?;
         self.remove_service()?;
@@ -133,13 +136,14 @@ impl Engine {
         let DaemonState::Running(daemon) = self.worker().daemon() else {
             anyhow::bail!("the daemon does not run");
         };
-        // All processes of the engine name its directory; the programs in its containers do not.
+        // All processes of the engine have its directory in their command line; those in its
+        // containers do not.
         let socket = self.docker.socket();
         let dir =
             socket.parent().context("a socket without a directory")?.as_os_str().as_encoded_bytes();
         let names_it = |pid: &i32| {
-            let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-            words.windows(dir.len()).any(|part| part == dir)
+            let args = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+            args.windows(dir.len()).any(|part| part == dir)
         };
         let sizes: anyhow::Result<Vec<u64>> = fs::read_dir("/proc")?
             .filter_map(|one| one.ok()?.file_name().to_str()?.parse().ok())

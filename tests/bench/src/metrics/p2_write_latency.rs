@@ -13,18 +13,19 @@ pub(crate) async fn run(
 ) -> anyhow::Result<()> {
     let how = LoadPattern::Closed(Operation::Write);
     let turns = comparison.turns(options.rounds, 1, how).await?;
-    let (ours, theirs) = turns.each(|seen| seen.wait(0.5));
-    let syncs: Vec<f64> = turns.yardsticks.iter().map(|y| y.sync_p50).collect();
-    let finding =
+    let (ours, theirs) = turns.each(|seen| seen.latency(0.5));
+    let syncs: Vec<f64> = turns.baselines.iter().map(|y| y.sync_p50).collect();
+    let measurement =
         Measurement::new("P2", "one client, commit p50", "ms", Better::Less, ours.clone());
-    report.add(finding.beside("raw fdatasync p50", syncs.clone()).goal(2.0, 1.3));
-    let finding = Measurement::new("P2", "one client, commit p50", "ms", Better::Less, ours);
-    report.add(finding.beside(ETCD, theirs));
-    let (ours, theirs) = turns.each(|seen| seen.wait(0.99));
-    let finding = Measurement::new("P2", "one client, commit p99", "ms", Better::Less, ours);
-    report.add(finding.beside(ETCD, theirs));
+    report.add(measurement.compared_with("raw fdatasync p50", syncs.clone()).goal(2.0, 1.3));
+    let measurement = Measurement::new("P2", "one client, commit p50", "ms", Better::Less, ours);
+    report.add(measurement.compared_with(ETCD, theirs));
+    let (ours, theirs) = turns.each(|seen| seen.latency(0.99));
+    let measurement = Measurement::new("P2", "one client, commit p99", "ms", Better::Less, ours);
+    report.add(measurement.compared_with(ETCD, theirs));
     let (cost, etcd_cost) = turns.each(LoadResult::cost);
-    let what = "one client, processor time of all members for one";
-    report.add(Measurement::new("P2", what, "us", Better::Less, cost).beside(ETCD, etcd_cost));
+    let what = "one client, CPU time of all members per write";
+    report
+        .add(Measurement::new("P2", what, "us", Better::Less, cost).compared_with(ETCD, etcd_cost));
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! P3: measures the tail latency of writes at equal load on both sides.
 //!
-//! Clients send requests at a fixed rate, whether or not earlier ones were answered; latency counts
-//! from the scheduled time.
+//! Clients send requests at a fixed rate, whether or not earlier ones have completed; latency
+//! counts from the scheduled time.
 
 use crate::comparison::{Comparison, ETCD, LoadPattern};
 use crate::load::Operation;
@@ -23,10 +23,11 @@ pub(crate) async fn run(
     let how = LoadPattern::Paced(Operation::Write, rate);
     let turns = comparison.turns(options.rounds, options.clients, how).await?;
     for (name, q, goal) in [("p99", 0.99, true), ("p50", 0.5, false)] {
-        let (ours, theirs) = turns.each(|seen| seen.wait(q));
+        let (ours, theirs) = turns.each(|seen| seen.latency(q));
         let what = format!("{name} commit at {rate:.0} changes/s on both sides");
-        let finding = Measurement::new("P3", what, "ms", Better::Less, ours).beside(ETCD, theirs);
-        report.add(if goal { finding.goal(0.5, 0.25) } else { finding });
+        let measurement =
+            Measurement::new("P3", what, "ms", Better::Less, ours).compared_with(ETCD, theirs);
+        report.add(if goal { measurement.goal(0.5, 0.25) } else { measurement });
     }
     Ok(())
 }

@@ -19,13 +19,14 @@ pub(crate) async fn run(
     let turns = comparison.turns(options.rounds, clients, how).await?;
     let (ours, theirs) = turns.each(LoadResult::rate);
     let what = format!("linearizable reads/s, 3 members, {clients} clients");
-    let finding = Measurement::new("P4", what, "/s", Better::More, ours);
-    report.add(finding.beside(ETCD, theirs).goal(3.0, 10.0));
-    let (ours, theirs) = turns.each(|seen| seen.wait(0.99));
-    let what = format!("the same: wait p99, {clients} clients");
-    report.add(Measurement::new("P4", what, "ms", Better::Less, ours).beside(ETCD, theirs));
+    let measurement = Measurement::new("P4", what, "/s", Better::More, ours);
+    report.add(measurement.compared_with(ETCD, theirs).goal(3.0, 10.0));
+    let (ours, theirs) = turns.each(|seen| seen.latency(0.99));
+    let what = format!("read latency p99, {clients} clients");
+    report.add(Measurement::new("P4", what, "ms", Better::Less, ours).compared_with(ETCD, theirs));
     let (cost, etcd_cost) = turns.each(LoadResult::cost);
-    let what = format!("the same: processor time of all members for one, {clients} clients");
-    report.add(Measurement::new("P4", what, "us", Better::Less, cost).beside(ETCD, etcd_cost));
+    let what = format!("CPU time of all members per read, {clients} clients");
+    report
+        .add(Measurement::new("P4", what, "us", Better::Less, cost).compared_with(ETCD, etcd_cost));
     Ok(())
 }

@@ -45,14 +45,14 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         let what =
             format!("tasks created and placed, {tasks} tasks, {nodes} nodes, {managers} managers");
         let size = format!("{tasks} tasks");
-        let finding = Measurement::new("P5", what, "/s", Better::More, vec![run.placed]);
-        report.add(finding.goal(10.0 * SWARM, 50.0 * SWARM));
+        let measurement = Measurement::new("P5", what, "/s", Better::More, vec![run.placed]);
+        report.add(measurement.goal(10.0 * SWARM, 50.0 * SWARM));
         let more = [
             ("created only", "/s", Better::More, run.created),
             ("until they run", "/s", Better::More, run.running),
-            ("second half placed beside the first", "x", Better::More, run.flatness),
+            ("scheduling rate, second half to first half", "x", Better::More, run.flatness),
             (
-                "one more task, asked for to running",
+                "one more task, from request to running",
                 "ms",
                 Better::Less,
                 run.one_more.map_or(f64::NAN, |d| d.as_secs_f64() * 1e3),
@@ -64,7 +64,8 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         }
         if run.last.running < tasks {
             report.note(format!(
-                "P5 with {tasks} tasks was ended after {} s with {} created, {} placed, {} running",
+                "P5 with {tasks} tasks was stopped after {} s with {} created, {} placed, {} \
+                 running",
                 run.last.at.as_secs(),
                 run.last.created,
                 run.last.placed,
@@ -81,8 +82,8 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     }
     if let Some(slope) = growth(&rates) {
         report.note(format!(
-            "P5: the rate of placing grows with the number of tasks by slope {slope:.2} in \
-             logarithmic scales (0 is flat); Swarm's {SWARM} tasks/s were not measured in this run"
+            "P5: the scheduling rate grows with the number of tasks with a log-log slope of \
+             {slope:.2} (0 is flat); Swarm's {SWARM} tasks/s were not measured in this run"
         ));
     }
     Ok(())
@@ -99,16 +100,16 @@ async fn one(options: &Options, tasks: usize) -> anyhow::Result<Run> {
 async fn measure(options: &Options, tasks: usize, managers: &Managers) -> anyhow::Result<Run> {
     let mut nodes = Nodes::join(managers, options.nodes).await?;
     let terms = managers.terms();
-    let ceiling = Duration::from_secs(options.ceiling);
+    let timeout = Duration::from_secs(options.ceiling);
     let start = Instant::now();
-    order(managers, tasks, options.replicas).await?;
+    create_tasks(managers, tasks, options.replicas).await?;
     let mut progress = Progress::default();
-    let all_run = nodes.live(&mut progress, start, ceiling, |mark| mark.running >= tasks).await?;
+    let all_run = nodes.live(&mut progress, start, timeout, |mark| mark.running >= tasks).await?;
     let last = progress.mark(start.elapsed());
     let one_more = if all_run {
         let start = Instant::now();
-        order(managers, 1, 1).await?;
-        let found = nodes.live(&mut progress, start, ceiling, |mark| mark.running > tasks).await?;
+        create_tasks(managers, 1, 1).await?;
+        let found = nodes.live(&mut progress, start, timeout, |mark| mark.running > tasks).await?;
         found.then(|| start.elapsed())
     } else {
         None
@@ -125,7 +126,7 @@ async fn measure(options: &Options, tasks: usize, managers: &Managers) -> anyhow
 }
 
 /// Creates this many tasks, in services of at most `replicas`.
-async fn order(managers: &Managers, tasks: usize, replicas: usize) -> anyhow::Result<()> {
+async fn create_tasks(managers: &Managers, tasks: usize, replicas: usize) -> anyhow::Result<()> {
     let mut services = Vec::new();
     let mut left = tasks;
     while left > 0 {

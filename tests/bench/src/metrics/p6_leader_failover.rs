@@ -1,8 +1,8 @@
 //! P6: measures the failover time: from killing the leader to the next committed write.
 //!
 //! From the signal on, clients of both other members send a write every few milliseconds, and retry
-//! after a second without an answer, since etcd's members drop requests while there is no leader.
-//! The first answer ends the round.
+//! after a second without a response, since etcd's members drop requests while there is no leader.
+//! The first response ends the round.
 
 use crate::comparison::{Comparison, ETCD};
 use crate::load::{Client, Operation};
@@ -20,7 +20,7 @@ const CLIENTS: usize = 32;
 /// Timeout of a request before it is retried; the clients' requests are spread over this time.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay before a retry after an error.
-const AGAIN: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 /// Time limit for the failover.
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -38,16 +38,16 @@ pub(crate) async fn run(
             theirs.push(round(etcd).await.context("failover of etcd")?);
         }
     }
-    let finding =
+    let measurement =
         Measurement::new("P6", "leader killed, to next commit", "ms", Better::Less, ours.clone());
-    report.add(finding.beside(ETCD, theirs.clone()));
+    report.add(measurement.compared_with(ETCD, theirs.clone()));
     for (name, q, first, moonshot) in
         [("p50", 0.5, 1000.0, 300.0), ("p99", 0.99, 1000.0, 600.0), ("max", 1.0, 1000.0, 600.0)]
     {
-        let value = |waits: &[f64]| vec![quantile_of(waits, q)];
-        let what = format!("the same, {name} of {}", ours.len());
-        let finding = Measurement::new("P6", what, "ms", Better::Less, value(&ours));
-        report.add(finding.goal(first, moonshot));
+        let value = |latencies: &[f64]| vec![quantile_of(latencies, q)];
+        let what = format!("failover, {name} of {}", ours.len());
+        let measurement = Measurement::new("P6", what, "ms", Better::Less, value(&ours));
+        report.add(measurement.goal(first, moonshot));
     }
     Ok(())
 }
@@ -65,7 +65,7 @@ async fn round<G: Group>(group: &G) -> anyhow::Result<f64> {
     }
     let first = timeout(LIMIT, asking.join_next()).await;
     let wait = start.elapsed();
-    first.context("nothing was written any more")?;
+    first.context("no write succeeded after the kill")?;
     asking.shutdown().await;
     group.restart(leader).await?;
     Ok(wait.as_secs_f64() * 1e3)
@@ -73,7 +73,7 @@ async fn round<G: Group>(group: &G) -> anyhow::Result<f64> {
 
 async fn until_written<C: Client>(mut client: C, wait: Duration) {
     sleep(wait).await;
-    while !matches!(timeout(TIMEOUT, client.ask(Operation::Write)).await, Ok(Ok(()))) {
-        sleep(AGAIN).await;
+    while !matches!(timeout(TIMEOUT, client.call(Operation::Write)).await, Ok(Ok(()))) {
+        sleep(RETRY_DELAY).await;
     }
 }

@@ -1,8 +1,9 @@
-//! P8: measures how long a change of endpoints takes until the kernel of the last node has it.
+//! P8: measures how long an endpoint change takes to reach the kernel of the last node.
 //!
-//! The nodes are real daemons in namespaces. A port of a service is published, which changes what
-//! every node does with connections, and starts no task. Time runs from the answer, when the change is
-//! committed, until a manager knows that no node is behind. So it contains the nodes' reports.
+//! The nodes are real daemons in namespaces. A port of a service is published, which changes how
+//! every node handles connections, and starts no task. Time runs from the API response, when the
+//! change is committed, until a manager knows that no node is behind. So it includes the nodes'
+//! reports.
 
 use crate::data_plane::TestCluster;
 use crate::options::Options;
@@ -21,8 +22,8 @@ const SERVICE: &str = "changed";
 const MANAGERS: usize = 3;
 /// Changes per round, since they are short.
 const CHANGES: usize = 10;
-/// Interval between two questions.
-const LOOK: Duration = Duration::from_millis(2);
+/// Polling interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const PORT: wire::Port = wire::Port {
     protocol: wire::Protocol::Tcp as i32,
     target: 8000,
@@ -30,30 +31,30 @@ const PORT: wire::Port = wire::Port {
     address: String::new(),
 };
 
-/// Measures on a cluster of its own.
+/// Measures on a dedicated cluster.
 pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     let workers = options.agents.saturating_sub(MANAGERS);
     let cluster = TestCluster::start(options, MANAGERS, workers)?;
     let create = ["service", "create", "--name", SERVICE, "--replicas", "2"];
-    let words = [&create[..], &["--", "weft", "whoami"]].concat();
-    block_in_place(|| cluster.founder().weft_ok(&words))?;
-    let mut control = ControlClient::new(connect(&cluster.founder().socket()).await?);
-    let mut waits = Vec::new();
+    let args = [&create[..], &["--", "weft", "whoami"]].concat();
+    block_in_place(|| cluster.first_manager().weft_ok(&args))?;
+    let mut control = ControlClient::new(connect(&cluster.first_manager().socket()).await?);
+    let mut latencies = Vec::new();
     for _ in 0..options.rounds * CHANGES {
         publish(&mut control, vec![PORT]).await?;
         let committed = Instant::now();
         while !is_everywhere(&mut control).await? {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
-        waits.push(committed.elapsed().as_secs_f64() * 1e3);
+        latencies.push(committed.elapsed().as_secs_f64() * 1e3);
         publish(&mut control, Vec::new()).await?;
     }
     let nodes = MANAGERS + workers;
-    let p99 = vec![quantile_of(&waits, 0.99)];
-    let what = format!("endpoints changed, to programmed on the last of {nodes} nodes");
-    report.add(Measurement::new("P8", what, "ms", Better::Less, waits));
-    let finding = Measurement::new("P8", "the same, p99", "ms", Better::Less, p99);
-    report.add(finding.goal(200.0, 50.0));
+    let p99 = vec![quantile_of(&latencies, 0.99)];
+    let what = format!("endpoint change, until the last of {nodes} nodes has applied it");
+    report.add(Measurement::new("P8", what, "ms", Better::Less, latencies));
+    let measurement = Measurement::new("P8", "endpoint change, p99", "ms", Better::Less, p99);
+    report.add(measurement.goal(200.0, 50.0));
     Ok(())
 }
 
@@ -88,6 +89,6 @@ async fn is_everywhere(control: &mut ControlClient<Channel>) -> anyhow::Result<b
         service: SERVICE.to_owned(),
         ..wire::GetProgrammedRequest::default()
     };
-    let answer = control.get_programmed(request).await?.into_inner();
-    Ok(answer.behind_node_ids.is_empty())
+    let response = control.get_programmed(request).await?.into_inner();
+    Ok(response.behind_node_ids.is_empty())
 }

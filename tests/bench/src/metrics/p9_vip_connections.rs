@@ -1,10 +1,10 @@
 //! P9: measures new connections per second through a virtual IP, by the number of services.
 //!
 //! The worker's own code programs a namespace for each number of services. Connections are opened
-//! one after the other, to the service in the middle, and closed at once; the same two tasks answer
-//! for all services.
+//! sequentially, to the service in the middle, and closed immediately; the same two tasks serve all
+//! services.
 
-use crate::data_plane::{Connected, Server, TempNetns, VipClient, connections};
+use crate::data_plane::{ConnectionRate, Server, TempNetns, VipClient, connections};
 use crate::options::Options;
 use crate::report::{Better, Measurement, Report};
 use crate::stats::{growth, median};
@@ -21,7 +21,7 @@ struct Series {
     services: Option<u32>,
     caller: usize,
     to: Vec<SocketAddr>,
-    seen: Vec<Connected>,
+    seen: Vec<ConnectionRate>,
 }
 
 /// Measures all numbers of services in alternating rounds.
@@ -43,7 +43,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     }
     let last = callers.last().context("no number of services")?;
     series.push(Series {
-        what: "all of them called in turn".to_owned(),
+        what: "all services in rotation".to_owned(),
         services: None,
         caller: callers.len() - 1,
         to: last.addresses().map(|addr| (addr, PORT).into()).collect(),
@@ -67,13 +67,14 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         series.reverse();
     }
     series.sort_by_key(|series| (series.services.is_none(), series.services));
-    tell(&series, report);
+    report_results(&series, report);
     Ok(())
 }
 
 /// Reports the results in comparison to a single service.
-fn tell(series: &[Series], report: &mut Report) {
-    let all = |series: &Series, of: fn(&Connected) -> f64| series.seen.iter().map(of).collect();
+fn report_results(series: &[Series], report: &mut Report) {
+    let all =
+        |series: &Series, of: fn(&ConnectionRate) -> f64| series.seen.iter().map(of).collect();
     let Some((one, others)) = series.split_first() else {
         return;
     };
@@ -86,21 +87,21 @@ fn tell(series: &[Series], report: &mut Report) {
             costs.push((f64::from(services), median(&cost)));
         }
         let what = format!("new connections/s, {}", series.what);
-        let finding = Measurement::new("P9", what, "/s", Better::More, rate)
-            .beside("1 service", all(one, |seen| seen.rate));
+        let measurement = Measurement::new("P9", what, "/s", Better::More, rate)
+            .compared_with("1 service", all(one, |seen| seen.rate));
         report.add(match series.services {
-            Some(_) => finding.goal(0.95, 0.99),
-            None => finding,
+            Some(_) => measurement.goal(0.95, 0.99),
+            None => measurement,
         });
-        let what = format!("processor time for one, {}", series.what);
-        let finding = Measurement::new("P9", what, "us", Better::Less, cost);
-        report.add(finding.beside("1 service", all(one, |seen| seen.cost)));
+        let what = format!("CPU time per connection, {}", series.what);
+        let measurement = Measurement::new("P9", what, "us", Better::Less, cost);
+        report.add(measurement.compared_with("1 service", all(one, |seen| seen.cost)));
     }
     for (what, points) in [("connections/s grow", rates), ("their cost grows", costs)] {
         if let Some(slope) = growth(&points) {
             report.note(format!(
-                "P9: {what} with the number of services by slope {slope:.3} in logarithmic scales (0 \
-                 is flat)"
+                "P9: {what} with the number of services with a log-log slope of {slope:.3} (0 is \
+                 flat)"
             ));
         }
     }

@@ -5,7 +5,7 @@
 
 use crate::load::{Client, Operation};
 use crate::peers::socket::connect;
-use crate::peers::{AT_ONCE, CEILING, Group};
+use crate::peers::{CONCURRENCY, Group, TIMEOUT};
 use anyhow::{Context, bail, ensure};
 use futures::{StreamExt, TryStreamExt};
 use std::fs;
@@ -101,7 +101,7 @@ impl Etcd {
                 size,
                 turn: 0,
             };
-            async move { client.ask(Operation::Write).await }
+            async move { client.call(Operation::Write).await }
         });
         let done = futures::stream::iter(puts).buffer_unordered(at_once);
         Ok(done.try_collect().await?)
@@ -129,7 +129,7 @@ impl Etcd {
             .args(["--peer-auto-tls", "--initial-cluster", &all.join(",")])
             .args(["--listen-client-urls", &format!("unix://{SOCKET}")])
             .args(["--advertise-client-urls", &format!("http://{}:2379", host.addr())])
-            // The default quota of 2 GB would end a long run.
+            // The default quota of 2 GB would stop a long run.
             .args(["--quota-backend-bytes", "8589934592"])
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
@@ -150,7 +150,7 @@ impl Etcd {
 
     /// Waits until all members follow one leader and have caught up.
     async fn wait_ready(&self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + CEILING;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let mut seen = Vec::new();
             for member in 0..self.members.len() {
@@ -182,7 +182,7 @@ impl Etcd {
             turn: 0,
         };
         // Creates the key before reads are measured.
-        client.ask(Operation::Write).await?;
+        client.call(Operation::Write).await?;
         Ok(client)
     }
 }
@@ -193,24 +193,24 @@ impl Group for Etcd {
     async fn clients(&self, count: usize) -> anyhow::Result<Vec<EtcdClient>> {
         let first = self.leader().await?;
         let members = self.members.len();
-        let made = (0..count).map(|number| self.client((first + number) % members, number));
-        futures::stream::iter(made).buffered(AT_ONCE).try_collect().await
+        let created = (0..count).map(|number| self.client((first + number) % members, number));
+        futures::stream::iter(created).buffered(CONCURRENCY).try_collect().await
     }
 
     async fn survivors(&self, dead: usize, each: usize) -> anyhow::Result<Vec<EtcdClient>> {
         let alive: Vec<usize> = (0..self.members.len()).filter(|m| *m != dead).collect();
-        let made = alive
+        let created = alive
             .iter()
             .copied()
             .cycle()
             .take(alive.len() * each)
             .enumerate()
             .map(|(number, member)| self.client(member, number));
-        futures::stream::iter(made).buffered(AT_ONCE).try_collect().await
+        futures::stream::iter(created).buffered(CONCURRENCY).try_collect().await
     }
 
     async fn leader(&self) -> anyhow::Result<usize> {
-        let deadline = Instant::now() + CEILING;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             for member in 0..self.members.len() {
                 let status = self.status(member).await;
@@ -221,7 +221,7 @@ impl Group for Etcd {
                 }
             }
             if Instant::now() > deadline {
-                bail!("no member of etcd leads");
+                bail!("etcd has no leader");
             }
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
@@ -253,8 +253,8 @@ impl Group for Etcd {
 }
 
 impl Client for EtcdClient {
-    async fn ask(&mut self, ask: Operation) -> Result<(), Status> {
-        match ask {
+    async fn call(&mut self, operation: Operation) -> Result<(), Status> {
+        match operation {
             Operation::Write => {
                 self.turn = self.turn.wrapping_add(1);
                 let request =

@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 
 /// Maximum size of a response.
-const MAX_ANSWER: usize = 16 << 20;
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
 /// A connection.
 pub(super) struct Http {
@@ -24,7 +24,7 @@ impl Http {
     }
 
     /// Sends a request and reads the response; an error status becomes an error with its text.
-    pub(super) async fn ask(
+    pub(super) async fn call(
         &mut self,
         method: &str,
         path: &str,
@@ -47,7 +47,7 @@ impl Http {
                 Some(("transfer-encoding", value)) => chunked = value.contains("chunked"),
                 Some(_) => {}
                 None if line.is_empty() => break,
-                None => bail!("odd header {line:?}"),
+                None => bail!("invalid header {line:?}"),
             }
         }
         let text = if chunked { self.chunks().await? } else { self.bytes(length).await? };
@@ -70,8 +70,8 @@ impl Http {
     }
 
     async fn bytes(&mut self, length: usize) -> anyhow::Result<Vec<u8>> {
-        if length > MAX_ANSWER {
-            bail!("an answer of {length} bytes");
+        if length > MAX_RESPONSE_BYTES {
+            bail!("a response of {length} bytes");
         }
         let mut bytes = vec![0; length];
         self.stream.read_exact(&mut bytes).await?;
@@ -103,18 +103,18 @@ mod tests {
         let server = async {
             let (mut stream, _) = listener.accept().await?;
             stream.write_all(text.as_bytes()).await?;
-            let mut asked = vec![0; 4];
-            stream.read_exact(&mut asked).await?;
+            let mut requested = vec![0; 4];
+            stream.read_exact(&mut requested).await?;
             anyhow::Ok(())
         };
-        let client = async { Http::connect(&path).await?.ask("GET", "/x", &Value::Null).await };
-        let (served, answer) = tokio::join!(server, client);
+        let client = async { Http::connect(&path).await?.call("GET", "/x", &Value::Null).await };
+        let (served, response) = tokio::join!(server, client);
         served?;
-        answer
+        response
     }
 
     #[tokio::test]
-    async fn answers_are_read_with_their_length_and_in_chunks() {
+    async fn responses_are_read_by_content_length_and_in_chunks() {
         let plain = answer("HTTP/1.1 201 Created\r\nContent-Length: 8\r\n\r\n{\"ID\":1}").await;
         assert_eq!(plain.unwrap()["ID"], 1);
         let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\n{\"I\r\n5\r\nD\":2}\r\n0\r\n\r\n";
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_is_an_error_with_its_text() {
+    async fn an_error_status_is_an_error_with_its_body() {
         let refused = "HTTP/1.1 409 Conflict\r\nContent-Length: 14\r\n\r\n{\"message\":\"\"}";
         let error = answer(refused).await.unwrap_err().to_string();
         assert!(error.contains("409") && error.contains("message"), "{error}");

@@ -13,17 +13,17 @@ pub(crate) use etcd::Etcd;
 pub(crate) use process::{cpu, memory};
 pub(crate) use socket::connect;
 pub(crate) use swarm::Swarm;
-pub(crate) use swarm_service::{CREW, SwarmService, SwarmTask};
+pub(crate) use swarm_service::{SERVICE_NAME, SwarmService, SwarmTask};
 pub(crate) use weft::{Weft, object_size};
 
 use crate::load::Client;
 use std::future::Future;
 
 /// Timeout of everything that is not measured.
-pub(crate) const CEILING: std::time::Duration = std::time::Duration::from_secs(120);
+pub(crate) const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
 
 /// Number of clients connected at the same time.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 
 /// A cluster of members with a replicated log.
 pub(crate) trait Group {
@@ -50,8 +50,8 @@ pub(crate) trait Group {
     /// Process IDs of all members.
     fn pids(&self) -> anyhow::Result<Vec<i32>>;
 
-    /// Kills a member with SIGKILL. On return it is silent, but the process may not have been
-    /// reaped yet.
+    /// Kills a member with SIGKILL. On return it no longer responds, but the process may not have
+    /// been reaped yet.
     fn kill(&self, member: usize) -> anyhow::Result<()>;
 
     /// Waits until the process of a killed member has exited.

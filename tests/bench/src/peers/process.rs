@@ -19,7 +19,7 @@ pub(crate) struct Memory {
 pub(crate) fn memory(pid: i32) -> anyhow::Result<Memory> {
     let path = format!("/proc/{pid}/smaps_rollup");
     let text = fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
-    parse(&text).with_context(|| format!("{path} has another form"))
+    parse(&text).with_context(|| format!("{path} has an unexpected format"))
 }
 
 /// Reads the CPU time of a process, in user and kernel mode.

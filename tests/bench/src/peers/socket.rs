@@ -9,7 +9,7 @@ use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 
 /// Timeout of a request.
-const ANSWER: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Opens a new connection to the socket at `path`.
 pub(crate) async fn connect(path: &Path) -> anyhow::Result<Channel> {
@@ -20,7 +20,7 @@ pub(crate) async fn connect(path: &Path) -> anyhow::Result<Channel> {
     });
     // The name is never resolved: the connector uses the socket.
     Endpoint::from_static("http://localhost")
-        .timeout(ANSWER)
+        .timeout(TIMEOUT)
         .connect_with_connector(connector)
         .await
         .with_context(|| format!("connect to {}", path.display()))

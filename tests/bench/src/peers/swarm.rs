@@ -1,7 +1,7 @@
 //! Runs managers of Docker's Swarm mode.
 
 use crate::load::{Client, Operation};
-use crate::peers::CEILING;
+use crate::peers::TIMEOUT;
 use crate::peers::http::Http;
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
@@ -44,7 +44,7 @@ impl Swarm {
         }
         let (first, others) = swarm.hosts.split_first().context("no manager")?;
         let init = json!({"ListenAddr": listen(first), "AdvertiseAddr": listen(first)});
-        ask(first, "POST", "/swarm/init", &init).await?;
+        call(first, "POST", "/swarm/init", &init).await?;
         let token = swarm.token("Manager").await?;
         for host in others {
             swarm.join(host, &token).await?;
@@ -52,8 +52,8 @@ impl Swarm {
         Ok(swarm)
     }
 
-    /// Starts a daemon on another host, which is no member yet.
-    pub(crate) async fn newcomer(&mut self, rig: &Rig, name: &str) -> anyhow::Result<Host> {
+    /// Starts a daemon on another host, without joining it.
+    pub(crate) async fn start_unjoined(&mut self, rig: &Rig, name: &str) -> anyhow::Result<Host> {
         let host = rig.host(name)?;
         self.daemons.push(spawn(&host)?);
         wait_ready(&host).await?;
@@ -63,7 +63,7 @@ impl Swarm {
     /// The join token of a role, `Manager` or `Worker`.
     pub(crate) async fn token(&self, role: &str) -> anyhow::Result<Value> {
         let first = self.hosts.first().context("no manager")?;
-        let mut info = ask(first, "GET", "/swarm", &Value::Null).await?;
+        let mut info = call(first, "GET", "/swarm", &Value::Null).await?;
         Ok(info["JoinTokens"][role].take())
     }
 
@@ -76,7 +76,7 @@ impl Swarm {
             "RemoteAddrs": [listen(first)],
             "JoinToken": token,
         });
-        ask(host, "POST", "/swarm/join", &join).await?;
+        call(host, "POST", "/swarm/join", &join).await?;
         Ok(())
     }
 
@@ -145,20 +145,20 @@ fn spawn(host: &Host) -> anyhow::Result<Child> {
     host.spawn(&mut command)?.context("start dockerd")
 }
 
-async fn ask(host: &Host, method: &str, path: &str, body: &Value) -> anyhow::Result<Value> {
-    Http::connect(&Swarm::socket(host)).await?.ask(method, path, body).await
+async fn call(host: &Host, method: &str, path: &str, body: &Value) -> anyhow::Result<Value> {
+    Http::connect(&Swarm::socket(host)).await?.call(method, path, body).await
 }
 
 async fn wait_ready(host: &Host) -> anyhow::Result<()> {
-    let deadline = Instant::now() + CEILING;
-    while ask(host, "GET", "/_ping", &Value::Null).await.is_err() {
+    let deadline = Instant::now() + TIMEOUT;
+    while call(host, "GET", "/_ping", &Value::Null).await.is_err() {
         let log = host.state_dir().join("log");
-        let said = || fs::read_to_string(&log).unwrap_or_default();
-        let failed = said().contains("failed to start daemon");
+        let output = || fs::read_to_string(&log).unwrap_or_default();
+        let failed = output().contains("failed to start daemon");
         ensure!(
             !failed && Instant::now() < deadline,
             "dockerd does not run here: {}",
-            said().lines().last().unwrap_or_default()
+            output().lines().last().unwrap_or_default()
         );
         sleep(std::time::Duration::from_millis(100)).await;
     }
@@ -166,18 +166,18 @@ async fn wait_ready(host: &Host) -> anyhow::Result<()> {
 }
 
 impl Client for SwarmClient {
-    async fn ask(&mut self, ask: Operation) -> Result<(), Status> {
-        let answer = match ask {
+    async fn call(&mut self, operation: Operation) -> Result<(), Status> {
+        let response = match operation {
             Operation::Write => {
                 let body = json!({
                     "Name": format!("bench-{:032x}", rand::random::<u128>()),
                     // Base64: three bytes of data for four of these.
                     "Data": "QUFB".repeat(self.size / 3),
                 });
-                self.http.ask("POST", "/configs/create", &body).await
+                self.http.call("POST", "/configs/create", &body).await
             }
-            Operation::Read => self.http.ask("GET", "/swarm", &Value::Null).await,
+            Operation::Read => self.http.call("GET", "/swarm", &Value::Null).await,
         };
-        answer.map(|_| ()).map_err(|error| Status::unknown(format!("{error:#}")))
+        response.map(|_| ()).map_err(|error| Status::unknown(format!("{error:#}")))
     }
 }

@@ -16,7 +16,7 @@ const PROGRAM: &str = "/bin/busybox";
 const IMAGE: &str = "crew:1";
 const NETWORK: &str = "everywhere";
 /// DNS name of the tasks.
-pub(crate) const CREW: &str = "crew";
+pub(crate) const SERVICE_NAME: &str = "crew";
 
 /// One task on each member of a swarm.
 pub(crate) struct SwarmService {
@@ -36,33 +36,33 @@ impl SwarmService {
     /// Seconds that each task sleeps.
     pub(crate) const SLEEP: &str = "1000000";
 
-    /// Starts the service; `dir` is for the image.
+    /// Starts the service. The image is built in `dir`.
     pub(crate) fn start(swarm: Swarm, dir: &Path) -> anyhow::Result<SwarmService> {
-        let crew = SwarmService { swarm };
+        let swarm_service = SwarmService { swarm };
         let image = image(dir)?.display().to_string();
-        for host in crew.hosts() {
-            crew.docker(host, &["import", &image, IMAGE])?;
+        for host in swarm_service.hosts() {
+            swarm_service.docker(host, &["import", &image, IMAGE])?;
         }
-        let first = crew.hosts().first().context("no member")?;
-        crew.docker(first, &["network", "create", "-d", "overlay", NETWORK])?;
-        let service = ["service", "create", "--detach", "--name", CREW];
+        let first = swarm_service.hosts().first().context("no member")?;
+        swarm_service.docker(first, &["network", "create", "-d", "overlay", NETWORK])?;
+        let service = ["service", "create", "--detach", "--name", SERVICE_NAME];
         let found = ["--endpoint-mode", "dnsrr", "--network", NETWORK];
         // Does not query a registry: there is none.
         let everywhere = ["--mode", "global", "--no-resolve-image", IMAGE];
         let sleep = [PROGRAM, "sleep", Self::SLEEP];
-        let words = [&service[..], &found, &everywhere, &sleep].concat();
-        crew.docker(first, &words)?;
-        Ok(crew)
+        let args = [&service[..], &found, &everywhere, &sleep].concat();
+        swarm_service.docker(first, &args)?;
+        Ok(swarm_service)
     }
 
-    /// Starts a daemon that has the image, and is no member yet. `dir` is for the image.
-    pub(crate) async fn newcomer(
+    /// Starts a daemon that has the image, without joining it. The image is built in `dir`.
+    pub(crate) async fn start_unjoined(
         &mut self,
         rig: &Rig,
         name: &str,
         dir: &Path,
     ) -> anyhow::Result<Host> {
-        let host = self.swarm.newcomer(rig, name).await?;
+        let host = self.swarm.start_unjoined(rig, name).await?;
         block_in_place(|| {
             let image = image(dir)?.display().to_string();
             self.docker(&host, &["import", &image, IMAGE])
@@ -80,22 +80,22 @@ impl SwarmService {
         let service = ["service", "create", "--name", name, "--replicas", replicas];
         let found = ["--endpoint-mode", "dnsrr", "--network", NETWORK];
         let image = ["--no-resolve-image", IMAGE, PROGRAM, "sleep", Self::SLEEP];
-        self.ask(&[&service[..], &found, &image].concat())
+        self.run_on_manager(&[&service[..], &found, &image].concat())
     }
 
     /// Scales a service, and waits as `docker` does.
     pub(crate) fn scale(&self, name: &str, replicas: &str) -> anyhow::Result<()> {
-        self.ask(&["service", "scale", &format!("{name}={replicas}")])
+        self.run_on_manager(&["service", "scale", &format!("{name}={replicas}")])
     }
 
     /// Removes a service.
     pub(crate) fn remove(&self, name: &str) -> anyhow::Result<()> {
-        self.ask(&["service", "rm", name])
+        self.run_on_manager(&["service", "rm", name])
     }
 
-    fn ask(&self, words: &[&str]) -> anyhow::Result<()> {
+    fn run_on_manager(&self, args: &[&str]) -> anyhow::Result<()> {
         let first = self.hosts().first().context("no member")?;
-        self.docker(first, words).map(drop)
+        self.docker(first, args).map(drop)
     }
 
     /// The members' machines.
@@ -104,24 +104,24 @@ impl SwarmService {
     }
 
     /// The current task on a host.
-    pub(crate) fn hand(&self, host: &Host) -> anyhow::Result<SwarmTask> {
+    pub(crate) fn task_on(&self, host: &Host) -> anyhow::Result<SwarmTask> {
         let running = self.docker(host, &["ps", "--quiet", "--filter", "status=running"])?;
-        let id = running.lines().next().context("none runs")?;
+        let id = running.lines().next().context("no running task")?;
         let wanted = "{{.State.Pid}} {{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
-        let said = self.docker(host, &["inspect", "--format", wanted, id])?;
-        let (pid, addr) = said.trim().split_once(' ').context("no address")?;
+        let output = self.docker(host, &["inspect", "--format", wanted, id])?;
+        let (pid, addr) = output.trim().split_once(' ').context("no address")?;
         Ok(SwarmTask {
             netns: Netns::open(Path::new("/proc").join(pid).join("ns/net"))?,
             addr: addr.parse()?,
         })
     }
 
-    fn docker(&self, host: &Host, words: &[&str]) -> anyhow::Result<String> {
+    fn docker(&self, host: &Host, args: &[&str]) -> anyhow::Result<String> {
         let mut command = Command::new("docker");
         let socket = format!("unix://{}", Swarm::socket(host).display());
-        command.args(["--host", &socket]).args(words);
+        command.args(["--host", &socket]).args(args);
         let output = host.run(command)?;
-        ensure!(output.success(), "docker {words:?}: {}", output.said());
+        ensure!(output.success(), "docker {args:?}: {}", output.combined());
         Ok(output.stdout)
     }
 }

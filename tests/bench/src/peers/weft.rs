@@ -2,7 +2,7 @@
 
 use crate::load::{Client, Operation};
 use crate::peers::socket::connect;
-use crate::peers::{AT_ONCE, CEILING, Group};
+use crate::peers::{CONCURRENCY, Group, TIMEOUT};
 use anyhow::Context;
 use futures::{StreamExt, TryStreamExt};
 use nix::sys::signal::Signal;
@@ -38,23 +38,25 @@ impl Weft {
             host.start_daemon()?;
         }
         for host in &managers {
-            host.wait_ready(CEILING)?;
+            host.wait_ready(TIMEOUT)?;
         }
         let weft = Weft { managers };
-        let (founder, others) = weft.managers.split_first().context("no manager")?;
-        founder.weft_ok(&contract::init(&founder.addr().to_string()))?;
+        let (first_manager, others) = weft.managers.split_first().context("no manager")?;
+        first_manager.weft_ok(&contract::init(&first_manager.addr().to_string()))?;
         for host in others {
             weft.join(host, "manager")?;
         }
-        rig.wait_for("all managers vote", CEILING, || (weft.voters()? == count).then_some(()))?;
+        rig.wait_for("all managers are voters", TIMEOUT, || {
+            (weft.voters()? == count).then_some(())
+        })?;
         Ok(weft)
     }
 
     /// Joins a host with a running daemon.
     pub(crate) fn join(&self, host: &Host, role: &str) -> anyhow::Result<()> {
-        let founder = self.manager(0)?;
-        let token = founder.weft_ok(&contract::join_token(role))?;
-        let (manager, own) = (founder.addr().to_string(), host.addr().to_string());
+        let first_manager = self.manager(0)?;
+        let token = first_manager.weft_ok(&contract::join_token(role))?;
+        let (manager, own) = (first_manager.addr().to_string(), host.addr().to_string());
         host.weft_ok(&contract::join(token.trim(), &manager, &own))?;
         Ok(())
     }
@@ -82,7 +84,7 @@ impl Weft {
     pub(crate) fn pid(host: &Host) -> anyhow::Result<i32> {
         match host.daemon() {
             DaemonState::Running(id) => Ok(id.pid),
-            other @ (DaemonState::Absent | DaemonState::Ended(_)) => {
+            other @ (DaemonState::Absent | DaemonState::Exited(_)) => {
                 anyhow::bail!("the daemon of {} is {other:?}", host.name())
             }
         }
@@ -98,22 +100,22 @@ impl Weft {
         Ok(client)
     }
 
-    /// Waits until a member answers a linearizable read. Restarts the daemon if it exits: a killed
-    /// process may hold its directory and socket until its last thread has ended.
-    async fn answers(&self, member: usize) -> anyhow::Result<()> {
-        let deadline = Instant::now() + CEILING;
+    /// Waits until a member serves a linearizable read. Restarts the daemon if it exits: a killed
+    /// process may hold its directory and socket until its last thread has exited.
+    async fn wait_until_readable(&self, member: usize) -> anyhow::Result<()> {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
-            let answer = async {
+            let response = async {
                 let mut control = self.control(member).await?;
                 anyhow::Ok(control.get_cluster(wire::GetClusterRequest::default()).await?)
             };
-            match answer.await {
+            match response.await {
                 Ok(_) => return Ok(()),
                 Err(error) if Instant::now() > deadline => return Err(error),
                 Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
             }
             let host = self.manager(member)?;
-            if matches!(host.daemon(), DaemonState::Ended(_)) {
+            if matches!(host.daemon(), DaemonState::Exited(_)) {
                 block_in_place(|| host.kill_daemon().and_then(|()| host.start_daemon()))?;
             }
         }
@@ -156,32 +158,32 @@ impl Group for Weft {
     async fn clients(&self, count: usize) -> anyhow::Result<Vec<WeftClient>> {
         let first = self.leader().await?;
         let members = self.managers.len();
-        let made = (0..count).map(|number| self.client((first + number) % members, number));
-        futures::stream::iter(made).buffered(AT_ONCE).try_collect().await
+        let created = (0..count).map(|number| self.client((first + number) % members, number));
+        futures::stream::iter(created).buffered(CONCURRENCY).try_collect().await
     }
 
     async fn survivors(&self, dead: usize, each: usize) -> anyhow::Result<Vec<WeftClient>> {
         let alive: Vec<usize> = (0..self.managers.len()).filter(|m| *m != dead).collect();
-        let made = alive
+        let created = alive
             .iter()
             .copied()
             .cycle()
             .take(alive.len() * each)
             .enumerate()
             .map(|(number, member)| self.client(member, number));
-        futures::stream::iter(made).buffered(AT_ONCE).try_collect().await
+        futures::stream::iter(created).buffered(CONCURRENCY).try_collect().await
     }
 
     async fn leader(&self) -> anyhow::Result<usize> {
-        let deadline = Instant::now() + CEILING;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             for member in 0..self.managers.len() {
-                let ask = async {
+                let operation = async {
                     let mut control = self.control(member).await?;
                     let request = wire::ListNodesRequest::default();
                     anyhow::Ok(control.list_nodes(request).await?.into_inner())
                 };
-                let Ok(nodes) = ask.await else { continue };
+                let Ok(nodes) = operation.await else { continue };
                 let leads = |name: &str| {
                     nodes.nodes.iter().any(|node| {
                         let hostname = node.description.as_ref().map(|d| d.hostname.as_str());
@@ -193,7 +195,7 @@ impl Group for Weft {
                     return Ok(place);
                 }
             }
-            anyhow::ensure!(Instant::now() < deadline, "no manager leads");
+            anyhow::ensure!(Instant::now() < deadline, "there is no leader");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -206,7 +208,7 @@ impl Group for Weft {
         match self.manager(member)?.daemon() {
             // Not `kill_daemon`, which waits until the process has been reaped.
             DaemonState::Running(id) => Ok(id.signal(Signal::SIGKILL)?),
-            DaemonState::Absent | DaemonState::Ended(_) => Ok(()),
+            DaemonState::Absent | DaemonState::Exited(_) => Ok(()),
         }
     }
 
@@ -217,7 +219,7 @@ impl Group for Weft {
     async fn restart(&self, member: usize) -> anyhow::Result<()> {
         let host = self.manager(member)?;
         block_in_place(|| host.kill_daemon().and_then(|()| host.start_daemon()))?;
-        self.answers(member).await
+        self.wait_until_readable(member).await
     }
 }
 
@@ -229,7 +231,7 @@ impl WeftClient {
             ..wire::CreateServiceRequest::default()
         };
         let service = match self.control.create_service(request).await {
-            Ok(made) => made.into_inner().service,
+            Ok(created) => created.into_inner().service,
             Err(status) if status.code() == Code::AlreadyExists => {
                 let request = wire::ListServicesRequest {
                     target: self.spec.name.clone(),
@@ -253,8 +255,8 @@ impl WeftClient {
 }
 
 impl Client for WeftClient {
-    async fn ask(&mut self, ask: Operation) -> Result<(), Status> {
-        match ask {
+    async fn call(&mut self, operation: Operation) -> Result<(), Status> {
+        match operation {
             Operation::Write => {
                 if let Some(label) = self.spec.labels.first_mut() {
                     // Random, so that it differs from values of earlier runs.

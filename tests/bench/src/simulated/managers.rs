@@ -28,13 +28,13 @@ use weft_proto::{ClusterId, CommandId, NodeId, defaults, wire};
 use weft_raft::{Dialer, Member, ProposeError, RaftConfig, RaftId, RaftNode};
 
 /// Timeout for forming the cluster.
-const FOUNDING: Duration = Duration::from_secs(60);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Managers that run in this process until dropped.
 pub(crate) struct Managers {
     members: Vec<One>,
     /// Node record of the first manager, used as a template.
-    founder: Node,
+    first_manager: Node,
     stop: CancellationToken,
     tasks: JoinSet<()>,
 }
@@ -95,14 +95,14 @@ impl Managers {
             node: 1,
         })?;
         let cluster = founding.credentials.identity().cluster;
-        let founder = founding.changes.iter().find_map(|change| match change {
+        let first_manager = founding.changes.iter().find_map(|change| match change {
             Change::Put { object: Object::Node(node), .. } => Some(node.clone()),
             Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
         });
-        let founder = founder.context("a cluster begins with a node")?;
+        let first_manager = first_manager.context("the initial state has no node")?;
         let mut managers = Managers {
             members: Vec::new(),
-            founder: objects::worker(&founder, 1, Some(1))?,
+            first_manager: objects::worker(&first_manager, 1, Some(1))?,
             stop: CancellationToken::new(),
             tasks: JoinSet::new(),
         };
@@ -110,11 +110,11 @@ impl Managers {
             managers.add(dir, cluster, number).await?;
         }
         managers.member(0)?.raft.bootstrap().await?;
-        // The first manager's record is replaced at once by a drained one.
+        // The first manager's record is immediately replaced by a drained one.
         managers.propose(founding.changes).await?.context("the first entry")?;
         let nodes = (1..=count)
             .map(|n| (n, Some(u64::from(n))))
-            .map(|(number, id)| objects::worker(&managers.founder, number, id));
+            .map(|(number, id)| objects::worker(&managers.first_manager, number, id));
         let put = |node: Node| Change::Put {
             object: node.into(),
             expect: weft_proto::command::Precondition::Any,
@@ -143,7 +143,7 @@ impl Managers {
             .serve_with_incoming_shutdown(UnixListenerStream::new(listener), stop);
         self.tasks.spawn(async move {
             if let Err(error) = serving.await {
-                eprintln!("a simulated manager's server ended: {error}");
+                eprintln!("a simulated manager's server failed: {error}");
             }
         });
         let liveness = Arc::new(Liveness::default());
@@ -163,13 +163,13 @@ impl Managers {
     }
 
     async fn wait_for_voters(&self, count: u16) -> anyhow::Result<()> {
-        let deadline = Instant::now() + FOUNDING;
+        let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
         let voting = || {
             let leader = self.leader()?;
             Some(leader.raft.status().borrow().voters.len())
         };
         while voting() != Some(count.into()) {
-            ensure!(Instant::now() < deadline, "the managers did not become one group");
+            ensure!(Instant::now() < deadline, "the managers did not form one Raft group");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(())
@@ -181,11 +181,11 @@ impl Managers {
     }
 
     /// Node record that is the template of simulated nodes.
-    pub(crate) fn founder(&self) -> &Node {
-        &self.founder
+    pub(crate) fn first_manager(&self) -> &Node {
+        &self.first_manager
     }
 
-    /// Tells all managers that these nodes sent a heartbeat.
+    /// Notifies all managers that these nodes sent a heartbeat.
     pub(crate) fn heard(&self, nodes: &[wire::Heard]) {
         for member in &self.members {
             member.liveness.heard(nodes, Instant::now());
@@ -200,7 +200,7 @@ impl Managers {
             changes,
             actor: None,
         };
-        let (command, deadline) = (command.encode(), Instant::now() + FOUNDING);
+        let (command, deadline) = (command.encode(), Instant::now() + BOOTSTRAP_TIMEOUT);
         // Elections are part of the measurement; retries are idempotent.
         loop {
             if let Some(leader) = self.leader() {
@@ -210,7 +210,7 @@ impl Managers {
                     Err(error) => return Err(error.into()),
                 }
             }
-            ensure!(Instant::now() < deadline, "no simulated manager leads");
+            ensure!(Instant::now() < deadline, "the simulated managers have no leader");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

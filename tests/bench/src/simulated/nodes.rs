@@ -18,9 +18,9 @@ const BATCH: usize = 256;
 /// Nodes in one proposal.
 const NODES_AT_ONCE: u16 = 200;
 /// Interval of heartbeats: short enough that no node is marked as down.
-const HEARD: Duration = Duration::from_secs(1);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for which real managers batch the reports of all sessions.
-const GATHER: Duration = Duration::from_millis(15);
+const BATCH_WINDOW: Duration = Duration::from_millis(15);
 
 /// The simulated nodes of one cluster.
 pub(crate) struct Nodes<'a> {
@@ -34,13 +34,13 @@ pub(crate) struct Nodes<'a> {
 impl<'a> Nodes<'a> {
     /// Adds this many workers to the cluster.
     pub(crate) async fn join(managers: &'a Managers, count: u16) -> anyhow::Result<Nodes<'a>> {
-        let founder = managers.founder();
+        let first_manager = managers.first_manager();
         // Lower numbers belong to the managers.
         let numbers: Vec<u16> = (10..count.saturating_add(10)).collect();
         for chunk in numbers.chunks(NODES_AT_ONCE.into()) {
             let changes: Vec<Change> = chunk
                 .iter()
-                .map(|number| worker(founder, *number, None))
+                .map(|number| worker(first_manager, *number, None))
                 .map(|node| Ok(Change::create(node?)))
                 .collect::<anyhow::Result<_>>()?;
             managers.propose(changes).await?.context("simulated nodes")?;
@@ -64,36 +64,36 @@ impl<'a> Nodes<'a> {
         &mut self,
         progress: &mut Progress,
         start: Instant,
-        ceiling: Duration,
+        time_limit: Duration,
         done: impl Fn(&Mark) -> bool,
     ) -> anyhow::Result<bool> {
         let mut views = self.store.subscribe();
         let mut heard = Instant::now();
         self.managers.heard(&self.heard);
         loop {
-            if heard.elapsed() >= HEARD {
+            if heard.elapsed() >= HEARTBEAT_INTERVAL {
                 self.managers.heard(&self.heard);
                 heard = Instant::now();
             }
             let view = views.borrow_and_update().clone();
-            self.look(&view, progress);
+            self.process_changes(&view, progress);
             if done(&progress.mark(start.elapsed())) {
                 return Ok(true);
             }
-            if start.elapsed() > ceiling {
+            if start.elapsed() > time_limit {
                 return Ok(false);
             }
             if self.waiting.is_empty() {
                 // Heartbeats continue without changes.
-                drop(timeout(HEARD, views.changed()).await);
-                tokio::time::sleep(GATHER).await;
+                drop(timeout(HEARTBEAT_INTERVAL, views.changed()).await);
+                tokio::time::sleep(BATCH_WINDOW).await;
             } else {
                 self.report().await?;
             }
         }
     }
 
-    fn look(&mut self, view: &View, progress: &mut Progress) {
+    fn process_changes(&mut self, view: &View, progress: &mut Progress) {
         match self.store.changes_since(self.seen) {
             Ok(sets) => {
                 for key in sets.iter().flat_map(|set| &set.changed) {

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_counts_once_for_each_stage_also_when_it_skips_one() {
+    fn a_task_counts_once_for_each_stage_even_if_it_skips_one() {
         let mut progress = Progress::default();
         progress.see(&task(1, TaskState::New, None));
         progress.see(&task(1, TaskState::Pending, None));

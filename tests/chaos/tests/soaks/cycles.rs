@@ -6,6 +6,6 @@ use weft_chaos::cycles::soak;
 const CYCLES: u32 = 12;
 
 #[test]
-fn what_comes_and_goes_many_times_leaves_nothing_behind() -> anyhow::Result<()> {
+fn repeated_creation_and_removal_leaks_nothing() -> anyhow::Result<()> {
     soak("cycles", CYCLES)
 }

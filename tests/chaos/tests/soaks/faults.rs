@@ -22,27 +22,27 @@ fn soak(name: &str, managers: usize, faults: u64, families: &[Family]) -> anyhow
 }
 
 #[test]
-fn killed_managers_lose_nothing_and_tell_no_old_news() -> anyhow::Result<()> {
+fn killed_managers_lose_no_write_and_serve_no_stale_read() -> anyhow::Result<()> {
     let report = soak("kill", 3, 40, &[Family::Kill])?;
     println!("{report}");
-    assert!(report.figures().kills > 0 && report.written > 0);
+    assert!(report.stats().kills > 0 && report.written > 0);
     Ok(())
 }
 
 #[test]
-fn managers_that_are_stopped_or_cut_off_lose_nothing_and_tell_no_old_news() -> anyhow::Result<()> {
+fn paused_or_partitioned_managers_lose_no_write_and_serve_no_stale_read() -> anyhow::Result<()> {
     let report = soak("cut", 3, 14, &[Family::Stop, Family::Cut])?;
     println!("{report}");
-    let figures = report.figures();
-    assert!(figures.stops + figures.cuts > 0 && report.written > 0);
+    let stats = report.stats();
+    assert!(stats.stops + stats.cuts > 0 && report.written > 0);
     Ok(())
 }
 
 #[test]
-fn five_managers_under_every_fault_lose_nothing_and_tell_no_old_news() -> anyhow::Result<()> {
+fn five_managers_under_every_fault_lose_no_write_and_serve_no_stale_read() -> anyhow::Result<()> {
     let every = [Family::Kill, Family::Stop, Family::Cut];
     let report = soak("five", 5, 25, &every)?;
     println!("{report}");
-    assert!(report.figures().kills > 0 && report.written > 0);
+    assert!(report.stats().kills > 0 && report.written > 0);
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 use weft_chaos::keys::soak;
 
 #[test]
-fn pairs_share_keys_while_keys_change_every_second_leaders_die_and_nodes_sleep()
+fn pairs_share_keys_while_keys_change_every_second_leaders_die_and_nodes_disconnect()
 -> anyhow::Result<()> {
     let report = soak("keys", 3, Duration::from_secs(30))?;
     println!("{report}");

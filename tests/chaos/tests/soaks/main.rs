@@ -1,4 +1,4 @@
-//! Runs short soaks with fixed seeds, and loses managers, their disks and their majority.
+//! Runs short soak tests with fixed seeds, and tests the loss of managers, disks and quorum.
 
 mod cycles;
 mod faults;

@@ -1,4 +1,4 @@
-//! Tests what judges recorded histories.
+//! Tests the checkers of recorded histories.
 #![expect(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod registers;

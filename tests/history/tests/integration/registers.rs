@@ -31,7 +31,7 @@ fn cas(expect: &str, new: &str, outcome: Outcome) -> (Action, Outcome) {
     (Action::Cas { expect, new }, outcome)
 }
 
-/// Operations on one key, each with the times of its invocation and its answer.
+/// Operations on one key, each with the times of its invocation and its response.
 fn history(steps: Vec<(u64, u64, (Action, Outcome))>) -> History {
     let operation = |(n, (invoked, returned, (action, outcome)))| Operation {
         id: OpId(n),
@@ -57,7 +57,7 @@ fn illegal(steps: Vec<(u64, u64, (Action, Outcome))>) {
 }
 
 #[test]
-fn operations_one_after_the_other_read_what_was_written() {
+fn sequential_operations_read_what_was_written() {
     legal(vec![
         (1, 2, read_nothing()),
         (3, 4, write("x")),
@@ -88,7 +88,7 @@ fn two_reads_that_see_concurrent_writes_in_opposite_orders_are_found() {
 }
 
 #[test]
-fn a_read_may_see_a_write_under_way_but_then_so_does_every_later_one() {
+fn a_read_may_see_a_write_in_progress_but_then_so_does_every_later_one() {
     legal(vec![(1, 9, write("x")), (2, 3, read_nothing()), (4, 5, read("x"))]);
     illegal(vec![(1, 9, write("x")), (2, 3, read("x")), (4, 5, read_nothing())]);
 }
@@ -124,19 +124,19 @@ fn an_unknown_write_happens_once() {
 }
 
 #[test]
-fn an_unknown_write_does_not_happen_before_it_was_asked_for() {
+fn an_unknown_write_does_not_happen_before_its_invocation() {
     illegal(vec![(1, 2, read("x")), (3, 4, lost("x"))]);
 }
 
 #[test]
-fn a_refused_write_never_happens() {
+fn a_rejected_write_never_happens() {
     let refused = (Action::Write(some("x")), Outcome::Failed);
     legal(vec![(1, 2, refused.clone()), (3, 4, read_nothing())]);
     illegal(vec![(1, 2, refused), (3, 4, read("x"))]);
 }
 
 #[test]
-fn keys_are_judged_apart_and_the_bad_one_is_named() {
+fn keys_are_checked_separately_and_the_invalid_one_is_named() {
     let mut operations: Vec<Operation> =
         history(vec![(1, 2, write("x")), (3, 4, read("x"))]).operations().to_vec();
     let mut other = operations[1].clone();
@@ -151,7 +151,7 @@ fn keys_are_judged_apart_and_the_bad_one_is_named() {
 }
 
 #[test]
-fn a_search_that_takes_too_long_is_given_up_and_not_passed() {
+fn a_search_that_exceeds_its_budget_fails() {
     // Twenty concurrent writes that one read contradicts: every order has to be tried.
     let names: Vec<String> = (0..20).map(|n| format!("v{n}")).collect();
     let mut steps: Vec<_> = names.iter().map(|name| (1, 100, write(name))).collect();
@@ -164,7 +164,7 @@ fn a_search_that_takes_too_long_is_given_up_and_not_passed() {
 }
 
 #[test]
-fn ten_thousand_operations_of_eight_clients_are_judged_within_the_budget() {
+fn ten_thousand_operations_of_eight_clients_are_checked_within_the_budget() {
     // Client n works at n modulo 8; each operation takes eight ticks, its effect is at the fourth.
     let mut steps = Vec::new();
     let mut value = None;
@@ -207,7 +207,7 @@ fn a_recording_is_read_back_as_it_was() {
 }
 
 #[test]
-fn a_recording_that_was_cut_off_has_unknown_operations() {
+fn a_truncated_recording_has_unknown_operations() {
     let lines = r#"
         {"at":1,"op":0,"client":0,"key":"a","invoke":{"write":"x"}}
         {"at":2,"op":1,"client":1,"key":"a","invoke":"read"}
@@ -236,7 +236,7 @@ fn after(state: &Value, op: &Operation) -> Option<Value> {
     }
 }
 
-/// Tries every order of `left` that keeps to real time.
+/// Tries every order of `left` that is consistent with real time.
 fn any_order(state: &Value, left: &[&Operation]) -> bool {
     if left.iter().all(|op| op.outcome == Outcome::Unknown) {
         return true;

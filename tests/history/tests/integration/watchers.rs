@@ -16,7 +16,7 @@ fn removed(key: &str) -> Change {
 }
 
 /// Revision 4 changed nothing.
-fn truth() -> ChangeLog {
+fn expected() -> ChangeLog {
     let mut log = ChangeLog::new();
     log.enter(2, vec![put("a", "1")]).unwrap();
     log.enter(3, vec![put("b", "1"), put("a", "2")]).unwrap();
@@ -26,8 +26,8 @@ fn truth() -> ChangeLog {
     log
 }
 
-fn told(revision: u64) -> WatchEvent {
-    WatchEvent::Changes { revision, changes: truth().at(revision).unwrap().to_vec() }
+fn received(revision: u64) -> WatchEvent {
+    WatchEvent::Changes { revision, changes: expected().at(revision).unwrap().to_vec() }
 }
 
 fn snapshot(revision: u64, state: &[(&str, &str)]) -> WatchEvent {
@@ -40,50 +40,50 @@ const fn began(after: u64) -> WatchEvent {
 }
 
 fn check(seen: Vec<WatchEvent>) -> Result<u64, StreamProblem> {
-    check_stream(&Stream { watcher: ME, seen }, &truth())
+    check_stream(&Stream { watcher: ME, seen }, &expected())
 }
 
 #[test]
 fn the_whole_history_in_order_is_accepted() {
-    let seen = vec![began(0), told(2), told(3), told(5), told(7)];
+    let seen = vec![began(0), received(2), received(3), received(5), received(7)];
     assert_eq!(check(seen), Ok(7));
 }
 
 #[test]
-fn a_stream_may_be_behind_and_may_begin_anywhere() {
-    assert_eq!(check(vec![began(3), told(5)]), Ok(5));
+fn a_stream_may_lag_and_may_start_anywhere() {
+    assert_eq!(check(vec![began(3), received(5)]), Ok(5));
     assert_eq!(check(vec![began(3), WatchEvent::Progress { revision: 4 }]), Ok(4));
 }
 
 #[test]
-fn a_break_is_resumed_where_it_was_or_by_a_snapshot() {
-    assert_eq!(check(vec![began(0), told(2), began(2), told(3)]), Ok(3));
+fn an_interrupted_stream_resumes_at_its_position_or_from_a_snapshot() {
+    assert_eq!(check(vec![began(0), received(2), began(2), received(3)]), Ok(3));
     let jump = snapshot(5, &[("b", "1")]);
-    assert_eq!(check(vec![began(0), told(2), began(2), jump, told(7)]), Ok(7));
-    assert_eq!(check(vec![began(2), told(3), began(2), told(3)]), Ok(3), "asked for again");
+    assert_eq!(check(vec![began(0), received(2), began(2), jump, received(7)]), Ok(7));
+    assert_eq!(check(vec![began(2), received(3), began(2), received(3)]), Ok(3), "asked for again");
 }
 
 #[test]
-fn a_revision_left_out_is_found() {
+fn a_missing_revision_is_found() {
     let gap = StreamProblem::Gap { watcher: ME, missing: 3, revision: 5 };
-    assert_eq!(check(vec![began(0), told(2), told(5)]), Err(gap));
+    assert_eq!(check(vec![began(0), received(2), received(5)]), Err(gap));
     let hidden = check(vec![began(3), WatchEvent::Progress { revision: 5 }]);
     assert!(matches!(hidden, Err(StreamProblem::Gap { missing: 5, .. })));
-    let ahead = check(vec![began(0), told(2), began(3), told(5)]);
+    let ahead = check(vec![began(0), received(2), began(3), received(5)]);
     assert!(matches!(ahead, Err(StreamProblem::ResumedAhead { after: 3, .. })));
 }
 
 #[test]
-fn a_revision_told_twice_is_found() {
-    let twice = check(vec![began(0), told(2), told(2)]);
+fn a_duplicate_revision_is_found() {
+    let twice = check(vec![began(0), received(2), received(2)]);
     assert!(matches!(twice, Err(StreamProblem::Duplicate { revision: 2, .. })));
-    let again = check(vec![began(2), told(3), began(3), told(3)]);
+    let again = check(vec![began(2), received(3), began(3), received(3)]);
     assert!(matches!(again, Err(StreamProblem::OutOfOrder { revision: 3, .. })));
 }
 
 #[test]
 fn revisions_in_the_wrong_order_are_found() {
-    let back = check(vec![began(3), told(5), told(3)]);
+    let back = check(vec![began(3), received(5), received(3)]);
     assert!(matches!(back, Err(StreamProblem::OutOfOrder { revision: 3, position: 5, .. })));
     let old = check(vec![began(5), snapshot(3, &[("a", "2"), ("b", "1")])]);
     assert!(matches!(old, Err(StreamProblem::OutOfOrder { .. })));
@@ -108,14 +108,14 @@ fn a_snapshot_of_another_state_is_found() {
 }
 
 #[test]
-fn being_told_before_having_begun_is_found() {
-    assert!(matches!(check(vec![told(2)]), Err(StreamProblem::NotBegun { .. })));
+fn an_event_before_the_start_is_found() {
+    assert!(matches!(check(vec![received(2)]), Err(StreamProblem::NotStarted { .. })));
 }
 
 #[test]
 fn watchers_together_show_what_one_of_them_missed() {
-    let whole = Stream { watcher: WatcherId(1), seen: vec![began(0), told(2), told(3)] };
-    let holey = Stream { watcher: WatcherId(2), seen: vec![began(0), told(3)] };
+    let whole = Stream { watcher: WatcherId(1), seen: vec![began(0), received(2), received(3)] };
+    let holey = Stream { watcher: WatcherId(2), seen: vec![began(0), received(3)] };
     let log = ChangeLog::from_streams([&whole, &holey]).unwrap();
     assert_eq!(check_stream(&whole, &log), Ok(3));
     let found = check_stream(&holey, &log);
@@ -129,13 +129,13 @@ fn watchers_together_show_what_one_of_them_missed() {
 }
 
 #[test]
-fn streams_are_written_down_and_read_back() {
+fn streams_are_written_and_read_back() {
     let stream = Stream {
         watcher: ME,
         seen: vec![
             began(0),
             snapshot(3, &[("a", "2"), ("b", "1")]),
-            told(5),
+            received(5),
             WatchEvent::Progress { revision: 6 },
         ],
     };
@@ -144,5 +144,5 @@ fn streams_are_written_down_and_read_back() {
     recording.write(&mut lines).unwrap();
     let back = Recording::read(lines.as_slice()).unwrap();
     assert_eq!(back, recording);
-    assert_eq!(check_stream(&back.streams[0], &truth()), Ok(6));
+    assert_eq!(check_stream(&back.streams[0], &expected()), Ok(6));
 }

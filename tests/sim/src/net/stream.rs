@@ -42,17 +42,17 @@ impl Direction {
 }
 
 impl Connection {
-    /// Marks the end of a dead process; the other end gets a reset.
+    /// Marks the side of a dead process; the other side gets a reset.
     pub(super) fn die(&self, place: SimAddr) {
         for (end, whose) in self.places.iter().enumerate() {
             if *whose == place {
-                let mut said = self.from[end].lock();
-                said.dead = true;
-                said.ended = true;
-                said.wake();
-                let mut heard = self.from[1 - end].lock();
-                heard.packets.clear();
-                heard.wake();
+                let mut outgoing = self.from[end].lock();
+                outgoing.dead = true;
+                outgoing.ended = true;
+                outgoing.wake();
+                let mut incoming = self.from[1 - end].lock();
+                incoming.packets.clear();
+                incoming.wake();
             }
         }
     }
@@ -88,16 +88,16 @@ pub(super) fn pair(
 }
 
 impl SimStream {
-    fn said(&self) -> &Mutex<Direction> {
+    fn outgoing(&self) -> &Mutex<Direction> {
         &self.line.from[self.end]
     }
 
-    fn heard(&self) -> &Mutex<Direction> {
+    fn incoming(&self) -> &Mutex<Direction> {
         &self.line.from[1 - self.end]
     }
 
     fn is_dead(&self) -> bool {
-        self.said().lock().dead
+        self.outgoing().lock().dead
     }
 }
 
@@ -122,33 +122,33 @@ impl AsyncRead for SimStream {
             let line = Arc::clone(&self.line);
             let [from, to] = [line.places[1 - self.end], line.places[self.end]];
             let cut = line.net.is_cut(from, to);
-            let mut heard = self.heard().lock();
-            let arrives = heard.packets.front().map(|(at, _)| *at);
+            let mut incoming = self.incoming().lock();
+            let arrives = incoming.packets.front().map(|(at, _)| *at);
             let now = Instant::now();
             match arrives {
                 Some(at) if !cut && at <= now => {
-                    if let Some((_, bytes)) = heard.packets.front_mut() {
+                    if let Some((_, bytes)) = incoming.packets.front_mut() {
                         let len = bytes.len().min(buffer.remaining());
                         buffer.put_slice(&bytes[..len]);
                         bytes.advance(len);
                         if bytes.is_empty() {
-                            heard.packets.pop_front();
+                            incoming.packets.pop_front();
                         }
                     }
                     return Poll::Ready(Ok(()));
                 }
                 Some(at) if !cut => {
                     // A reset arrives before the remaining data.
-                    heard.reader = Some(context.waker().clone());
-                    drop(heard);
+                    incoming.reader = Some(context.waker().clone());
+                    drop(incoming);
                     self.sleep = Some(Box::pin(sleep_until(at)));
                 }
-                None if !cut && heard.dead => {
+                None if !cut && incoming.dead => {
                     return Poll::Ready(Err(io::Error::from(io::ErrorKind::ConnectionReset)));
                 }
-                None if !cut && heard.ended => return Poll::Ready(Ok(())),
+                None if !cut && incoming.ended => return Poll::Ready(Ok(())),
                 Some(_) | None => {
-                    heard.reader = Some(context.waker().clone());
+                    incoming.reader = Some(context.waker().clone());
                     return Poll::Pending;
                 }
             }
@@ -163,19 +163,19 @@ impl AsyncWrite for SimStream {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let gone = {
-            let heard = self.heard().lock();
-            heard.dead && heard.packets.is_empty()
+            let incoming = self.incoming().lock();
+            incoming.dead && incoming.packets.is_empty()
         };
         let delay = self.line.net.delay();
-        let mut said = self.said().lock();
-        if said.ended || gone {
+        let mut outgoing = self.outgoing().lock();
+        if outgoing.ended || gone {
             return Poll::Ready(Err(broken()));
         }
         let now = Instant::now();
-        let at = said.last.map_or(now + delay, |last| last.max(now + delay));
-        said.last = Some(at);
-        said.packets.push_back((at, Bytes::copy_from_slice(bytes)));
-        said.wake();
+        let at = outgoing.last.map_or(now + delay, |last| last.max(now + delay));
+        outgoing.last = Some(at);
+        outgoing.packets.push_back((at, Bytes::copy_from_slice(bytes)));
+        outgoing.wake();
         Poll::Ready(Ok(bytes.len()))
     }
 
@@ -184,18 +184,18 @@ impl AsyncWrite for SimStream {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut said = self.said().lock();
-        said.ended = true;
-        said.wake();
+        let mut outgoing = self.outgoing().lock();
+        outgoing.ended = true;
+        outgoing.wake();
         Poll::Ready(Ok(()))
     }
 }
 
 impl Drop for SimStream {
     fn drop(&mut self) {
-        let mut said = self.said().lock();
-        said.ended = true;
-        said.wake();
+        let mut outgoing = self.outgoing().lock();
+        outgoing.ended = true;
+        outgoing.wake();
     }
 }
 

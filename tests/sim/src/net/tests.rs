@@ -36,7 +36,7 @@ async fn bytes_arrive_in_order_and_both_ways() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cut_direction_keeps_its_bytes_and_the_other_one_goes_on() {
+async fn a_partitioned_direction_buffers_its_bytes_and_the_other_keeps_working() {
     let net = net();
     let (mut near, mut far) = connected(&net).await;
     net.cut(A, B);
@@ -52,7 +52,7 @@ async fn a_cut_direction_keeps_its_bytes_and_the_other_one_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_peer_of_a_dead_process_is_told_and_the_dead_one_hears_nothing() {
+async fn the_peer_of_a_dead_process_is_notified_and_the_dead_one_receives_nothing() {
     let net = net();
     let (mut near, mut far) = connected(&net).await;
     near.write_all(b"x").await.unwrap();
@@ -60,16 +60,16 @@ async fn the_peer_of_a_dead_process_is_told_and_the_dead_one_hears_nothing() {
     let mut heard = [0; 1];
     let dead = far.read_exact(&mut heard).await.unwrap_err();
     assert_eq!(dead.kind(), ErrorKind::BrokenPipe);
-    let told = near.read_exact(&mut heard).await.unwrap_err();
-    assert_eq!(told.kind(), ErrorKind::ConnectionReset);
+    let reported = near.read_exact(&mut heard).await.unwrap_err();
+    assert_eq!(reported.kind(), ErrorKind::ConnectionReset);
     let again = net.begin(A);
     let refused = net.connect(&again, B).await.unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
-    assert!(again.refuses(B).await, "its machine lives");
+    assert!(again.refuses(B).await, "its machine is up");
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_cut_off_is_neither_reached_nor_known_to_refuse() {
+async fn a_partitioned_machine_neither_accepts_nor_refuses_connections() {
     let net = net();
     let a = net.begin(A);
     net.cut(B, A);

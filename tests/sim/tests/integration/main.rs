@@ -1,5 +1,5 @@
 //! Simulates clusters with fixed seeds.
-#![expect(clippy::expect_used, reason = "a test without a directory fails")]
+#![expect(clippy::expect_used, reason = "test helpers fail by panicking")]
 
 mod injected_bugs;
 mod regressions;

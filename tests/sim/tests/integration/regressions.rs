@@ -4,14 +4,15 @@ use std::time::Duration;
 use weft_sim::faults::Fault;
 use weft_sim::{InjectedBug, Plan, simulate};
 
-/// A leader without a quorum rejected each replication stream at once, and openraft, whose backoff
-/// applies only within a stream, retried at once: a busy loop, in which simulated time stood still.
+/// A leader without a quorum rejected each replication stream immediately, and openraft, whose
+/// backoff applies only within a stream, retried immediately: a busy loop, in which simulated time
+/// stalled.
 #[test]
 fn a_leader_without_a_majority_does_not_spin() {
     const FAULTS: &[Fault] = &[Fault::Isolate, Fault::Deaf, Fault::KillAll];
     for seed in [2, 102] {
         let plan = Plan {
-            trouble: Duration::from_secs(8),
+            fault_phase: Duration::from_secs(8),
             bug: InjectedBug::None,
             faults: Some(FAULTS),
             ..Plan::of(seed)
@@ -25,10 +26,10 @@ fn a_leader_without_a_majority_does_not_spin() {
     }
 }
 
-/// openraft waits for a vote for 0.3 seconds, and a vote is answered when it is on the voter's disk. So
-/// were heartbeats, and no majority confirmed a leader in time: 10 of 16 clusters did not form.
+/// openraft waits 0.3 seconds for a vote, and a voter responds only once the vote is on its disk.
+/// Heartbeats used to wait for the disk too, so no majority confirmed a leader in time.
 #[test]
-fn leaders_are_replaced_while_all_disks_take_longer_than_a_vote_may() {
+fn leaders_are_replaced_while_all_disks_are_slower_than_the_vote_timeout() {
     const FAULTS: &[Fault] = &[Fault::KillLeader, Fault::KillAll];
     for seed in [3, 4] {
         let plan =
@@ -40,7 +41,7 @@ fn leaders_are_replaced_while_all_disks_take_longer_than_a_vote_may() {
 
 /// The page cache shows what a failed sync did not write, until power fails.
 #[test]
-fn what_a_failed_sync_did_not_write_is_not_counted_on() {
+fn data_of_a_failed_sync_is_not_relied_on() {
     const FAULTS: &[Fault] = &[Fault::FailingDisk, Fault::KillAll];
     for seed in [5, 6] {
         let plan = Plan { faults: Some(FAULTS), ..Plan::of(seed) };

@@ -22,31 +22,31 @@ fn seeds(first: u64) {
 }
 
 #[test]
-fn seeds_from_1_keep_every_promise() {
+fn seeds_from_1_keep_every_invariant() {
     seeds(1);
 }
 
 #[test]
-fn seeds_from_6_keep_every_promise() {
+fn seeds_from_6_keep_every_invariant() {
     seeds(6);
 }
 
 #[test]
-fn seeds_from_11_keep_every_promise() {
+fn seeds_from_11_keep_every_invariant() {
     seeds(11);
 }
 
 #[test]
-fn seeds_from_16_keep_every_promise() {
+fn seeds_from_16_keep_every_invariant() {
     seeds(16);
 }
 
 #[test]
-fn seeds_from_21_keep_every_promise() {
+fn seeds_from_21_keep_every_invariant() {
     seeds(21);
 }
 
 #[test]
-fn seeds_from_26_keep_every_promise() {
+fn seeds_from_26_keep_every_invariant() {
     seeds(26);
 }

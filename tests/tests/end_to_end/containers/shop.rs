@@ -1,4 +1,5 @@
-//! A database, a cache, an application and a web server from images, and what happens to their machines.
+//! A database, a cache, an application and a web server run from images, and survive machine
+//! failures.
 
 use super::{restart_daemon, start_daemon};
 use anyhow::{Context, ensure};
@@ -6,9 +7,9 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 use std::thread;
 use weft_rig::{Host, Output};
-use weft_tests::{Cluster, DebianImage, Desk, Docker, get_from, postgres_dirs};
+use weft_tests::{Cluster, DebianImage, Docker, Workstation, get_from, postgres_dirs};
 
-/// Begins as the well-known image of PostgreSQL does: as root, so that any volume will do.
+/// Starts as root like the official PostgreSQL image, so that any volume works.
 const DATABASE: &str = r#"#!/bin/sh
 set -e
 if test "$(busybox id -u)" = 0; then
@@ -24,7 +25,7 @@ exec postgres -c 'listen_addresses=*' -c unix_socket_directories=
 "#;
 const USERS: &str = "root:x:0:0::/:/bin/sh\npostgres:x:70:70::/:/bin/sh\n";
 
-/// Notes down what it is asked for, and shows all notes and the number of visits.
+/// Stores each request as a note, and responds with all notes and the number of visits.
 const APPLICATION: &str = r#"#!/bin/sh
 echo
 sql() { psql -h db -U postgres -qAtc "$1" 2>&1; }
@@ -46,7 +47,7 @@ http {
 
 const ENV: &str = "ENV PATH=/usr/bin:/usr/sbin:/bin";
 
-/// Makes the four images on an engine.
+/// Builds the four images in an engine.
 fn import(docker: &Docker) -> anyhow::Result<()> {
     let (postgres, shared) = postgres_dirs()?;
     let bin = postgres.join("bin").display().to_string();
@@ -122,16 +123,16 @@ impl Shop {
                 })
                 .collect::<anyhow::Result<Vec<_>>>()
         })?;
-        let manager = cluster.founder();
+        let manager = cluster.first_manager();
         manager.weft_ok(&["network", "create", "inner"])?;
-        for words in [
+        for args in [
             "--name db --image db:1 --mount source=notes,target=/data --stop-signal INT",
             "--name cache --image cache:1",
             "--name app --image app:1 --replicas 2 --init",
             "--name web --image web:1 --replicas 2 --publish 8080:80",
         ] {
             let create = "service create -d --pull never --network inner --restart-delay 100ms";
-            let create = create.split(' ').chain(words.split(' '));
+            let create = create.split(' ').chain(args.split(' '));
             manager.weft_ok(&create.collect::<Vec<_>>())?;
         }
         Ok(Shop { cluster, engines })
@@ -158,7 +159,7 @@ impl Shop {
         get_from(&self.cluster.client, &url)
     }
 
-    /// Place of the worker that has the database, among the workers.
+    /// Index of the worker that runs the database.
     fn home(&self) -> anyhow::Result<usize> {
         let tasks = self.cluster.wait_running("db", 1)?;
         self.cluster
@@ -168,56 +169,60 @@ impl Shop {
             .context("a manager runs the database")
     }
 
-    /// Waits until `service ps` says why the database waits.
+    /// Waits until `service ps` reports why the database is pending.
     fn database_waits(&self, why: &str) -> anyhow::Result<()> {
         self.cluster.wait(&format!("the database to wait for a node that is {why}"), || {
-            let tasks = self.cluster.ask(&["service", "ps", "db", "--format", "json"]);
-            let words = format!("which has volume notes and is {why}");
-            tasks.ok()?.to_string().contains(&words).then_some(())
+            let tasks = self.cluster.query_json(&["service", "ps", "db", "--format", "json"]);
+            let args = format!("which has volume notes and is {why}");
+            tasks.ok()?.to_string().contains(&args).then_some(())
         })
     }
 }
 
-/// A person outside of the cluster asks the database directly.
-fn people_reach_the_database(shop: &Shop) -> anyhow::Result<()> {
-    let desk = Desk::new(&shop.cluster.client)?;
-    desk.hire(&shop.cluster, "ada", &["--role", "operator"])?;
+/// A user outside of the cluster queries the database directly.
+fn a_remote_user_reaches_the_database(shop: &Shop) -> anyhow::Result<()> {
+    let workstation = Workstation::new(&shop.cluster.client)?;
+    workstation.add_user(&shop.cluster, "ada", &["--role", "operator"])?;
     let ask = ["psql", "-h", "127.0.0.1", "-U", "postgres", "-Atc", "select note from notes"];
     let exec = [&["exec", "db", "--"], &ask[..]].concat();
-    assert_eq!(desk.ok(&exec)?, "kept\n");
+    assert_eq!(workstation.ok(&exec)?, "kept\n");
 
-    let mut forward = desk.command("ada", &["forward", "db", "0:5432"])?;
+    let mut forward = workstation.command("ada", &["forward", "db", "0:5432"])?;
     forward.stderr(Stdio::inherit());
-    let mut forward = desk.spawn(forward)?;
-    let asked = ask_through(&mut forward, &desk, &ask[1..]);
+    let mut forward = workstation.spawn(forward)?;
+    let requested = query_through(&mut forward, &workstation, &ask[1..]);
     forward.kill()?;
     forward.wait()?;
-    let asked = asked?;
-    ensure!(asked.stdout == "kept\n", "{}", asked.said());
+    let requested = requested?;
+    ensure!(requested.stdout == "kept\n", "{}", requested.combined());
     Ok(())
 }
 
-/// Runs `psql` outside of the cluster, at the port that is told to be forwarded.
-fn ask_through(forward: &mut Child, desk: &Desk, words: &[&str]) -> anyhow::Result<Output> {
+/// Runs `psql` outside of the cluster, against the local port that the forwarding command prints.
+fn query_through(
+    forward: &mut Child,
+    workstation: &Workstation,
+    args: &[&str],
+) -> anyhow::Result<Output> {
     let mut line = String::new();
-    let told = forward.stdout.as_mut().context("no output")?;
-    BufReader::new(told).read_line(&mut line)?;
+    let reported = forward.stdout.as_mut().context("no output")?;
+    BufReader::new(reported).read_line(&mut line)?;
     let local = line.split_once(" -> ").map(|(local, _)| local);
     let port = local
         .and_then(|local| Some(local.rsplit_once(':')?.1))
         .with_context(|| format!("no port in {line:?}"))?;
     let psql = postgres_dirs()?.0.join("bin/psql").display().to_string();
-    Ok(desk.host.sh(&[&[psql.as_str(), "-p", port], words].concat())?)
+    Ok(workstation.host.sh(&[&[psql.as_str(), "-p", port], args].concat())?)
 }
 
-/// Opens the shop, and lets everything happen to it that happens to machines.
-pub(crate) fn survives_what_happens_to_machines() -> anyhow::Result<()> {
+/// Deploys the shop, and subjects its machines to each kind of failure.
+pub(crate) fn survives_machine_failures() -> anyhow::Result<()> {
     let mut shop = Shop::open()?;
     let at = shop.home()?;
     let home = shop.cluster.workers[at].clone();
-    let founder = shop.cluster.founder().clone();
+    let first_manager = shop.cluster.first_manager().clone();
     let create = "create table notes (note text)";
-    founder.weft_ok(&[
+    first_manager.weft_ok(&[
         "exec",
         "db",
         "--",
@@ -230,44 +235,44 @@ pub(crate) fn survives_what_happens_to_machines() -> anyhow::Result<()> {
         create,
     ])?;
     shop.cluster.wait("the first note", || {
-        let page = shop.page(&founder, "?kept").ok()?;
+        let page = shop.page(&first_manager, "?kept").ok()?;
         page.contains("notes: kept").then_some(())
     })?;
     shop.shows(shop.cluster.nodes(), "the opening")?;
-    people_reach_the_database(&shop)?;
+    a_remote_user_reaches_the_database(&shop)?;
 
-    // Nothing of this ends a task.
+    // None of this stops a task.
     for (service, replicas) in [("cache", 1), ("app", 2), ("web", 2)] {
         shop.cluster.wait_running(service, replicas)?;
     }
-    let tasks = founder.weft_ok(&["service", "ps", "-q", "db", "cache", "app", "web"])?;
+    let tasks = first_manager.weft_ok(&["service", "ps", "-q", "db", "cache", "app", "web"])?;
     shop.engines[at].restart(&shop.cluster.rig)?;
     shop.shows([&home], "a restart of Docker")?;
     home.kill_daemon()?;
     shop.engines[at].kill()?;
-    shop.shows([&founder], "crashes of the daemon and of Docker")?;
+    shop.shows([&first_manager], "crashes of the daemon and of Docker")?;
     shop.engines[at].start_again(&shop.cluster.rig)?;
     start_daemon(&shop.cluster, &home, &shop.engines[at])?;
     shop.shows(shop.cluster.nodes(), "the return of both")?;
-    let now = founder.weft_ok(&["service", "ps", "-q", "db", "cache", "app", "web"])?;
+    let now = first_manager.weft_ok(&["service", "ps", "-q", "db", "cache", "app", "web"])?;
     assert_eq!(now, tasks);
 
-    founder.weft_ok(&["service", "update", "db", "--env-add", "A=1"])?;
-    shop.shows([&founder], "an update")?;
+    first_manager.weft_ok(&["service", "update", "db", "--env-add", "A=1"])?;
+    shop.shows([&first_manager], "an update")?;
     let container = shop.engines[at].run(&["ps", "-q", "--filter", "name=db.1."])?;
     shop.engines[at].run(&["kill", container.trim()])?;
-    shop.shows([&founder], "a crash of the database")?;
-    founder.weft_ok(&["node", "update", "--availability", "drain", home.name()])?;
+    shop.shows([&first_manager], "a crash of the database")?;
+    first_manager.weft_ok(&["node", "update", "--availability", "drain", home.name()])?;
     shop.database_waits("drained")?;
-    founder.weft_ok(&["node", "update", "--availability", "active", home.name()])?;
+    first_manager.weft_ok(&["node", "update", "--availability", "active", home.name()])?;
     shop.shows(shop.cluster.nodes(), "a drain and back")?;
 
-    // The power of the machine fails, and returns.
+    // The machine loses power, and comes back.
     home.cut()?;
     home.kill_all()?;
     shop.engines[at].kill()?;
     shop.database_waits("down")?;
-    shop.cluster.wait("the page without the database", || shop.page(&founder, "").ok())?;
+    shop.cluster.wait("the page without the database", || shop.page(&first_manager, "").ok())?;
     home.heal()?;
     shop.engines[at].start_again(&shop.cluster.rig)?;
     start_daemon(&shop.cluster, &home, &shop.engines[at])?;

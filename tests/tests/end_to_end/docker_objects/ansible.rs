@@ -1,4 +1,4 @@
-//! Ansible's modules for Docker make a service, and change nothing the second time.
+//! Ansible's Docker modules create a service, and a second run changes nothing.
 
 use super::Client;
 use anyhow::ensure;
@@ -13,19 +13,19 @@ pub(super) fn a_playbook_changes_only_what_differs(client: &Client<'_>) -> anyho
     let file = dir.join("playbook.yml").display().to_string();
     fs::write(&file, PLAYBOOK)?;
     let ansible = Client { cluster, program: "/usr/bin/ansible-playbook" };
-    let play = |words: &[&str], changed: &str| {
-        let played = ansible.run(&[words, &[&file]].concat())?;
+    let play = |args: &[&str], changed: &str| {
+        let played = ansible.run(&[args, &[&file]].concat())?;
         ensure!(
             played.success() && played.stdout.contains(changed),
             "expected {changed}: {}",
-            played.said()
+            played.combined()
         );
         anyhow::Ok(())
     };
     play(&[], "changed=4 ")?;
     play(&[], "changed=0 ")?;
     play(&["-e", "role=new"], "changed=1 ")?;
-    let page = format!("http://{}:8083/cgi-bin/page", cluster.founder().addr());
+    let page = format!("http://{}:8083/cgi-bin/page", cluster.first_manager().addr());
     cluster.wait("the new variable", || {
         let text = get_from(&cluster.client, &page).ok()?;
         text.contains("role=new").then_some(())

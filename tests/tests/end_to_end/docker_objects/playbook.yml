@@ -1,4 +1,4 @@
-# A service with all that it needs, as Ansible's users describe one.
+# A service and its dependencies, as in a typical playbook.
 - hosts: localhost
   gather_facts: false
   tasks:

@@ -1,4 +1,4 @@
-"""Calls by gRPC, with TLS and without. Arguments: address of a node, host name, root certificate."""
+"""gRPC client, with and without TLS. Arguments: address of a node, host name, root certificate."""
 
 import os
 import pathlib
@@ -25,7 +25,7 @@ for channel in grpc.secure_channel(f"{node}:443", trust, named(host)), grpc.inse
     refused = once.future(b"")
     assert (refused.code(), refused.details()) == (grpc.StatusCode.NOT_FOUND, "nothing to say"), refused
 
-    # Each message waits for the answer to the one before.
+    # Each message waits for the response to the previous one.
     messages = queue.Queue()
     answers = channel.stream_stream("/Echo/Each")(iter(messages.get, None))
     for message in b"one", b"two", b"three":

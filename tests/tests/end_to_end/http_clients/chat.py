@@ -1,4 +1,4 @@
-"""Talks over websockets, with TLS and without. Arguments: address of a node, host name, root certificate."""
+"""WebSocket client, with and without TLS. Arguments: address of a node, host name, root certificate."""
 
 import asyncio
 import os

@@ -1,6 +1,6 @@
-"""Asks by HTTP/2, with TLS and without. Arguments: address of a node, host name, root certificate.
+"""HTTP/2 client, with and without TLS. Arguments: address of a node, host name, root certificate.
 
-The library raises an error for whatever breaks the protocol: frames, windows, headers and lengths.
+The library raises an error for any protocol violation in frames, windows, headers and lengths.
 """
 
 import collections

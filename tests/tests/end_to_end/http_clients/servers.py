@@ -1,4 +1,4 @@
-"""Answers HTTP/1.1 on port 8000, gRPC on 8001 and websockets on 8002."""
+"""Serves HTTP/1.1 on port 8000, gRPC on 8001 and WebSockets on 8002."""
 
 import asyncio
 import concurrent.futures
@@ -20,7 +20,7 @@ class Page(http.server.BaseHTTPRequestHandler):
 
     def answer(self, body):
         self.send_response_only(200)
-        # Two things that HTTP/1.1 lets pass, and clients of HTTP/2 refuse.
+        # Two things that HTTP/1.1 allows and HTTP/2 clients reject.
         self.send_header("Keep-Alive", "timeout=5")
         self.send_header("Content-Length", f"{len(body)}, {len(body)}")
         self.end_headers()

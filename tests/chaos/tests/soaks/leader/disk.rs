@@ -1,6 +1,6 @@
 //! Tests a manager whose disk is full.
 
-use super::world::World;
+use super::fixture::Fixture;
 use anyhow::{Context, ensure};
 use nix::mount::MsFlags;
 use std::fs::File;
@@ -8,7 +8,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 use weft_rig::{DaemonState, Host};
-use weft_tests::CEILING;
+use weft_tests::TIMEOUT;
 
 /// Moves a host's state to a small file system of its own. The rig unmounts it.
 fn onto_small_disk(host: &Host, size: &str) -> anyhow::Result<()> {
@@ -39,33 +39,33 @@ fn fill(dir: &Path) -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_manager_with_a_full_disk_stops_nobody_else_and_comes_back_when_there_is_room()
+fn a_manager_with_a_full_disk_does_not_block_the_others_and_recovers_when_space_is_freed()
 -> anyhow::Result<()> {
     for leads in [false, true] {
-        let world = World::new("full")?;
-        let leader = world.nemesis.wait_leader()?;
-        let place = if leads { leader } else { (leader + 1) % 3 };
-        let host = &world.cluster.managers[place];
+        let fixture = Fixture::new("full")?;
+        let leader = fixture.nemesis.wait_leader()?;
+        let index = if leads { leader } else { (leader + 1) % 3 };
+        let host = &fixture.cluster.managers[index];
         host.stop_daemon()?;
         onto_small_disk(host, "256m")?;
         host.start_daemon()?;
-        host.wait_ready(CEILING)?;
-        world.wait_read(place);
+        host.wait_ready(TIMEOUT)?;
+        fixture.wait_read(index);
         if leads {
             // It becomes leader when no other manager can.
-            let others = (0..3).filter(|n| *n != place);
+            let others = (0..3).filter(|n| *n != index);
             for other in others {
-                world.cluster.managers[other].stop_daemon()?;
-                world.cluster.managers[other].start_daemon()?;
-                world.cluster.managers[other].wait_ready(CEILING)?;
-                world.wait_read(other);
+                fixture.cluster.managers[other].stop_daemon()?;
+                fixture.cluster.managers[other].start_daemon()?;
+                fixture.cluster.managers[other].wait_ready(TIMEOUT)?;
+                fixture.wait_read(other);
             }
         }
         fill(&host.state_dir())?;
-        let other = (place + 1) % 3;
+        let other = (index + 1) % 3;
         // Far more than the free space in a block or in a preallocated file.
         for value in 2..300 {
-            world.write(other, value);
+            fixture.write(other, value);
         }
         std::fs::remove_file(host.state_dir().join("full"))
             .context("the file that fills the disk")?;
@@ -74,9 +74,9 @@ fn a_manager_with_a_full_disk_stops_nobody_else_and_comes_back_when_there_is_roo
             host.kill_daemon()?;
             host.start_daemon()?;
         }
-        host.wait_ready(CEILING)?;
-        assert_eq!(world.wait_read(place), 299, "leads: {leads}");
-        world.end()?;
+        host.wait_ready(TIMEOUT)?;
+        assert_eq!(fixture.wait_read(index), 299, "leads: {leads}");
+        fixture.end()?;
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Answers one client: a page counts it, and a websocket tells the number for each message of five letters.
+# Serves one client: a page request counts a visit, and a WebSocket returns the count for each five-letter message.
 redis() {
     printf '%s\r\nQUIT\r\n' "$1" | busybox nc db 6379 | busybox head -n 1 | busybox tr -cd 0-9
 }

@@ -1,6 +1,6 @@
-//! A stack as people have it, with real Redis: it counts its visitors, whichever tool deploys it.
+//! A typical stack with a real Redis: a visitor counter that works whichever tool deploys it.
 
-use super::{Client, SOON};
+use super::{Client, FAST_OPTIONS};
 use anyhow::{Context, ensure};
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,11 +12,11 @@ use weft_tests::{Docker, WebSocket, http_request};
 const FILE: &str = include_str!("stack.yml");
 const COUNT: &str = include_str!("count.sh");
 const HOST: &str = "counter.example.com";
-/// How often a stack is deployed in a row.
+/// Number of consecutive deployments.
 const TIMES: usize = 10;
 
-/// Makes the images of the file. The front passes connections on to the address in its environment.
-fn make_images(docker: &Docker) -> anyhow::Result<()> {
+/// Builds the stack's images. The frontend proxies connections to the address in its environment.
+fn build_images(docker: &Docker) -> anyhow::Result<()> {
     let served = |port: u16, program: &str| {
         let line = format!("trap exit TERM; busybox nc -ll -p {port} -e {program} & wait");
         format!("CMD [\"sh\",\"-c\",\"{line}\"]")
@@ -31,7 +31,7 @@ fn make_images(docker: &Docker) -> anyhow::Result<()> {
     docker.import("redis:latest", &[], &[redis, path, "WORKDIR /data", "VOLUME /data"])
 }
 
-/// The stack, and the newest number that it told.
+/// The stack, and the last count that it returned.
 struct Counter<'a> {
     client: &'a Client<'a>,
     file: String,
@@ -39,15 +39,15 @@ struct Counter<'a> {
 }
 
 impl Counter<'_> {
-    /// Visits it through every node, which has to count on from the last number.
-    fn counts_on(&mut self, mode: &str) -> anyhow::Result<()> {
+    /// Visits it through every node, and checks that the count continues from the last value.
+    fn check_count_increases(&mut self, mode: &str) -> anyhow::Result<()> {
         let cluster = self.client.cluster;
         for node in cluster.nodes() {
             let url = format!("http://{HOST}/");
             let mode = format!("mode: {mode}\n");
             let text = cluster.wait(&format!("{mode} at {}", node.name()), || {
-                let answer = http_request(&cluster.client, node, &url, &[]).ok()?;
-                answer.text.ends_with(&mode).then_some(answer.text)
+                let response = http_request(&cluster.client, node, &url, &[]).ok()?;
+                response.text.ends_with(&mode).then_some(response.text)
             })?;
             let visits: u32 = text
                 .lines()
@@ -66,11 +66,11 @@ impl Counter<'_> {
 
     fn weft_deploy(&self) -> anyhow::Result<String> {
         let cluster = self.client.cluster;
-        let words = ["stack", "deploy", "-c", &self.file, "counter"];
-        Ok(cluster.founder().weft_ok_within(cluster.ceiling(), &words)?)
+        let args = ["stack", "deploy", "-c", &self.file, "counter"];
+        Ok(cluster.first_manager().weft_ok_within(cluster.timeout(), &args)?)
     }
 
-    /// Deploys it by Docker's command lines at once, with this value of its variable.
+    /// Deploys it with all Docker CLIs concurrently, with this value of its variable.
     fn docker_deploy(&self, clients: &[Client<'_>], mode: &str) -> anyhow::Result<()> {
         let text = FILE.replace(":-PRODUCTION", &format!(":-{mode}"));
         let file = format!("{}.{mode}", self.file);
@@ -80,7 +80,7 @@ impl Counter<'_> {
             let deploy = |client| scope.spawn(move || Client::docker(client, line));
             let all: Vec<_> = clients.iter().map(deploy).collect();
             all.into_iter().try_for_each(|one| match one.join() {
-                Ok(said) => said.map(drop),
+                Ok(output) => output.map(drop),
                 Err(panic) => std::panic::resume_unwind(panic),
             })
         })
@@ -103,36 +103,36 @@ impl Counter<'_> {
             let docker = "stack services --format {{.Name}}:{{.Replicas}} counter";
             let docker: BTreeSet<String> =
                 self.client.docker(docker).ok()?.lines().map(str::to_owned).collect();
-            let own = cluster.ask(&own).ok()?;
+            let own = cluster.query_json(&own).ok()?;
             let own: BTreeSet<String> = contract::rows(&own).iter().map(row).collect();
             (own == docker && own.contains("counter_app:3/3")).then_some(())
         })
     }
 }
 
-/// Deploys it by both tools, updates it, and removes it in the middle of its deployments.
-pub(crate) fn counts_by_both_tools(clients: &[Client<'_>], docker: &Docker) -> anyhow::Result<()> {
+/// Deploys it with both tools, updates it, and removes it in the middle of a deployment.
+pub(crate) fn works_with_both_tools(clients: &[Client<'_>], docker: &Docker) -> anyhow::Result<()> {
     let client = clients.last().context("docker is missing")?;
-    make_images(docker)?;
+    build_images(docker)?;
     let dir = client.cluster.rig.layout().host_dir("n1");
     let file = dir.join("counter.yml");
     fs::write(&file, FILE)?;
     let mut counter = Counter { client, file: file.display().to_string(), visits: 0 };
     counter.weft_deploy()?;
-    counter.counts_on("PRODUCTION")?;
+    counter.check_count_increases("PRODUCTION")?;
     counter.looks_the_same_to_both()?;
 
     // The other tool finds nothing to change, in both directions.
     let one = std::slice::from_ref(client);
     let before = counter.tasks()?;
     counter.docker_deploy(one, "PRODUCTION")?;
-    let said = counter.weft_deploy()?;
-    ensure!(said.is_empty(), "after Docker there is something to do: {said}");
+    let output = counter.weft_deploy()?;
+    ensure!(output.is_empty(), "after Docker there is something to do: {output}");
     ensure!(counter.tasks()? == before, "a second deployment restarts tasks");
 
     counter.docker_deploy(one, "STAGING")?;
-    client.docker(&format!("service update --force --quiet {SOON} counter_db"))?;
-    counter.counts_on("STAGING")?;
+    client.docker(&format!("service update --force --quiet {FAST_OPTIONS} counter_db"))?;
+    counter.check_count_increases("STAGING")?;
     counter.looks_the_same_to_both()?;
 
     for time in 0..TIMES {
@@ -141,12 +141,12 @@ pub(crate) fn counts_by_both_tools(clients: &[Client<'_>], docker: &Docker) -> a
     counter.docker_deploy(clients, "both")?;
     client.docker("stack rm counter")?;
     client.nothing_is_left_of("counter")?;
-    // From nothing, too; and removed before anything runs.
+    // Also deploy it from scratch, and remove it before any task runs.
     counter.docker_deploy(clients, "both")?;
     client.docker("stack rm counter")?;
     client.nothing_is_left_of("counter")?;
     // Data outlives a stack.
-    let manager = client.cluster.founder();
+    let manager = client.cluster.first_manager();
     manager.weft_ok(&["volume", "rm", "counter_data"])?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-# A counter: the front finds the application by DNS, and the application keeps its number in Redis.
+# A counter: the frontend finds the application by DNS, and the application stores its count in Redis.
 version: "3.3"
 
 services:

@@ -1,4 +1,4 @@
-//! Deploys the project's own stack files, with an image that stands in for all of theirs.
+//! Deploys the project's example stack files, with one stub image in place of all their images.
 
 use anyhow::{Context, ensure};
 use std::fs;
@@ -7,11 +7,11 @@ use std::process::Command;
 use weft_rig::contract;
 use weft_tests::{Cluster, Docker, get_from, weft_binary};
 
-/// Answers on the ports of all images in the files, and ends when it is asked to.
+/// Responds on the ports of all images in the files, and exits on SIGTERM.
 const SERVE: &str = "#!/bin/sh\ntrap exit TERM\nfor port in 80 81 2368 3306 5432 8000; do\n  httpd -p \
                      $port -h /www\ndone\nsleep 1000000 &\nwait\n";
 
-/// Images of the files, whose names the stand-in gets.
+/// Images in the files. The stub image is tagged with these names.
 const IMAGES: [&str; 6] = [
     "nginx:1.27",
     "registry.example:5000/shop/api:2.1",
@@ -21,17 +21,17 @@ const IMAGES: [&str; 6] = [
     "mysql:8",
 ];
 
-/// Changes for a cluster with a single worker, where other services have port 8080, and without
-/// Docker's socket at its usual place.
-const SMALL: &str = r#"
+/// Overrides for a cluster with a single worker, where port 8080 is taken and Docker's socket is
+/// not at its default path.
+const SINGLE_WORKER_OVERRIDES: &str = r#"
 services:
   web: {ports: !override ["8085:80", "127.0.0.1:8086:81"]}
   api: {deploy: {replicas: 1}}
   agent: {volumes: !reset null}
 "#;
 
-/// The stack of somebody who is limited to it.
-const OF_CAROL: &str = r#"
+/// The stack of a user who is limited to that stack.
+const CAROLS_STACK: &str = r#"
 services:
   web:
     image: ghost:5
@@ -44,7 +44,7 @@ secrets: {pw: {content: hunter2}}
 configs: {site: {content: "none"}}
 "#;
 
-/// Copies the files into a folder of the manager, with what they refer to.
+/// Copies the files, and those that they refer to, into a directory on the manager.
 fn files(cluster: &Cluster) -> anyhow::Result<PathBuf> {
     let from = Path::new(env!("CARGO_MANIFEST_DIR")).join("../client/stack/tests/files");
     let to = cluster.rig.layout().host_dir("n1").join("stacks");
@@ -54,12 +54,12 @@ fn files(cluster: &Cluster) -> anyhow::Result<PathBuf> {
         fs::copy(entry.path(), to.join(entry.file_name()))?;
     }
     fs::write(to.join("db-password.txt"), "hunter2\n")?;
-    fs::write(to.join("small.yml"), SMALL)?;
+    fs::write(to.join("small.yml"), SINGLE_WORKER_OVERRIDES)?;
     Ok(to)
 }
 
-/// Deploys the files, and removes them without a trace. The worker has this Docker.
-pub(crate) fn deploy_and_vanish(cluster: &Cluster, docker: &Docker) -> anyhow::Result<()> {
+/// Deploys the files, removes them, and checks that nothing is left. The worker uses this Docker.
+pub(crate) fn deploy_and_remove(cluster: &Cluster, docker: &Docker) -> anyhow::Result<()> {
     docker.import(
         "stand-in:1",
         &[("bin/serve", SERVE), ("www/health", "fine\n")],
@@ -68,44 +68,47 @@ pub(crate) fn deploy_and_vanish(cluster: &Cluster, docker: &Docker) -> anyhow::R
     for image in IMAGES {
         docker.run(&["tag", "stand-in:1", image])?;
     }
-    let manager = cluster.founder();
+    let manager = cluster.first_manager();
     let worker = cluster.workers[0].name();
     manager.weft_ok(&["node", "update", worker, "--label-add", "disk=ssd"])?;
-    let folder = files(cluster)?;
-    let path = |name: &str| folder.join(name).display().to_string();
+    let dir = files(cluster)?;
+    let path = |name: &str| dir.join(name).display().to_string();
 
-    let checked = manager.weft(&["stack", "config", "--check", &folder.display().to_string()])?;
-    ensure!(!checked.success(), "a broken file passed: {}", checked.said());
+    let checked = manager.weft(&["stack", "config", "--check", &dir.display().to_string()])?;
+    ensure!(!checked.success(), "a broken file passed: {}", checked.combined());
     for (file, result) in [("shop.yml", "deployable"), ("broken.yml", "refused")] {
-        let told = checked
+        let reported = checked
             .stdout
             .lines()
             .any(|row| row.contains(&format!("/{file} ")) && row.contains(result));
-        ensure!(told, "{file} is not {result}: {}", checked.stdout);
+        ensure!(reported, "{file} is not {result}: {}", checked.stdout);
     }
 
     let (shop, small, blog) = (path("shop.yml"), path("small.yml"), path("compose.yml"));
     let own = ["stack", "deploy", "-c", &shop, "-c", &small];
-    let within = cluster.ceiling();
+    let within = cluster.timeout();
     manager.weft_ok_within(within, &[&own[..], &["own"]].concat())?;
     manager.weft_ok_within(within, &["stack", "deploy", "-c", &blog, "blog"])?;
     for port in [8085, 80] {
         let url = format!("http://{}:{port}/health", manager.addr());
-        cluster.wait("an answer of the stack", || get_from(&cluster.client, &url).ok())?;
+        cluster.wait("a response from the stack", || get_from(&cluster.client, &url).ok())?;
     }
     let local = format!("http://{}:8086/health", manager.addr());
-    ensure!(get_from(&cluster.client, &local).is_err(), "a port of 127.0.0.1 answers everybody");
+    ensure!(
+        get_from(&cluster.client, &local).is_err(),
+        "a port of 127.0.0.1 is reachable from outside"
+    );
 
-    // What would change is told down to the key, and nothing else.
+    // A dry run reports exactly the keys that would change.
     let dry = manager.weft_ok(&[&own[..], &["--dry-run", "own"]].concat())?;
     ensure!(dry.trim().is_empty(), "a second deployment would {dry}");
     let production = path("shop-production.yml");
     let dry = manager.weft_ok(&[&own[..], &["-c", &production, "--dry-run", "own"]].concat())?;
     for line in ["would update service own_web", "  deploy.replicas: 2 -> 5"] {
-        ensure!(dry.lines().any(|told| told == line), "no {line:?} in {dry}");
+        ensure!(dry.lines().any(|reported| reported == line), "no {line:?} in {dry}");
     }
 
-    somebody_limited_deploys_her_stack(cluster)?;
+    a_stack_user_deploys_their_stack(cluster)?;
 
     manager.weft_ok_within(within, &["stack", "rm", "own", "blog"])?;
     for kind in ["service", "network", "secret", "config"] {
@@ -121,23 +124,24 @@ pub(crate) fn deploy_and_vanish(cluster: &Cluster, docker: &Docker) -> anyhow::R
     Ok(())
 }
 
-fn somebody_limited_deploys_her_stack(cluster: &Cluster) -> anyhow::Result<()> {
-    let desk = tempfile::tempdir()?;
-    let (bundle, file) = (desk.path().join("carol.weft"), desk.path().join("compose.yml"));
-    fs::write(&file, OF_CAROL)?;
+fn a_stack_user_deploys_their_stack(cluster: &Cluster) -> anyhow::Result<()> {
+    let workstation = tempfile::tempdir()?;
+    let (bundle, file) =
+        (workstation.path().join("carol.weft"), workstation.path().join("compose.yml"));
+    fs::write(&file, CAROLS_STACK)?;
     let (bundle, file) = (bundle.display().to_string(), file.display().to_string());
-    cluster.founder().weft_ok(&[
+    cluster.first_manager().weft_ok(&[
         "user", "create", "carol", "--role", "operator", "--stack", "carol", "--out", &bundle,
     ])?;
-    let weft = |words: &[&str]| {
+    let weft = |args: &[&str]| {
         let mut command = Command::new(weft_binary()?);
         command
-            .args(words)
-            .env("WEFT_CONFIG", desk.path())
+            .args(args)
+            .env("WEFT_CONFIG", workstation.path())
             .env_remove("WEFT_SOCKET")
             .env_remove("WEFT_CONTEXT");
-        let output = cluster.client.run_within(cluster.ceiling(), command)?;
-        ensure!(output.success(), "weft {words:?}: {}", output.said());
+        let output = cluster.client.run_within(cluster.timeout(), command)?;
+        ensure!(output.success(), "weft {args:?}: {}", output.combined());
         Ok(output.stdout)
     };
     weft(&["context", "import", &bundle, "--name", "carol"])?;

@@ -1,23 +1,24 @@
-//! The program of all images: answers on the ports of the stack files, whatever it was told to do.
+//! The stub server in all images: responds on the ports of the stack files, and ignores its
+//! arguments.
 
 use std::io::{Read, Write};
 use std::net::{Ipv6Addr, TcpListener, TcpStream, UdpSocket};
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Variable of the images with the ports.
+/// Environment variable of the images that lists the ports.
 pub(crate) const PORTS: &str = "STAND_IN_PORTS";
 
-/// A client that says nothing must not keep others waiting for ever.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// An idle client must not block the others forever.
+const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The ports of this container, if it is one.
-#[expect(clippy::disallowed_methods, reason = "files replace the arguments of their images")]
+/// Returns the ports to serve, if this process runs in a container.
+#[expect(clippy::disallowed_methods, reason = "stack files override the arguments of their images")]
 pub(crate) fn ports() -> Option<String> {
     std::env::var(PORTS).ok()
 }
 
-/// Answers with the number of the port, until it is killed.
+/// Responds with the port number, until it is killed.
 pub(crate) fn serve(ports: &str) -> ExitCode {
     let ports = ports.split(',').filter_map(|port| port.parse::<u16>().ok());
     std::thread::scope(|scope| {
@@ -27,7 +28,8 @@ pub(crate) fn serve(ports: &str) -> ExitCode {
                     eprintln!("port {port}: {error}");
                 }
             });
-            // A task counts as running when all of its published ports are open, those of UDP too.
+            // A task counts as running once all of its published ports are open, including UDP
+            // ports.
             scope.spawn(move || {
                 if let Err(error) = echo(port) {
                     eprintln!("port {port}/udp: {error}");
@@ -41,8 +43,8 @@ pub(crate) fn serve(ports: &str) -> ExitCode {
 fn listen(port: u16) -> std::io::Result<()> {
     let listener = TcpListener::bind((Ipv6Addr::UNSPECIFIED, port))?;
     for client in listener.incoming() {
-        // Some only look whether anybody is there.
-        let _ = answer(client?, port);
+        // Some clients only check that the port is open.
+        let _ = respond(client?, port);
     }
     Ok(())
 }
@@ -56,8 +58,8 @@ fn echo(port: u16) -> std::io::Result<()> {
     }
 }
 
-fn answer(mut client: TcpStream, port: u16) -> std::io::Result<()> {
-    client.set_read_timeout(Some(PATIENCE))?;
+fn respond(mut client: TcpStream, port: u16) -> std::io::Result<()> {
+    client.set_read_timeout(Some(TIMEOUT))?;
     let mut request = Vec::new();
     let mut part = [0; 1024];
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {

@@ -1,4 +1,4 @@
-//! Finds what stack files need beside themselves, and makes up what is not there.
+//! Finds the external dependencies of stack files, and generates stubs for the missing ones.
 
 use anyhow::Context;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,37 +7,37 @@ use std::process::Command;
 use std::{fs, io};
 use weft_stack::{Project, SourceFile, Sources, Stack};
 
-/// Name of every stack: labels of some files name secrets by it.
+/// Name of every stack. Labels in some files refer to secrets by this prefix.
 pub(crate) const STACK: &str = "demo";
 
-/// A stack whose files have all that they name.
-pub(crate) struct Needs {
-    /// Its files, for people.
+/// A stack with all of its dependencies in place.
+pub(crate) struct PreparedStack {
+    /// Names of its files, for display.
     pub(crate) name: String,
-    /// Copies of its files, beside what they name.
+    /// Copies of its files, next to the files that they refer to.
     pub(crate) files: Vec<PathBuf>,
-    /// Values of variables that the files want and nobody has set.
+    /// Values for variables that the files require and that are not set.
     pub(crate) variables: BTreeMap<String, String>,
-    /// What the files say; `None` if they are refused.
+    /// The parsed stack; `None` if the files are rejected.
     pub(crate) stack: Option<Stack>,
 }
 
-/// The stack files of a folder.
-pub(crate) fn files_of(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let entries: io::Result<Vec<_>> = fs::read_dir(folder)?.collect();
+/// Lists the stack files in a directory.
+pub(crate) fn files_of(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let entries: io::Result<Vec<_>> = fs::read_dir(dir)?.collect();
     let mut paths: Vec<PathBuf> = entries?.iter().map(fs::DirEntry::path).collect();
     paths.retain(|path| path.extension().is_some_and(|end| end == "yml" || end == "yaml"));
     paths.sort();
     Ok(paths)
 }
 
-impl Needs {
-    /// Copies the files of a stack into an empty folder, with all that they name.
-    pub(crate) fn meet(paths: &[PathBuf], to: &Path) -> anyhow::Result<Needs> {
+impl PreparedStack {
+    /// Copies the files of a stack into an empty directory, with all files that they refer to.
+    pub(crate) fn prepare(paths: &[PathBuf], to: &Path) -> anyhow::Result<PreparedStack> {
         fs::create_dir_all(to)?;
         let first = paths.first().context("a stack without files")?;
         let from = fs::canonicalize(first)?;
-        let from = from.parent().context("a file is in a folder")?;
+        let from = from.parent().context("a file without a parent directory")?;
         let mut files = Vec::new();
         let mut sources = Vec::new();
         let mut variables = BTreeMap::new();
@@ -48,10 +48,10 @@ impl Needs {
             files.push(to.join(name));
             fs::write(to.join(name), &bytes)?;
             let text = String::from_utf8_lossy(&bytes).into_owned();
-            let wanted = wanted(&text)
+            let required_variables = required_variables(&text)
                 .into_iter()
                 .filter(|name| environment(name).is_none() && !set.contains(&format!("{name}=")));
-            variables.extend(wanted.map(|name| (name.to_owned(), value(name))));
+            variables.extend(required_variables.map(|name| (name.to_owned(), value(name))));
             sources.push(SourceFile { name: name.to_string_lossy().into_owned(), bytes });
         }
         let lines = variables.iter().map(|(name, value)| format!("{name}={value}\n"));
@@ -62,7 +62,7 @@ impl Needs {
             };
             let bytes = match fs::read(path) {
                 _ if path.ends_with(".env") => env.clone().into_bytes(),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => made_up(path, &env)?,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => stub_content(path, &env)?,
                 read => read?,
             };
             let copy = to.join(inside);
@@ -75,11 +75,11 @@ impl Needs {
         let stack = project.and_then(|project| project.stack(STACK, &[], reader)).ok();
         replace_volume_drivers(&files, stack.as_ref())?;
         let names = sources.iter().map(|source| source.name.as_str());
-        Ok(Needs { name: names.collect::<Vec<_>>().join(" "), files, variables, stack })
+        Ok(PreparedStack { name: names.collect::<Vec<_>>().join(" "), files, variables, stack })
     }
 }
 
-/// Gives volumes of plugins, which are not here, to the driver that every engine has.
+/// Replaces volume plugins, which are not installed here, with the `local` driver.
 fn replace_volume_drivers(files: &[PathBuf], stack: Option<&Stack>) -> anyhow::Result<()> {
     let plugins: BTreeSet<&str> = stack
         .iter()
@@ -102,11 +102,11 @@ fn environment(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-/// Variables that have no default where they are used.
-fn wanted(text: &str) -> Vec<&str> {
+/// Returns the variables that are used without a default.
+fn required_variables(text: &str) -> Vec<&str> {
     let name = |at: usize| {
         let rest = &text[at + 1..];
-        // Two dollar signs are a dollar sign.
+        // `$$` is an escaped dollar sign.
         if text[..at].ends_with('$') || rest.starts_with('$') {
             return None;
         }
@@ -120,13 +120,14 @@ fn wanted(text: &str) -> Vec<&str> {
     text.match_indices('$').filter_map(|(at, _)| name(at)).collect()
 }
 
-/// A value that is right as a host name, a network's name and a word.
+/// Returns a value that is valid as a host name, a network name and an argument.
 fn value(variable: &str) -> String {
     variable.to_lowercase().replace('_', "-") + ".example"
 }
 
-/// The content of a file that is missing: a certificate with its key, variables, or a word.
-fn made_up(path: &Path, env: &str) -> io::Result<Vec<u8>> {
+/// Generates the content of a missing file: a certificate with its key, variables, or a single
+/// word.
+fn stub_content(path: &Path, env: &str) -> io::Result<Vec<u8>> {
     let end = path.extension().unwrap_or_default().to_string_lossy();
     match &*end {
         "env" => Ok(env.as_bytes().to_vec()),
@@ -136,8 +137,8 @@ fn made_up(path: &Path, env: &str) -> io::Result<Vec<u8>> {
 }
 
 fn certificate() -> io::Result<Vec<u8>> {
-    let words = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 30 -subj /CN=demo \
+    let args = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 30 -subj /CN=demo \
                  -addext subjectAltName=DNS:app.example.org -keyout - -out -";
-    let made = Command::new("openssl").args(words.split(' ')).output()?;
-    Ok(made.stdout)
+    let created = Command::new("openssl").args(args.split(' ')).output()?;
+    Ok(created.stdout)
 }

@@ -1,12 +1,12 @@
-//! Writes the requests of a connection and reads their answers, in HTTP/1.1 or HTTP/2. Pure.
+//! Encodes the requests of a connection and decodes their responses, in HTTP/1.1 or HTTP/2. Pure.
 //!
-//! The load generator shares a core with the server. A complete client would take as long for a request as a proxy
-//! does, and its queue would be all that is measured.
+//! The load generator shares a core with the server. A full client would take as long per request
+//! as a proxy does, and the results would only measure its own queue.
 
 use crate::http::site::{BODY, HOST};
 use anyhow::{Context, bail, ensure};
 
-/// How clients speak.
+/// The protocol of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
     /// HTTP/1.1 without encryption.
@@ -29,19 +29,19 @@ const END_HEADERS: u8 = 4;
 
 /// `GET`, `https` and `/` in the static table of HPACK (RFC 7541, appendix A).
 const GET_ROOT: [u8; 3] = [0x82, 0x87, 0x84];
-/// An `:authority` that goes into the dynamic table, and the first entry there.
+/// An `:authority` that is added to the dynamic table, and the index of the first entry there.
 const NEW_AUTHORITY: u8 = 0x41;
 const SAME_AUTHORITY: u8 = 0xbe;
-/// Bytes of bodies that a connection may get: more than any round has.
+/// Flow control window of a connection: more than any round transfers.
 const WINDOW: u32 = 1 << 30;
 
-/// One connection, as its client sees it. `T`: what the client remembers of a request.
+/// The client side of one connection. `T` is the context that the caller keeps for each request.
 #[derive(Debug)]
-pub(super) struct Conversation<T> {
+pub(super) struct Codec<T> {
     protocol: Protocol,
-    /// What is to be sent.
+    /// Bytes to send.
     pub(super) unsent: Vec<u8>,
-    /// The beginning of an answer or a frame.
+    /// An incomplete response or frame.
     unread: Vec<u8>,
     open: Vec<Open<T>>,
     next_stream: u32,
@@ -50,12 +50,12 @@ pub(super) struct Conversation<T> {
 #[derive(Debug)]
 struct Open<T> {
     stream: u32,
-    /// Bytes of the body that have come.
+    /// Bytes of the body received so far.
     body: usize,
     note: T,
 }
 
-impl<T> Conversation<T> {
+impl<T> Codec<T> {
     pub(super) fn new(protocol: Protocol) -> Self {
         let mut unsent = Vec::new();
         if protocol == Protocol::Http2Tls {
@@ -66,8 +66,8 @@ impl<T> Conversation<T> {
         Self { protocol, unsent, unread: Vec::new(), open: Vec::new(), next_stream: 1 }
     }
 
-    /// Begins a request.
-    pub(super) fn ask(&mut self, note: T) {
+    /// Queues a request.
+    pub(super) fn request(&mut self, note: T) {
         let (stream, out) = (self.next_stream, &mut self.unsent);
         let host = HOST.as_bytes();
         let [.., length] = host.len().to_be_bytes();
@@ -87,16 +87,16 @@ impl<T> Conversation<T> {
         self.open.push(Open { stream, body: 0, note });
     }
 
-    /// Reads what the proxy has sent, and adds the requests that are answered now. Anything but the server's own
-    /// body is an error: a proxy that refuses requests would look fast.
-    pub(super) fn receive(&mut self, bytes: &[u8], answered: &mut Vec<T>) -> anyhow::Result<()> {
+    /// Decodes bytes from the proxy, and appends the requests that have completed. Anything but the
+    /// server's own body is an error, since a proxy that rejects requests would look fast.
+    pub(super) fn receive(&mut self, bytes: &[u8], completed: &mut Vec<T>) -> anyhow::Result<()> {
         let mut unread = std::mem::take(&mut self.unread);
         unread.extend_from_slice(bytes);
         let mut rest = unread.as_slice();
         while let Some(after) = match self.protocol {
             _ if rest.is_empty() => None,
-            Protocol::Http1 => self.read_answer(rest, answered)?,
-            Protocol::Http2Tls => self.read_frame(rest, answered)?,
+            Protocol::Http1 => self.read_response(rest, completed)?,
+            Protocol::Http2Tls => self.read_frame(rest, completed)?,
         } {
             rest = after;
         }
@@ -105,31 +105,31 @@ impl<T> Conversation<T> {
         Ok(())
     }
 
-    /// Returns what follows the first answer, if that is whole.
-    fn read_answer<'a>(
+    /// Returns the bytes after the first response, if that is complete.
+    fn read_response<'a>(
         &mut self,
         bytes: &'a [u8],
-        answered: &mut Vec<T>,
+        completed: &mut Vec<T>,
     ) -> anyhow::Result<Option<&'a [u8]>> {
         let mut lines = [httparse::EMPTY_HEADER; 16];
         let mut head = httparse::Response::new(&mut lines);
         let httparse::Status::Complete(length) = head.parse(bytes)? else {
             return Ok(None);
         };
-        ensure!(head.code == Some(200), "an answer has {:?}", head.code);
-        let Some((answer, rest)) = bytes.split_at_checked(length + BODY.len()) else {
+        ensure!(head.code == Some(200), "a response has status {:?}", head.code);
+        let Some((response, rest)) = bytes.split_at_checked(length + BODY.len()) else {
             return Ok(None);
         };
-        ensure!(answer.ends_with(BODY.as_bytes()), "another body has come");
-        answered.push(self.open.pop().context("nobody has asked")?.note);
+        ensure!(response.ends_with(BODY.as_bytes()), "unexpected body");
+        completed.push(self.open.pop().context("a response without a request")?.note);
         Ok(Some(rest))
     }
 
-    /// Returns what follows the first frame, if that is whole.
+    /// Returns the bytes after the first frame, if that is complete.
     fn read_frame<'a>(
         &mut self,
         bytes: &'a [u8],
-        answered: &mut Vec<T>,
+        completed: &mut Vec<T>,
     ) -> anyhow::Result<Option<&'a [u8]>> {
         let Some((&[a, b, c, kind, flags, stream @ ..], rest)) = bytes.split_first_chunk::<9>()
         else {
@@ -147,19 +147,19 @@ impl<T> Conversation<T> {
                     .iter_mut()
                     .enumerate()
                     .find(|(_, open)| open.stream == stream)
-                    .context("nobody has asked")?;
+                    .context("a response without a request")?;
                 let data = if kind == DATA { payload } else { &[] };
                 let expected = BODY.as_bytes().get(open.body..open.body + data.len());
-                ensure!(expected == Some(data), "another body has come");
+                ensure!(expected == Some(data), "unexpected body");
                 open.body += data.len();
                 if flags & END_STREAM != 0 {
-                    ensure!(open.body == BODY.len(), "an answer has ended too soon");
-                    answered.push(self.open.swap_remove(at).note);
+                    ensure!(open.body == BODY.len(), "truncated response");
+                    completed.push(self.open.swap_remove(at).note);
                 }
             }
             SETTINGS if flags & ACK == 0 => frame(&mut self.unsent, SETTINGS, ACK, 0, &[]),
             PING if flags & ACK == 0 => frame(&mut self.unsent, PING, ACK, 0, &[payload]),
-            RST_STREAM | GOAWAY => bail!("the proxy breaks off: frame {kind}, {payload:?}"),
+            RST_STREAM | GOAWAY => bail!("the proxy aborted: frame {kind}, {payload:?}"),
             _ => {}
         }
         Ok(Some(rest))
@@ -178,15 +178,16 @@ fn frame(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[&[u8]])
 mod tests {
     use super::*;
 
-    /// Asks for each of `notes`, and returns those that `bytes` answer. They come one by one.
-    fn answered(protocol: Protocol, notes: &str, bytes: &[u8]) -> anyhow::Result<String> {
-        let mut conversation = Conversation::new(protocol);
-        notes.chars().for_each(|note| conversation.ask(note));
-        let mut answered = Vec::new();
+    /// Sends a request for each of `notes`, feeds in `bytes` one at a time, and returns the
+    /// completed requests.
+    fn completed(protocol: Protocol, notes: &str, bytes: &[u8]) -> anyhow::Result<String> {
+        let mut codec = Codec::new(protocol);
+        notes.chars().for_each(|note| codec.request(note));
+        let mut completed = Vec::new();
         for byte in bytes {
-            conversation.receive(&[*byte], &mut answered)?;
+            codec.receive(&[*byte], &mut completed)?;
         }
-        Ok(answered.into_iter().collect())
+        Ok(completed.into_iter().collect())
     }
 
     fn frames(all: &[(u8, u8, u32, &str)]) -> Vec<u8> {
@@ -198,15 +199,15 @@ mod tests {
     }
 
     #[test]
-    fn a_request_counts_with_the_last_byte_of_its_answer() {
-        let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\nhello\n";
-        assert_eq!(answered(Protocol::Http1, "a", answer).unwrap(), "a");
-        let most = &answer[..answer.len() - 1];
-        assert_eq!(answered(Protocol::Http1, "a", most).unwrap(), "");
+    fn a_request_completes_with_the_last_byte_of_its_response() {
+        let response = b"HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\nhello\n";
+        assert_eq!(completed(Protocol::Http1, "a", response).unwrap(), "a");
+        let most = &response[..response.len() - 1];
+        assert_eq!(completed(Protocol::Http1, "a", most).unwrap(), "");
     }
 
     #[test]
-    fn streams_are_answered_in_any_order() {
+    fn streams_complete_in_any_order() {
         let bytes = frames(&[
             (HEADERS, END_HEADERS, 1, "?"),
             (DATA, 0, 1, "hel"),
@@ -214,14 +215,14 @@ mod tests {
             (DATA, 0, 3, BODY),
             (DATA, END_STREAM, 1, "lo\n"),
         ]);
-        assert_eq!(answered(Protocol::Http2Tls, "abc", &bytes).unwrap(), "ca");
+        assert_eq!(completed(Protocol::Http2Tls, "abc", &bytes).unwrap(), "ca");
     }
 
     #[test]
-    fn what_the_server_has_not_answered_is_an_error() {
-        for answer in ["502 Bad\r\n\r\nhello\n", "200 OK\r\n\r\nsorry\n"] {
-            let answer = format!("HTTP/1.1 {answer}");
-            assert!(answered(Protocol::Http1, "a", answer.as_bytes()).is_err());
+    fn a_response_that_is_not_from_the_server_is_an_error() {
+        for response in ["502 Bad\r\n\r\nhello\n", "200 OK\r\n\r\nsorry\n"] {
+            let response = format!("HTTP/1.1 {response}");
+            assert!(completed(Protocol::Http1, "a", response.as_bytes()).is_err());
         }
         for bad in [
             (DATA, END_STREAM, 1, "sorry\n"),
@@ -230,7 +231,7 @@ mod tests {
             (RST_STREAM, 0, 1, "code"),
             (GOAWAY, 0, 0, "lastcode"),
         ] {
-            let read = answered(Protocol::Http2Tls, "a", &frames(&[bad]));
+            let read = completed(Protocol::Http2Tls, "a", &frames(&[bad]));
             assert!(read.is_err(), "{bad:?}");
         }
     }

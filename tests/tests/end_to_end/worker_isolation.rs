@@ -1,5 +1,5 @@
-//! What the machine of a worker can be made to tell: its memory, its disk and what it receives hold
-//! what its own tasks need, and of everything else nothing.
+//! Least privilege for workers: a worker's memory, disk and received messages contain only what its
+//! own tasks need.
 
 use anyhow::Context;
 use std::collections::BTreeSet;
@@ -9,11 +9,11 @@ use weft_proto::time::{Clock, SystemClock};
 use weft_rig::Host;
 use weft_tests::{Cluster, FakeAgent, SecretPatterns, files, memory};
 
-/// What tasks of the worker use.
-const SHOWN: [&str; 4] =
+/// Canaries that tasks on the worker use.
+const NEEDED: [&str; 4] =
     ["shown-secret-5d1c07", "shown-config-5d1c07", "shown-env-5d1c07", "shown-service-5d1c07"];
-/// What they do not.
-const HIDDEN: [&str; 11] = [
+/// Canaries that they do not use.
+const NOT_NEEDED: [&str; 11] = [
     "hidden-secret-9e44ab",
     "hidden-config-9e44ab",
     "hidden-env-9e44ab",
@@ -27,13 +27,13 @@ const HIDDEN: [&str; 11] = [
     "hidden-tunnel-9e44ab",
 ];
 
-type Named = Vec<(String, Vec<u8>)>;
+type NamedPatterns = Vec<(String, Vec<u8>)>;
 
-fn texts(texts: &[&str]) -> Named {
+fn texts(texts: &[&str]) -> NamedPatterns {
     texts.iter().map(|text| ((*text).to_owned(), text.as_bytes().to_vec())).collect()
 }
 
-/// A file outside of all nodes' directories.
+/// Creates a file outside of all nodes' directories.
 fn file(text: &str) -> anyhow::Result<tempfile::NamedTempFile> {
     let file = tempfile::NamedTempFile::new()?;
     fs::write(file.path(), text)?;
@@ -41,10 +41,10 @@ fn file(text: &str) -> anyhow::Result<tempfile::NamedTempFile> {
 }
 
 fn path(file: &tempfile::NamedTempFile) -> anyhow::Result<&str> {
-    file.path().to_str().context("a path that is text")
+    file.path().to_str().context("the path is not UTF-8")
 }
 
-/// A service of one task that has a secret, a config, a variable and a network.
+/// Creates a service with one task, a secret, a config, a variable and a network.
 fn service(manager: &Host, kind: &str, mark: &str, place: &str) -> anyhow::Result<()> {
     let named = |what: &str| format!("{kind}-{what}-{mark}");
     manager.weft_ok(&["network", "create", &named("network")])?;
@@ -76,9 +76,9 @@ fn service(manager: &Host, kind: &str, mark: &str, place: &str) -> anyhow::Resul
     Ok(())
 }
 
-/// The cluster's root, made here, so that its key is known here.
-fn own_root(cluster: &Cluster) -> anyhow::Result<Named> {
-    let manager = cluster.founder();
+/// Rotates the cluster to a root that is generated here, so that the test knows its key.
+fn rotate_to_known_root(cluster: &Cluster) -> anyhow::Result<NamedPatterns> {
+    let manager = cluster.first_manager();
     let info = manager.weft_json(&["cluster", "info", "--format", "json"])?;
     let id = info["cluster_id"].as_str().context("a cluster")?.parse()?;
     let root = Root::create(id, SystemClock.now())?;
@@ -90,41 +90,41 @@ fn own_root(cluster: &Cluster) -> anyhow::Result<Named> {
     Ok(vec![("the root's key".to_owned(), line.as_bytes().to_vec())])
 }
 
-/// Keys and tokens, as text and as what the text stands for.
-fn secrets(cluster: &Cluster) -> anyhow::Result<(Named, Named)> {
-    let manager = cluster.founder();
-    let said =
+/// Returns keys and tokens, both encoded and decoded.
+fn secrets(cluster: &Cluster) -> anyhow::Result<(NamedPatterns, NamedPatterns)> {
+    let manager = cluster.first_manager();
+    let output =
         |args: &[&str]| -> anyhow::Result<String> { Ok(manager.weft_ok(args)?.trim().to_owned()) };
-    let (mut written, mut raw) = (own_root(cluster)?, Vec::new());
-    // The worker has seen the one it joined with.
+    let (mut written, mut raw) = (rotate_to_known_root(cluster)?, Vec::new());
+    // The worker knows the token that it joined with.
     manager.weft_ok(&["cluster", "join-token", "worker", "--rotate"])?;
     for role in ["worker", "manager"] {
-        let text = said(&["cluster", "join-token", role, "--quiet"])?;
+        let text = output(&["cluster", "join-token", role, "--quiet"])?;
         let secret = text.rsplit('_').next().context("a secret")?;
         let name = format!("the {role} token");
         written.push((name.clone(), secret.as_bytes().to_vec()));
         let token = JoinToken::parse(&text)?;
         raw.push((name, token.secret().as_bytes().to_vec()));
     }
-    let text = said(&["cluster", "unlock-key", "--quiet"])?;
+    let text = output(&["cluster", "unlock-key", "--quiet"])?;
     let key = UnlockKey::parse(&text)?;
     raw.push(("the unlock key".to_owned(), key.as_bytes().to_vec()));
     Ok((written, raw))
 }
 
-/// Two of the workers share an encrypted network, and keys.
-fn pair(cluster: &Cluster, worker: &Host) -> anyhow::Result<(Vec<FakeAgent>, Named)> {
-    let manager = cluster.founder();
+/// Makes two of the workers share an encrypted network, and so a key.
+fn pair(cluster: &Cluster, worker: &Host) -> anyhow::Result<(Vec<FakeAgent>, NamedPatterns)> {
+    let manager = cluster.first_manager();
     let managers = [manager.addr()];
     let mut pair = Vec::new();
-    // On the routing mesh are all nodes; this is about who shares a network.
+    // The routing mesh spans all nodes, but this test is about nodes that share a network.
     manager.weft_ok(&["cluster", "update", "--ingress-encrypted", "false"])?;
     for (host, number) in cluster.workers[1..].iter().zip(1..) {
         host.stop_daemon()?;
         pair.push(FakeAgent::start(host, number, &managers)?);
     }
-    cluster.wait("a network that is encrypted", || {
-        let encrypted = ["network", "create", "--opt", "encrypted=true", HIDDEN[10]];
+    cluster.wait("an encrypted network", || {
+        let encrypted = ["network", "create", "--opt", "encrypted=true", NOT_NEEDED[10]];
         manager.weft_ok(&encrypted).ok()
     })?;
     manager.weft_ok(&[
@@ -132,9 +132,9 @@ fn pair(cluster: &Cluster, worker: &Host) -> anyhow::Result<(Vec<FakeAgent>, Nam
         "create",
         "-d",
         "--name",
-        HIDDEN[9],
+        NOT_NEEDED[9],
         "--network",
-        HIDDEN[10],
+        NOT_NEEDED[10],
         "--replicas",
         "2",
         "--replicas-max-per-node",
@@ -160,29 +160,37 @@ fn pair(cluster: &Cluster, worker: &Host) -> anyhow::Result<(Vec<FakeAgent>, Nam
 #[test]
 fn a_worker_holds_and_receives_nothing_that_its_own_tasks_do_not_need() -> anyhow::Result<()> {
     let cluster = Cluster::start_with("canaries", 1, 3, &["--autolock"])?;
-    let (manager, worker) = (cluster.founder(), &cluster.workers[0]);
+    let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
     let (written, raw) = secrets(&cluster)?;
     let user = file("")?;
     fs::remove_file(user.path())?;
-    manager.weft_ok(&["user", "create", HIDDEN[6], "--role", "viewer", "--out", path(&user)?])?;
+    manager.weft_ok(&[
+        "user",
+        "create",
+        NOT_NEEDED[6],
+        "--role",
+        "viewer",
+        "--out",
+        path(&user)?,
+    ])?;
     let token = ["cluster", "join-token", "create", "-q", "--role", "worker"];
-    manager.weft_ok(&[&token[..], &["--name", HIDDEN[7]]].concat())?;
-    let label = format!("canary={}", HIDDEN[8]);
+    manager.weft_ok(&[&token[..], &["--name", NOT_NEEDED[7]]].concat())?;
+    let label = format!("canary={}", NOT_NEEDED[8]);
     manager.weft_ok(&["node", "update", manager.name(), "--label-add", &label])?;
     let at = |host: &Host| format!("node.hostname=={}", host.name());
     service(manager, "shown", "5d1c07", &at(worker))?;
     service(manager, "hidden", "9e44ab", &at(manager))?;
 
     let (pair, keys) = pair(&cluster, worker)?;
-    cluster.wait_running(SHOWN[3], 1)?;
-    cluster.wait_running(HIDDEN[4], 1)?;
+    cluster.wait_running(NEEDED[3], 1)?;
+    cluster.wait_running(NOT_NEEDED[4], 1)?;
 
-    let shown = SecretPatterns::new(texts(&SHOWN));
-    let known = [texts(&HIDDEN), written].concat();
+    let shown = SecretPatterns::new(texts(&NEEDED));
+    let known = [texts(&NOT_NEEDED), written].concat();
     let hidden = SecretPatterns::new([known.clone(), keys, raw].concat());
     let known = SecretPatterns::new(known);
 
-    // The search finds what there is, in a manager and in the worker.
+    // First check that the scan finds what is there, in a manager and in the worker.
     let found = memory(manager, &known)?;
     assert_eq!(found.names, known.names(), "in {} bytes of the manager", found.bytes);
     let found = memory(worker, &shown)?;
@@ -191,26 +199,26 @@ fn a_worker_holds_and_receives_nothing_that_its_own_tasks_do_not_need() -> anyho
     assert_eq!(found.names, BTreeSet::new(), "in {} bytes of the worker", found.bytes);
     println!("memory of the worker: {} bytes, {} canaries", found.bytes, hidden.names().len());
 
-    // Its disk has what its tasks are, sealed or in /run, and no data of secrets.
+    // Its disk has the specs of its tasks, encrypted or in /run, and no secret data.
     let found = files(worker, &hidden)?;
     assert_eq!(found.names, BTreeSet::new());
-    let found = files(worker, &SecretPatterns::new(texts(&SHOWN[..1])))?;
+    let found = files(worker, &SecretPatterns::new(texts(&NEEDED[..1])))?;
     assert_eq!(found.names, BTreeSet::new());
     println!("files of the worker: {} bytes", found.bytes);
 
-    // And whoever has its key and its certificate is told no more.
+    // An attacker with its key and certificate receives nothing more.
     worker.kill_daemon()?;
     let thief = FakeAgent::start(worker, 9, &[manager.addr()])?;
-    cluster.wait("what the worker's identity is told", || {
-        (shown.among(&thief.heard()) == shown.names()).then_some(())
+    cluster.wait("messages for the worker's identity", || {
+        (shown.among(&thief.messages()) == shown.names()).then_some(())
     })?;
-    // A while later, after changes that do not concern it.
-    manager.weft_ok(&["service", "update", HIDDEN[4], "--env-add", "MORE=1"])?;
-    // The thief stops no task, so the new one must not wait for the old one's end.
+    // Check again after changes that do not concern this worker.
+    manager.weft_ok(&["service", "update", NOT_NEEDED[4], "--env-add", "MORE=1"])?;
+    // The fake agent never stops a task, so the new task must not wait for the old one to stop.
     manager.weft_ok(&[
         "service",
         "update",
-        SHOWN[3],
+        NEEDED[3],
         "-d",
         "--update-order",
         "start-first",
@@ -218,10 +226,10 @@ fn a_worker_holds_and_receives_nothing_that_its_own_tasks_do_not_need() -> anyho
         "NEWS=news-5d1c07",
     ])?;
     let news = SecretPatterns::new(texts(&["news-5d1c07"]));
-    cluster.wait("news", || (!news.among(&thief.heard()).is_empty()).then_some(()))?;
-    let heard = thief.heard();
-    assert_eq!(hidden.among(&heard), BTreeSet::new());
-    println!("messages to the worker: {} bytes", heard.len());
+    cluster.wait("new messages", || (!news.among(&thief.messages()).is_empty()).then_some(()))?;
+    let messages = thief.messages();
+    assert_eq!(hidden.among(&messages), BTreeSet::new());
+    println!("messages to the worker: {} bytes", messages.len());
     drop((thief, pair));
     cluster.down()
 }

@@ -1,19 +1,19 @@
-//! What a thief reads on the disks of a manager and of a worker: every byte of every file is looked
-//! at.
+//! Encryption at rest: scans every byte of every file on a manager and a worker for what a stolen
+//! disk would reveal.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use weft_rig::Host;
-use weft_tests::{CEILING, Cluster};
+use weft_tests::{Cluster, TIMEOUT};
 
-/// In names, labels, environments and hosts of everything that is made.
+/// Part of the names, labels, environment variables and hosts of all created objects.
 const CANARY: &str = "kanarienvogel";
-/// Text that long is not found in sealed bytes by accident.
-const TEXT: usize = 24;
-/// Bytes that are looked at together, and the bits that each of them must tell. Sealed ones tell 7.9, and
-/// somewhat less where many small groups have heads that are not sealed; messages with names tell 5 to 6.
-const BLOCK: usize = 4096;
-const BITS: f64 = 6.8;
+/// Minimum length of a printable string that does not occur in ciphertext by accident.
+const MIN_STRING_LEN: usize = 24;
+/// Block size, and the minimum entropy per byte in bits. Ciphertext has 7.9, and somewhat less
+/// where many small records have plaintext headers; messages with names have 5 to 6.
+const BLOCK_BYTES: usize = 4096;
+const MIN_ENTROPY_BITS: f64 = 6.8;
 
 struct File {
     path: PathBuf,
@@ -26,7 +26,7 @@ impl File {
         windows.into_iter().any(|at| at.eq_ignore_ascii_case(text.as_bytes()))
     }
 
-    /// How many bits a byte tells (Shannon), in each whole block up to the last byte that was written.
+    /// Shannon entropy in bits per byte, for each full block up to the last byte written.
     fn entropy(&self) -> Vec<f64> {
         let end = self.bytes.iter().rposition(|byte| *byte != 0);
         let written = &self.bytes[..end.map_or(0, |last| last + 1)];
@@ -36,10 +36,10 @@ impl File {
             let shares = counts
                 .iter()
                 .filter(|count| **count > 0)
-                .map(|count| f64::from(*count) / BLOCK as f64);
+                .map(|count| f64::from(*count) / BLOCK_BYTES as f64);
             -shares.map(|share| share * share.log2()).sum::<f64>()
         };
-        written.chunks_exact(BLOCK).map(bits).collect()
+        written.chunks_exact(BLOCK_BYTES).map(bits).collect()
     }
 
     fn is(&self, end: &str) -> bool {
@@ -47,16 +47,16 @@ impl File {
     }
 
     /// What `strings` would print.
-    fn texts(&self) -> Vec<String> {
+    fn strings(&self) -> Vec<String> {
         self.bytes
             .split(|byte| !(b' '..=b'~').contains(byte))
-            .filter(|run| run.len() >= TEXT)
+            .filter(|run| run.len() >= MIN_STRING_LEN)
             .map(|run| String::from_utf8_lossy(run).into_owned())
             .collect()
     }
 }
 
-/// All files, links not followed: what they lead to outside is not on this disk.
+/// Reads all files without following symlinks, whose targets may not be on this disk.
 fn files(dir: &Path) -> anyhow::Result<Vec<File>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir)? {
@@ -72,18 +72,18 @@ fn files(dir: &Path) -> anyhow::Result<Vec<File>> {
     Ok(found)
 }
 
-/// A cluster of one manager and one worker with a canary wherever people can put one.
+/// Starts a manager and a worker, with a canary in every field that users can set.
 fn with_canaries(name: &str, options: &[&str]) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start_with(name, 1, 1, options)?;
-    let founder = cluster.founder();
+    let first_manager = cluster.first_manager();
     let net = format!("{CANARY}-net");
-    founder.weft_ok(&["network", "create", &net])?;
+    first_manager.weft_ok(&["network", "create", &net])?;
     for node in ["n1", "n2"] {
         let label = format!("{CANARY}={CANARY}");
-        founder.weft_ok(&["node", "update", "--label-add", &label, node])?;
+        first_manager.weft_ok(&["node", "update", "--label-add", &label, node])?;
     }
     let env = format!("PASSWORD={CANARY}");
-    founder.weft_ok(&[
+    first_manager.weft_ok(&[
         "service",
         "create",
         "--name",
@@ -101,11 +101,11 @@ fn with_canaries(name: &str, options: &[&str]) -> anyhow::Result<Cluster> {
         "whoami",
     ])?;
     cluster.wait_running(CANARY, 4)?;
-    cluster.wait_answers(cluster.nodes(), 8000)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
     Ok(cluster)
 }
 
-/// Names, tokens and keys are nowhere but in the files that `keys` names.
+/// Checks that names, tokens and keys appear only in the files listed in `keys`.
 fn check(host: &Host, cluster: &str, secrets: &[&str], keys: &[&str]) -> anyhow::Result<()> {
     let all = files(&host.state_dir())?;
     assert!(all.len() > 3, "there is something to look at");
@@ -113,19 +113,23 @@ fn check(host: &Host, cluster: &str, secrets: &[&str], keys: &[&str]) -> anyhow:
     for log in all.iter().filter(raft) {
         let least = log.entropy().into_iter().fold(8.0, f64::min);
         println!("{}: {least:.2} bits", log.path.display());
-        assert!(least > BITS, "{} is not sealed all over: {least:.2}", log.path.display());
+        assert!(
+            least > MIN_ENTROPY_BITS,
+            "{} is not sealed all over: {least:.2}",
+            log.path.display()
+        );
     }
     for file in &all {
         let path = file.path.display();
         if keys.iter().any(|end| file.is(end)) {
             continue;
         }
-        assert!(!file.has(CANARY), "{path} names what people named");
+        assert!(!file.has(CANARY), "{path} contains a canary");
         for secret in ["WFTKN_", "WFLK_", "PRIVATE KEY"].iter().chain(secrets) {
             assert!(!file.has(secret), "{path} holds a secret: {secret:.6}");
         }
         if file.is(".pb") || path.to_string().contains("/raft/") {
-            for text in file.texts() {
+            for text in file.strings() {
                 assert!(text.contains(cluster), "{path} holds text: {text}");
             }
         }
@@ -139,11 +143,11 @@ fn cluster_id(host: &Host) -> anyhow::Result<String> {
 }
 
 #[test]
-fn a_stolen_disk_names_nothing_and_with_autolock_nothing_on_it_opens_it() -> anyhow::Result<()> {
+fn a_stolen_disk_reveals_no_names_and_with_autolock_holds_no_usable_key() -> anyhow::Result<()> {
     for (name, options) in [("stolen", &[][..]), ("stolen-lock", &["--autolock"][..])] {
         let locked = !options.is_empty();
         let cluster = with_canaries(name, options)?;
-        let (manager, worker) = (cluster.founder(), &cluster.workers[0]);
+        let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
         let id = cluster_id(manager)?;
         let token = manager.weft_ok(&["cluster", "join-token", "worker", "--quiet"])?;
         let secret = token.trim().rsplit('_').next().unwrap_or("?").to_owned();
@@ -153,7 +157,7 @@ fn a_stolen_disk_names_nothing_and_with_autolock_nothing_on_it_opens_it() -> any
         let open = ["raft.key", "agent.key", "node.key"];
         let keys: &[&str] = if locked { &[] } else { &open };
         check(manager, &id, &[&secret], keys)?;
-        // A worker's key opens what that worker may know anyway.
+        // A worker's key decrypts only what that worker may know anyway.
         check(worker, &id, &[&secret], &["agent.key", "node.key"])?;
         let names = files(&manager.state_dir())?;
         let has = |end: &str| names.iter().any(|file| file.is(end));
@@ -167,7 +171,7 @@ fn a_stolen_disk_names_nothing_and_with_autolock_nothing_on_it_opens_it() -> any
         if !locked {
             for host in cluster.nodes() {
                 host.start_daemon()?;
-                host.wait_ready(CEILING)?;
+                host.wait_ready(TIMEOUT)?;
             }
             cluster.wait_for_nodes(2)?;
             cluster.wait_running(CANARY, 4)?;

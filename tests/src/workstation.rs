@@ -1,4 +1,4 @@
-//! Works as people do: on a machine outside of the cluster, with contexts of their own.
+//! Runs the CLI as a remote user does: on a machine outside of the cluster, with a context.
 
 use crate::cluster::{Cluster, weft_binary};
 use anyhow::{Context, ensure};
@@ -6,42 +6,42 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use weft_rig::Host;
 
-/// A machine outside of the cluster, with contexts of several people.
+/// A machine outside of the cluster, with the contexts of several users.
 #[derive(Debug)]
-pub struct Desk<'a> {
+pub struct Workstation<'a> {
     /// The machine.
     pub host: &'a Host,
     dir: tempfile::TempDir,
 }
 
-impl<'a> Desk<'a> {
-    /// A machine without any context.
+impl<'a> Workstation<'a> {
+    /// Creates a workstation without contexts.
     pub fn new(host: &'a Host) -> anyhow::Result<Self> {
         let dir = tempfile::tempdir()?;
         Ok(Self { host, dir })
     }
 
-    /// Creates a user of the cluster, and a context of the same name here.
-    pub fn hire(&self, cluster: &Cluster, name: &str, words: &[&str]) -> anyhow::Result<()> {
+    /// Creates a user in the cluster, and imports a context of the same name.
+    pub fn add_user(&self, cluster: &Cluster, name: &str, args: &[&str]) -> anyhow::Result<()> {
         let bundle = self.path(name).display().to_string();
-        let create = [&["user", "create", name, "--out", &bundle], words].concat();
-        cluster.founder().weft_ok(&create)?;
+        let create = [&["user", "create", name, "--out", &bundle], args].concat();
+        cluster.first_manager().weft_ok(&create)?;
         let import = ["context", "import", &bundle, "--name", name];
         let (code, _, err) = self.weft("local", &import)?;
         ensure!(code == 0, "{err}");
         Ok(())
     }
 
-    /// A file of the machine.
+    /// Returns the path of a file on the machine.
     pub fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
-    /// A command of `weft` in a person's context, not run yet.
-    pub fn command(&self, who: &str, args: &[&str]) -> anyhow::Result<Command> {
+    /// Builds a `weft` command in a user's context.
+    pub fn command(&self, user: &str, args: &[&str]) -> anyhow::Result<Command> {
         let mut command = Command::new(weft_binary()?);
         command
-            .args(["--context", who])
+            .args(["--context", user])
             .args(args)
             .current_dir(self.dir.path())
             .env("WEFT_CONFIG", self.path("config"))
@@ -58,9 +58,9 @@ impl<'a> Desk<'a> {
         Ok(self.host.netns().run(move || command.spawn())??)
     }
 
-    /// Exit code and both texts.
-    pub fn weft(&self, who: &str, args: &[&str]) -> anyhow::Result<(i32, String, String)> {
-        let output = self.spawn(self.command(who, args)?)?.wait_with_output()?;
+    /// Runs `weft`, and returns its exit code, stdout and stderr.
+    pub fn weft(&self, user: &str, args: &[&str]) -> anyhow::Result<(i32, String, String)> {
+        let output = self.spawn(self.command(user, args)?)?.wait_with_output()?;
         Ok((
             output.status.code().context("weft was killed")?,
             String::from_utf8(output.stdout)?,
@@ -68,19 +68,25 @@ impl<'a> Desk<'a> {
         ))
     }
 
-    /// What a command of `ada` says, which must succeed.
+    /// Runs a command as `ada`, and returns its output. It must succeed.
     pub fn ok(&self, args: &[&str]) -> anyhow::Result<String> {
         let (code, out, err) = self.weft("ada", args)?;
-        ensure!(code == 0, "weft {args:?} ends with {code}: {err}");
+        ensure!(code == 0, "weft {args:?} exited with {code}: {err}");
         Ok(out)
     }
 
-    /// Checks the exit code, and that this is said: Docker says why on standard output.
-    pub fn fails(&self, who: &str, args: &[&str], code: i32, says: &str) -> anyhow::Result<()> {
-        let (found, out, err) = self.weft(who, args)?;
+    /// Checks the exit code and the error message. Includes stdout, where Docker prints the reason.
+    pub fn fails(
+        &self,
+        user: &str,
+        args: &[&str],
+        code: i32,
+        expected: &str,
+    ) -> anyhow::Result<()> {
+        let (found, out, err) = self.weft(user, args)?;
         let err = out + &err;
-        ensure!(found == code, "weft {args:?} ends with {found}: {err}");
-        ensure!(err.contains(says), "weft {args:?} says {err:?}, without {says:?}");
+        ensure!(found == code, "weft {args:?} exited with {found}: {err}");
+        ensure!(err.contains(expected), "weft {args:?} printed {err:?}, without {expected:?}");
         ensure!(!err.contains("panicked") && !err.contains("Status {"), "{err}");
         Ok(())
     }
