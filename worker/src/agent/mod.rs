@@ -28,19 +28,9 @@ pub use revision_check::{RevisionCheck, check_revision};
 pub use session_loop::{Agent, CertificateValidity, Dial, Hello};
 pub use trace::{NodeSnapshot, Tracer};
 
-use std::error::Error;
+use weft_proto::error_chain::with_sources;
 
 /// Formats a failed gRPC call for users, with its causes.
 fn status_message(status: &tonic::Status) -> String {
-    if let Some(reason) = weft_pki::explain(status) {
-        return reason;
-    }
-    let causes = std::iter::successors(status.source(), |error| (*error).source());
-    let mut text = status.message().to_owned();
-    for cause in causes.map(ToString::to_string) {
-        if !text.contains(&cause) {
-            text = format!("{text}: {cause}");
-        }
-    }
-    text
+    weft_pki::explain(status).unwrap_or_else(|| with_sources(status.message().to_owned(), status))
 }

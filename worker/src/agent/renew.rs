@@ -5,7 +5,6 @@ use crate::desired::Desired;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
-use std::error::Error;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,6 +14,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 use weft_pki::renewal::{Policy, RenewalAction, renewal_action};
+use weft_proto::error_chain::sources;
 use weft_pki::{
     CertificateChain, ChainError, Credentials, CredentialsError, KeyError, Keystore, KeystoreError,
     LiveCredentials, PrivateKey, RequestError, TrustBundleError, certificate_request,
@@ -150,7 +150,7 @@ impl Renewal {
                     continue;
                 }
                 Ok(Err(error)) => {
-                    let causes: Vec<_> = std::iter::successors(error.source(), |e| (*e).source())
+                    let causes: Vec<_> = sources(&error)
                         .map(ToString::to_string)
                         .collect();
                     warn!(%error, ?causes, "the certificate is not renewed yet");

@@ -27,7 +27,6 @@ pub use problems::finding;
 pub use process::{ENVIRONMENT, clear};
 
 use crate::desired::Desired;
-use crate::network::error_chain;
 use crate::network::peers::PeerHealth;
 use process::RouterProcess;
 use progress::Progress;
@@ -38,6 +37,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
+use weft_proto::error_chain::error_chain;
 use weft_runtime::companion::CompanionConfig;
 
 /// Pause before a router that ended is started again, doubled for each time that it does not last.

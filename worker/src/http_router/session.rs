@@ -7,7 +7,6 @@ use super::process::Link;
 use super::progress::{DRAIN, Progress};
 use super::{Keeper, RouterError, process};
 use crate::desired::Desired;
-use crate::network::error_chain;
 use crate::network::peers::{PeerHealth, eject};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -18,6 +17,7 @@ use tokio::net::unix::OwnedWriteHalf;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
+use weft_proto::error_chain::error_chain;
 use weft_proto::NodeId;
 
 type Desires = watch::Receiver<Arc<Desired>>;

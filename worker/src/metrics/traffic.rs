@@ -3,7 +3,7 @@
 
 use crate::desired::Desired;
 use crate::network::encryption::{tunnel_address, tunnel_peers};
-use crate::network::{NetnsPaths, error_chain, ingress, overlay};
+use crate::network::{NetnsPaths, ingress, overlay};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use std::collections::BTreeMap;
@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::debug;
+use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::Counters;
 use weft_proto::NetworkId;
 use weft_proto::metrics::{Kind, Page, Source};

@@ -2,8 +2,6 @@
 
 use crate::network::dns::{BindError, StartError};
 use crate::network::task::vip::IpvsFault;
-use std::error::Error;
-use std::fmt::Write;
 use weft_kernel::conntrack::ConntrackError;
 use weft_kernel::netlink::{BadName, NetlinkError};
 use weft_kernel::netns::NetnsError;
@@ -114,16 +112,4 @@ pub enum NetworkError {
         /// Identifier of the network.
         network: weft_proto::NetworkId,
     },
-}
-
-/// Formats an error with all its causes in one line.
-pub fn error_chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        // Writing to a String does not fail.
-        let _ = write!(text, ": {error}");
-        cause = error.source();
-    }
-    text
 }

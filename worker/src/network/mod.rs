@@ -29,7 +29,7 @@ pub mod rules;
 mod service_view;
 pub mod task;
 
-pub use error::{NetworkError, error_chain};
+pub use error::NetworkError;
 pub use etc_files::{TaskFiles, hosts_file, task_files};
 pub use mac::mac_of;
 pub use netns_paths::NetnsPaths;

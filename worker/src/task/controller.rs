@@ -2,13 +2,13 @@
 //! for another.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
 use tracing::{info, warn};
 use weft_proto::TaskId;
+use weft_proto::error_chain::error_chain;
 use weft_runtime::{Runtime, RuntimeError, StopPolicy, TaskLaunch};
 
 /// Backoff before a failed stop or removal is retried; doubled up to `RETRY_MAX`.
@@ -182,11 +182,7 @@ struct JobError {
 
 impl From<&RuntimeError> for JobError {
     fn from(error: &RuntimeError) -> Self {
-        let words: Vec<_> =
-            std::iter::successors(Some(error as &dyn Error), |error| (*error).source())
-                .map(ToString::to_string)
-                .collect();
-        JobError { text: words.join(": "), permanent: matches!(error, RuntimeError::Launch { .. }) }
+        JobError { text: error_chain(error), permanent: matches!(error, RuntimeError::Launch { .. }) }
     }
 }
 

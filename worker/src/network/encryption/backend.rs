@@ -1,10 +1,10 @@
 //! Probes which WireGuard backend works on this node: the kernel's or the userspace one.
 
 use super::addresses::WG0;
-use crate::network::error_chain;
 use async_recursion::async_recursion as boxed;
 use std::path::Path;
 use std::str::FromStr;
+use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{Alias, IfName, Netlink};
 use weft_kernel::netns::Netns;
 use weft_kernel::wireguard::Wireguard;

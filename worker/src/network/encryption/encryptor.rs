@@ -5,7 +5,6 @@
 //! command line and no disk.
 
 use super::addresses::WG0;
-use crate::network::error_chain;
 use nix::sys::signal::{SigSet, Signal};
 use serde::{Deserialize, Serialize};
 use std::error::Error;
@@ -16,6 +15,7 @@ use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::{fs, io, thread};
+use weft_proto::error_chain::error_chain;
 use weft_kernel::netns::Netns;
 use weft_runtime::cgroup::{Cgroups, Group};
 use weft_wireguard::control::serve;

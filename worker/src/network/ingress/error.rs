@@ -1,6 +1,5 @@
 //! Errors of the routing mesh.
 
-use std::error::Error;
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -68,15 +67,4 @@ pub(super) enum MeshError {
     HostRules(#[source] NftError),
     #[error("the rules in the ingress namespace are not as they should be")]
     NetnsRules(#[source] NftError),
-}
-
-/// Formats an error with all its causes in one line.
-pub(super) fn error_chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text = format!("{text}: {error}");
-        cause = error.source();
-    }
-    text
 }

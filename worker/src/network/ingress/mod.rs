@@ -36,6 +36,7 @@ use std::path::PathBuf;
 
 use nix::errno::Errno;
 use tracing::warn;
+use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{IfName, Netlink};
 use weft_kernel::netns::{Netns, NetnsId};
 use weft_kernel::nft::{Batch, Nft};
@@ -52,7 +53,7 @@ pub use port_status::{PortStatus, port_status};
 pub use traffic::traffic;
 
 use devices::VxlanUnderlay;
-use error::{MeshError, error_chain};
+use error::MeshError;
 use host_ports::HostPorts;
 use mesh::Mesh;
 use names::{WEFT0, netns_path};

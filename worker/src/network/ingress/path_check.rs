@@ -7,6 +7,7 @@ use std::path::Path;
 
 use ipnet::IpNet;
 use tracing::warn;
+use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{FdbVia, IfName, Link, Netlink, OperState, RouteFilter};
 use weft_kernel::netns::Netns;
 use weft_proto::trace::PathElement;
@@ -15,7 +16,7 @@ use weft_proto::{NodeId, TaskId};
 use crate::desired::Desired;
 use crate::network::rules::installed;
 
-use super::error::{MeshError, error_chain};
+use super::error::MeshError;
 use super::mesh::Mesh;
 use super::names::{HOST0, VXI, netns_path, node_mac, port_alias};
 use super::netns_rules;

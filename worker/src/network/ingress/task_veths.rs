@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{
     Device, Family, IfName, Link, LinkIndex, Netlink, OperState, Route, Rule, VethEnd,
 };
@@ -12,7 +13,7 @@ use weft_kernel::sysctl;
 use weft_proto::TaskId;
 
 use super::devices::{delete_own_link, ensure_up, set_only_address, wait_for_carrier};
-use super::error::{MeshError, error_chain};
+use super::error::MeshError;
 use super::mesh::{Mesh, TaskEndpoint};
 use super::names::{EXT0, REPLY_PRIORITY, REPLY_TABLE, port_alias, port_macs, port_name};
 use super::routes::derived_ipv6;

@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use tracing::debug;
+use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{Counters, IfName, Netlink};
 use weft_kernel::netns::Netns;
 
-use super::error::{MeshError, error_chain};
+use super::error::MeshError;
 use super::names::{VXI, netns_path};
 
 /// Returns the traffic of the mesh; `None` while there is no mesh, or where it cannot be read.

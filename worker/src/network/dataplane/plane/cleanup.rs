@@ -3,9 +3,10 @@
 use super::DataPlane;
 use crate::network::dataplane::IngressPlane;
 use crate::network::node_networks::NodeNetworks;
-use crate::network::{NetnsPaths, error_chain, overlay};
+use crate::network::{NetnsPaths, overlay};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use weft_proto::error_chain::error_chain;
 use weft_kernel::netns::Netns;
 use weft_proto::{NetworkId, TaskId};
 
