@@ -2,15 +2,14 @@
 
 use crate::desired::Desired;
 use crate::task::NodeFacts;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::assignment::{HttpRouterRecord, HttpServiceRecord};
 use weft_proto::key::TunnelKey;
-use weft_proto::object::{Meta, Task, TaskStatus};
-use weft_proto::spec::TaskSpec;
-use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::fixture::{self, TaskFixture};
+use weft_proto::object::{Task, TaskStatus};
+use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, ServiceId, TaskId};
+use weft_proto::{NodeId, TaskId};
 
 pub(crate) fn task_id(n: u32) -> TaskId {
     TaskId::from_entropy(n.into())
@@ -27,21 +26,12 @@ pub(crate) fn node_id() -> NodeId {
 /// Returns the task `web.<n>`, assigned to this node and desired to run.
 pub(crate) fn task(n: u32) -> Task {
     Task {
-        meta: Meta::default(),
         id: task_id(n),
-        service: ServiceId::from_entropy(1),
         service_name: "web".parse().unwrap(),
         slot: n,
-        iteration: 0,
         node: Some(node_id()),
-        spec: TaskSpec::of(["sleep", "1000"]).into(),
-        status: status(TaskState::Assigned),
-        desired: DesiredState::Running,
-        addresses: BTreeMap::new(),
-        ingress_addr: None,
-        released: false,
-        moving: false,
-    }
+..fixture::task(0, &fixture::service(1, 1))
+    }.state(TaskState::Assigned)
 }
 
 pub(crate) fn status(state: TaskState) -> TaskStatus {

@@ -4,10 +4,10 @@ use crate::desired::Desired;
 use std::net::IpAddr;
 use weft_proto::addr::Vni;
 use weft_proto::assignment::{EndpointRecord, NetworkRecord, PeerRecord, ServiceRecord};
-use weft_proto::object::{Meta, Task, TaskStatus};
+use weft_proto::fixture::{self, TaskFixture};
+use weft_proto::object::Task;
 use weft_proto::spec::{NetworkRef, TaskSpec};
-use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::time::Timestamp;
+use weft_proto::task_state::TaskState;
 use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
 
 /// A task's name, its node, and its address on each of its networks.
@@ -130,25 +130,13 @@ fn task(name: &str, on: u8, at: &[(u8, &str)]) -> Task {
         at.iter().map(|(n, _)| NetworkRef { id: network(*n), aliases: Vec::new(), address: None });
     let key = u128::from(name.as_bytes()[0]) << 64 | u128::from(slot);
     Task {
-        meta: Meta::default(),
         id: TaskId::from_entropy(key),
         service: service(service_name),
         service_name: service_name.parse().unwrap(),
         slot,
-        iteration: 0,
         node: Some(node(on)),
         spec: TaskSpec { networks: networks.collect(), ..TaskSpec::of(["true"]) }.into(),
-        status: TaskStatus {
-            state: TaskState::Running,
-            at: Timestamp::default(),
-            message: String::new(),
-            error: String::new(),
-            exit_code: None,
-        },
-        desired: DesiredState::Running,
         addresses: at.iter().map(|(n, a)| (network(*n), ip(a))).collect(),
-        ingress_addr: None,
-        released: false,
-        moving: false,
-    }
+..fixture::task(0, &fixture::service(1, 1))
+    }.state(TaskState::Running)
 }

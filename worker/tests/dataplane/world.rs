@@ -16,10 +16,10 @@ use weft_proto::assignment::{
     EndpointRecord, EpochsRecord, NetworkRecord, PeerRecord, ServiceRecord, TunnelRecord,
 };
 use weft_proto::key::SecretKey;
-use weft_proto::object::{Meta, Task, TaskStatus, VipBackend, WireguardKind};
+use weft_proto::fixture::{self, TaskFixture};
+use weft_proto::object::{Task, VipBackend, WireguardKind};
 use weft_proto::spec::{NetworkRef, TaskSpec, VipScheduler};
-use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::time::Timestamp;
+use weft_proto::task_state::TaskState;
 use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
 use weft_wireguard::control::Client;
 use weft_worker::desired::Desired;
@@ -68,31 +68,19 @@ impl Placed {
 
     fn task(&self) -> Task {
         Task {
-            meta: Meta::default(),
             id: self.id(),
             service: service_id(self.service()),
             service_name: self.service().parse().unwrap(),
             slot: self.name.split_once('.').unwrap().1.parse().unwrap(),
-            iteration: 0,
             node: Some(node_id(self.node)),
             spec: spec(self.at.iter().map(|(network, _)| *network)).into(),
-            status: TaskStatus {
-                state: TaskState::Running,
-                at: Timestamp::default(),
-                message: String::new(),
-                error: String::new(),
-                exit_code: None,
-            },
-            desired: DesiredState::Running,
             addresses: self
                 .at
                 .iter()
                 .map(|(network, address)| (network_id(*network), ip(address)))
                 .collect(),
-            ingress_addr: None,
-            released: false,
-            moving: false,
-        }
+..fixture::task(0, &fixture::service(1, 1))
+        }.state(TaskState::Running)
     }
 }
 

@@ -15,10 +15,10 @@ use weft_proto::addr::{IngressSlice, NodeNumber};
 use weft_proto::assignment::{
     Backend, HttpRouterRecord, HttpServiceRecord, NetworkRecord, PeerRecord, PublishedRecord,
 };
-use weft_proto::object::{Meta, Task, TaskStatus};
+use weft_proto::fixture::{self, TaskFixture};
+use weft_proto::object::Task;
 use weft_proto::spec::{Protocol, TaskSpec};
-use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::time::Timestamp;
+use weft_proto::task_state::TaskState;
 use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
 use weft_worker::desired::Desired;
 use weft_worker::network::dataplane::{IngressPlane, MeshUnderlay};
@@ -252,27 +252,15 @@ fn record(id: TaskId, node: NodeId, addr: Ipv4Addr, networks: &[NetworkId]) -> T
         (*network, IpAddr::from([10, 0, 1, host]))
     };
     Task {
-        meta: Meta::default(),
         id,
         service: ServiceId::from_entropy(1),
         service_name: "web".parse().unwrap(),
-        slot: 1,
-        iteration: 0,
         node: Some(node),
         spec: TaskSpec::of(["serve"]).into(),
-        status: TaskStatus {
-            state: TaskState::Running,
-            at: Timestamp::default(),
-            message: String::new(),
-            error: String::new(),
-            exit_code: None,
-        },
-        desired: DesiredState::Running,
         addresses: networks.iter().enumerate().map(on).collect(),
         ingress_addr: Some(addr),
-        released: false,
-        moving: false,
-    }
+..fixture::task(0, &fixture::service(1, 1))
+    }.state(TaskState::Running)
 }
 
 pub(crate) fn write_sysctl(netns: &Netns, key: &str, value: &str) {

@@ -16,11 +16,12 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use weft_kernel::netns::Netns;
-use weft_proto::object::{Meta, Task, TaskStatus};
+use weft_proto::fixture::{self, TaskFixture};
+use weft_proto::object::{Task, TaskStatus};
 use weft_proto::spec::TaskSpec;
-use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::time::{Clock, SystemClock, Timestamp};
-use weft_proto::{NodeId, ServiceId, TaskId};
+use weft_proto::task_state::TaskState;
+use weft_proto::time::{Clock, SystemClock};
+use weft_proto::{NodeId, TaskId};
 use weft_runtime::{LogQuery, ProcessRuntime, ProcessRuntimeConfig, Runtime};
 use weft_worker::desired::Desired;
 use weft_worker::network::NetnsPaths;
@@ -46,28 +47,14 @@ fn node_id() -> NodeId {
 
 fn task(n: u8, script: &str) -> Task {
     Task {
-        meta: Meta::default(),
         id: task_id(n),
-        service: ServiceId::from_entropy(1),
         service_name: "web".parse().unwrap(),
         slot: n.into(),
-        iteration: 0,
         node: Some(node_id()),
         spec: TaskSpec { stop_grace: Duration::from_secs(5), ..TaskSpec::of(["sh", "-c", script]) }
             .into(),
-        status: TaskStatus {
-            state: TaskState::Assigned,
-            at: Timestamp::default(),
-            message: String::new(),
-            error: String::new(),
-            exit_code: None,
-        },
-        desired: DesiredState::Running,
-        addresses: BTreeMap::new(),
-        ingress_addr: None,
-        released: false,
-        moving: false,
-    }
+..fixture::task(0, &fixture::service(1, 1))
+    }.state(TaskState::Assigned)
 }
 
 struct Node {
