@@ -95,10 +95,7 @@ impl Desired {
     pub fn has_same_networks(&self, other: &Desired) -> bool {
         let same = |(one, other): (&Task, &Task)| {
             // Ports of the node itself are open while their task runs.
-            let status = match one.spec.host_ports.is_empty() {
-                true => &one.status,
-                false => &other.status,
-            };
+            let status = if one.spec.host_ports.is_empty() { &one.status } else { &other.status };
             let other = Task { meta: one.meta, status: status.clone(), ..other.clone() };
             *one == other
         };

@@ -4,8 +4,8 @@ use crate::desired::Desired;
 use crate::task::NodeFacts;
 use std::sync::Arc;
 use weft_proto::assignment::{HttpRouterRecord, HttpServiceRecord};
-use weft_proto::key::TunnelKey;
 use weft_proto::fixture::{self, TaskFixture};
+use weft_proto::key::TunnelKey;
 use weft_proto::object::{Task, TaskStatus};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -30,8 +30,9 @@ pub(crate) fn task(n: u32) -> Task {
         service_name: "web".parse().unwrap(),
         slot: n,
         node: Some(node_id()),
-..fixture::task(0, &fixture::service(1, 1))
-    }.state(TaskState::Assigned)
+        ..fixture::task(0, &fixture::service(1, 1))
+    }
+    .state(TaskState::Assigned)
 }
 
 pub(crate) fn status(state: TaskState) -> TaskStatus {
@@ -63,8 +64,8 @@ pub(crate) fn routed(revision: u64, host: &str) -> Desired {
         challenges: Vec::new(),
         access_log: true,
     });
-    let labels = [("weft.http.host", host), ("weft.http.port", "8000")];
-    let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let labels = [("weft.http.host", host), ("weft.http.port", "8000")]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
     let service = HttpServiceRecord {
         service: task(1).service,
         name: task(1).service_name,

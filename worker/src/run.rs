@@ -141,11 +141,23 @@ pub async fn run(
     let (applied, applied_rx) = watch::channel(0);
 
     let mut parts = JoinSet::new();
-    let state = (desired_rx.clone(), config.peers.clone());
-    let by_kernel = route_http(&mut parts, http_router, state, applied, &end);
+    let by_kernel = route_http(
+        &mut parts,
+        http_router,
+        desired_rx.clone(),
+        config.peers.clone(),
+        applied,
+        &end,
+    );
     let (counts, sessions) = (RoundCounts::default(), OpenCount::default());
-    let state = (desired_rx.clone(), applied_rx.clone());
-    let _metrics = register_metrics(&config, &runtime, state, &counts, &sessions);
+    let _metrics = register_metrics(
+        &config,
+        &runtime,
+        desired_rx.clone(),
+        applied_rx.clone(),
+        &counts,
+        &sessions,
+    );
     let page = MetricsPage::new(config.metrics.clone());
     for (addr, metrics) in health::listeners(config.health_addr, config.metrics_addr) {
         let health =
@@ -163,13 +175,13 @@ pub async fn run(
         link: volumes.clone(),
     };
     spawn(&mut parts, "account of volumes", keeper.run(end.clone()));
+    let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx };
     // Without an agent the desired state never changes; its channels must stay open.
-    let unchanged = match &config.credentials {
-        None => Some((desired, outbox_rx, applied_rx)),
+    let idle_channels = match &config.credentials {
+        None => Some(channels),
         Some(live) => {
-            let state = (desired, outbox_rx, applied_rx);
-            let told = desired_rx.clone();
-            let (mut agent, renewal) = line(&config, live, state, told, &runtime, &volumes);
+            let (mut agent, renewal) =
+                build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes);
             agent.sessions = sessions;
             spawn(&mut parts, "agent", agent.run(end.clone()));
             spawn(&mut parts, "certificate renewal", renewal.run(end.clone()));
@@ -221,7 +233,7 @@ pub async fn run(
     let asked = shutdown.is_cancelled();
     end.cancel();
     while parts.join_next().await.is_some() {}
-    drop(unchanged);
+    drop(idle_channels);
     if asked { Ok(()) } else { outcome }
 }
 
@@ -229,7 +241,8 @@ pub async fn run(
 fn register_metrics(
     config: &WorkerConfig,
     runtime: &Arc<dyn Runtime>,
-    (desired, applied): (watch::Receiver<Arc<Desired>>, watch::Receiver<u64>),
+    desired: watch::Receiver<Arc<Desired>>,
+    applied: watch::Receiver<u64>,
     counts: &RoundCounts,
     sessions: &OpenCount,
 ) -> [Registration; 3] {
@@ -267,7 +280,8 @@ fn register_metrics(
 fn route_http(
     parts: &mut JoinSet<&'static str>,
     router: Option<CompanionConfig>,
-    state: (watch::Receiver<Arc<Desired>>, watch::Receiver<PeerHealth>),
+    desired: watch::Receiver<Arc<Desired>>,
+    peers: watch::Receiver<PeerHealth>,
     applied: watch::Sender<u64>,
     end: &CancellationToken,
 ) -> watch::Sender<u64> {
@@ -275,31 +289,36 @@ fn route_http(
         return applied;
     };
     let (by_kernel, kernel) = watch::channel(0);
-    let routed = http_router::run(router, state, kernel, applied, end.clone());
+    let routed = http_router::run(router, desired, peers, kernel, applied, end.clone());
     spawn(parts, "HTTP router", routed);
     by_kernel
 }
 
+/// The agent's ends of the channels that connect it to the rest of the worker.
+struct AgentChannels {
+    desired: watch::Sender<Arc<Desired>>,
+    outbox: watch::Receiver<Outbox>,
+    applied: watch::Receiver<u64>,
+}
+
 /// Builds the agent and the certificate renewal.
-fn line(
+fn build_agent(
     config: &WorkerConfig,
     live: &Arc<LiveCredentials>,
-    (desired, outbox, applied): (
-        watch::Sender<Arc<Desired>>,
-        watch::Receiver<Outbox>,
-        watch::Receiver<u64>,
-    ),
-    told: watch::Receiver<Arc<Desired>>,
+    channels: AgentChannels,
+    desired_rx: watch::Receiver<Arc<Desired>>,
     runtime: &Arc<dyn Runtime>,
     volumes: &VolumeLink,
 ) -> (Agent, Renewal) {
-    let speaking = Arc::clone(live);
-    let dial: Dial =
-        Arc::new(move |addr| weft_pki::channel(addr, Arc::clone(&speaking), Expect::any_manager()));
+    let AgentChannels { desired, outbox, applied } = channels;
+    let credentials = Arc::clone(live);
+    let dial: Dial = Arc::new(move |addr| {
+        weft_pki::channel(addr, Arc::clone(&credentials), Expect::any_manager())
+    });
     let policy = watch::Sender::new(None);
-    let (proven, clock) = (Arc::clone(live), Arc::clone(&config.clock));
+    let (credentials, clock) = (Arc::clone(live), Arc::clone(&config.clock));
     let certificate_validity: CertificateValidity = Arc::new(move || {
-        let ends = proven.current().not_after();
+        let ends = credentials.current().not_after();
         ends.duration_since(clock.now()).unwrap_or_default()
     });
     let agent = Agent {
@@ -341,7 +360,7 @@ fn line(
         live: Arc::clone(live),
         keystore: config.keystore.clone(),
         clock: Arc::clone(&config.clock),
-        desired: told,
+        desired: desired_rx,
         configured: config.managers.clone(),
         dial,
         asked: Arc::clone(&config.renew),

@@ -156,13 +156,12 @@ fn delete(
         netns.run_in(open).map_err(ConntrackError::Namespace)?.map_err(ConntrackError::Open)?;
     let mut picked = Vec::new();
     for (seq, family) in (1..).zip(families) {
-        ask(&socket, (GET, wire::DUMP, seq, *family), &filter, |message| {
+        ask(&socket, GET, wire::DUMP, seq, *family, &filter, |message| {
             let Some((family, attributes)) = message.object() else {
                 return;
             };
             if read(attributes).is_some_and(|flow| which(&flow)) {
-                let names = [ORIGINAL, IDENTIFIER, ZONE];
-                let names = names
+                let names = [ORIGINAL, IDENTIFIER, ZONE]
                     .into_iter()
                     .filter_map(|kind| Some((kind, attributes.get(kind)?.to_vec())));
                 picked.push((family, names.collect::<Vec<_>>()));
@@ -173,7 +172,7 @@ fn delete(
     for (seq, (family, names)) in (10..).zip(picked) {
         let name =
             |wire: &mut Wire| names.iter().for_each(|(kind, value)| name(wire, *kind, value));
-        match ask(&socket, (DELETE, wire::ACK, seq, family), name, |_| {}) {
+        match ask(&socket, DELETE, wire::ACK, seq, family, name, |_| {}) {
             Ok(()) => forgotten += 1,
             // The flow expired meanwhile.
             Err(ConntrackError::Refused(Errno::ENOENT)) => {}
@@ -212,7 +211,10 @@ fn name(wire: &mut Wire, kind: u16, value: &[u8]) {
 /// Sends one request and hands its answers to `each`, up to the one that ends it.
 fn ask(
     socket: &Socket,
-    (kind, flags, seq, family): (u16, u16, u32, u8),
+    kind: u16,
+    flags: u16,
+    seq: u32,
+    family: u8,
     attributes: impl FnOnce(&mut Wire),
     mut each: impl FnMut(Message<'_>),
 ) -> Result<(), ConntrackError> {
@@ -241,9 +243,9 @@ fn read(attributes: Attributes<'_>) -> Option<Flow> {
     let protocol = original.nested(2)?.get(1)?;
     Some(Flow {
         protocol: *protocol.first()?,
-        destination: address(original, (2, 4))?,
+        destination: address(original, 2, 4)?,
         destination_port: port(original, 3),
-        reply_source: address(reply, (1, 3))?,
+        reply_source: address(reply, 1, 3)?,
         reply_source_port: port(reply, 2),
         answered: status(attributes) & SEEN_REPLY != 0,
     })
@@ -261,7 +263,7 @@ fn port(tuple: Attributes<'_>, kind: u16) -> u16 {
 }
 
 /// Reads an address of a tuple, given the attributes for IPv4 and IPv6.
-fn address(tuple: Attributes<'_>, (v4, v6): (u16, u16)) -> Option<IpAddr> {
+fn address(tuple: Attributes<'_>, v4: u16, v6: u16) -> Option<IpAddr> {
     let addresses = tuple.nested(1)?;
     if let Some(bytes) = addresses.get(v4) {
         return Some(IpAddr::from(<[u8; 4]>::try_from(bytes).ok()?));

@@ -129,7 +129,7 @@ impl Wireguard {
             netns.run_in(open).map_err(WireguardError::Namespace)?.map_err(WireguardError::Open)?;
         let mut found = None;
         let name = |wire: &mut Wire| wire.text(FAMILY_NAME, "wireguard");
-        let asked = talk(&socket, (CONTROL, GET_FAMILY, wire::ACK), 1, name, |message| {
+        let asked = talk(&socket, CONTROL, GET_FAMILY, wire::ACK, 1, name, |message| {
             let id = message.object().and_then(|(_, attributes)| attributes.get(FAMILY_ID));
             found = id.and_then(|id| id.try_into().ok()).map(u16::from_ne_bytes);
         });
@@ -216,7 +216,7 @@ impl Wireguard {
         let mut known: Vec<PeerState> = Vec::new();
         let mut interrupted = false;
         let name = |wire: &mut Wire| wire.text(DEVICE_NAME, link.as_str());
-        self.ask(link, (GET_DEVICE, wire::DUMP), name, |message| {
+        self.ask(link, GET_DEVICE, wire::DUMP, name, |message| {
             interrupted |= message.flags & wire::DUMP_INTERRUPTED != 0;
             let peers =
                 message.object().and_then(|(_, attributes)| attributes.nested(DEVICE_PEERS));
@@ -245,20 +245,20 @@ impl Wireguard {
             wire.text(DEVICE_NAME, link.as_str());
             body(wire);
         };
-        self.ask(link, (SET_DEVICE, wire::ACK), write, |_| {})
+        self.ask(link, SET_DEVICE, wire::ACK, write, |_| {})
     }
 
     fn ask(
         &mut self,
         link: &IfName,
-        (command, flags): (u8, u16),
+        command: u8,
+        flags: u16,
         body: impl FnOnce(&mut Wire),
         each: impl FnMut(Message<'_>),
     ) -> Result<(), WireguardError> {
         let seq = self.seq;
         self.seq = seq.wrapping_add(1);
-        let kind = (self.family, command, flags);
-        let asked = talk(&self.socket, kind, seq, body, each);
+        let asked = talk(&self.socket, self.family, command, flags, seq, body, each);
         match asked.map_err(WireguardError::Talk)? {
             None => Ok(()),
             Some(source) => Err(WireguardError::Refused { link: link.clone(), source }),
@@ -270,7 +270,9 @@ impl Wireguard {
 /// refusal, if it was one.
 fn talk(
     socket: &Socket,
-    (kind, command, flags): (u16, u8, u16),
+    kind: u16,
+    command: u8,
+    flags: u16,
     seq: u32,
     body: impl FnOnce(&mut Wire),
     mut each: impl FnMut(Message<'_>),

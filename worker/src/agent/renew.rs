@@ -14,11 +14,11 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 use weft_pki::renewal::{Policy, RenewalAction, renewal_action};
-use weft_proto::error_chain::sources;
 use weft_pki::{
     CertificateChain, ChainError, Credentials, CredentialsError, KeyError, Keystore, KeystoreError,
     LiveCredentials, PrivateKey, RequestError, TrustBundleError, certificate_request,
 };
+use weft_proto::error_chain::sources;
 use weft_proto::time::Clock;
 use weft_proto::wire;
 use weft_proto::wire::ca_client::CaClient;
@@ -150,9 +150,7 @@ impl Renewal {
                     continue;
                 }
                 Ok(Err(error)) => {
-                    let causes: Vec<_> = sources(&error)
-                        .map(ToString::to_string)
-                        .collect();
+                    let causes: Vec<_> = sources(&error).map(ToString::to_string).collect();
                     warn!(%error, ?causes, "the certificate is not renewed yet");
                     let pause = RETRY_MIN.min(lifetime / 20) * 2_u32.pow(failures.min(10));
                     failures = failures.saturating_add(1);

@@ -55,7 +55,8 @@ pub fn dir_below(run_dir: &Path) -> PathBuf {
 /// Passes on in `applied` what the `kernel` has reached, as soon as the router has, too.
 pub fn run(
     config: CompanionConfig,
-    (desired, peers): (watch::Receiver<Arc<Desired>>, watch::Receiver<PeerHealth>),
+    desired: watch::Receiver<Arc<Desired>>,
+    peers: watch::Receiver<PeerHealth>,
     kernel: watch::Receiver<u64>,
     applied: watch::Sender<u64>,
     shutdown: CancellationToken,

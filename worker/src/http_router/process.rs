@@ -107,10 +107,11 @@ impl RouterProcess {
     /// Says why the process has ended.
     pub(super) async fn ended(&mut self) -> RouterError {
         let status = match self.child.take() {
-            Some(mut child) => timeout(STATUS_TIMEOUT, child.wait()).await.ok(),
+            Some(mut child) => {
+                timeout(STATUS_TIMEOUT, child.wait()).await.ok().and_then(Result::ok)
+            }
             None => None,
         };
-        let status = status.and_then(Result::ok);
         let said = self.config.last_words();
         RouterError::Ended(match (status, said.as_str()) {
             (Some(status), "") => status.to_string(),
@@ -190,8 +191,12 @@ mod tests {
         fs::write(temporary.path().join(COMMAND), "read line").unwrap();
         let start = |dir: &Path| {
             let mut command = Command::new("sh");
-            let command = command.arg0(NAME).arg(COMMAND).arg(dir);
-            let command = command.current_dir(temporary.path()).stdin(Stdio::piped());
+            let command = command
+                .arg0(NAME)
+                .arg(COMMAND)
+                .arg(dir)
+                .current_dir(temporary.path())
+                .stdin(Stdio::piped());
             command.spawn().unwrap()
         };
         let routers = [start(&ours), start(&ours)];

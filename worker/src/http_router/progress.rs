@@ -94,9 +94,12 @@ impl Progress {
 
     /// Returns when the node stops waiting for the router.
     pub(super) fn patience_ends(&self) -> Option<Instant> {
-        let limit = |change: &Change| match change.revision > self.routes_by {
-            true => change.sent + ANSWER,
-            false => change.sent + DRAIN,
+        let limit = |change: &Change| {
+            if change.revision > self.routes_by {
+                change.sent + ANSWER
+            } else {
+                change.sent + DRAIN
+            }
         };
         self.away_until.or_else(|| self.open.iter().map(limit).min())
     }

@@ -17,8 +17,8 @@ use tokio::net::unix::OwnedWriteHalf;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
-use weft_proto::error_chain::error_chain;
 use weft_proto::NodeId;
+use weft_proto::error_chain::error_chain;
 
 type Desires = watch::Receiver<Arc<Desired>>;
 type Progresses = watch::Sender<Option<Progress>>;

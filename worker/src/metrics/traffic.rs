@@ -12,9 +12,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::debug;
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::Counters;
 use weft_proto::NetworkId;
+use weft_proto::error_chain::error_chain;
 use weft_proto::metrics::{Kind, Page, Source};
 use weft_proto::time::Clock;
 

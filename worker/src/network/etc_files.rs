@@ -31,10 +31,8 @@ pub fn task_files(
     let options = &task.spec.options;
     if options.host_network {
         // The node's own hosts file holds, unless it has to be extended.
-        let hosts = match options.extra_hosts.is_empty() {
-            true => String::new(),
-            false => hosts_file(hostname, &[]),
-        };
+        let hosts =
+            if options.extra_hosts.is_empty() { String::new() } else { hosts_file(hostname, &[]) };
         return Some(TaskFiles {
             hosts,
             resolv_conf: host_resolv_conf(node, &options.dns.servers),

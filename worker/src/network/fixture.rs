@@ -137,6 +137,7 @@ fn task(name: &str, on: u8, at: &[(u8, &str)]) -> Task {
         node: Some(node(on)),
         spec: TaskSpec { networks: networks.collect(), ..TaskSpec::of(["true"]) }.into(),
         addresses: at.iter().map(|(n, a)| (network(*n), ip(a))).collect(),
-..fixture::task(0, &fixture::service(1, 1))
-    }.state(TaskState::Running)
+        ..fixture::task(0, &fixture::service(1, 1))
+    }
+    .state(TaskState::Running)
 }

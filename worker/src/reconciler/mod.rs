@@ -372,9 +372,10 @@ impl<N: Network> Reconciler<N> {
         let network_timed_out =
             has_passed(record.network_failing_since, self.config.network_timeout);
         loop {
-            let health = match checked {
-                true => self.health_checker.health(task.id),
-                false => self.port_readiness.health(task.id),
+            let health = if checked {
+                self.health_checker.health(task.id)
+            } else {
+                self.port_readiness.health(task.id)
             };
             let step = next_step(&TaskView {
                 task,

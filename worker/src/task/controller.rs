@@ -182,7 +182,10 @@ struct JobError {
 
 impl From<&RuntimeError> for JobError {
     fn from(error: &RuntimeError) -> Self {
-        JobError { text: error_chain(error), permanent: matches!(error, RuntimeError::Launch { .. }) }
+        JobError {
+            text: error_chain(error),
+            permanent: matches!(error, RuntimeError::Launch { .. }),
+        }
     }
 }
 

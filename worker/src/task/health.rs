@@ -43,10 +43,8 @@ impl HealthState {
     /// Starts for a task that runs since `started`. `healthy`: the cluster has already seen it
     /// healthy.
     pub(super) fn new(check: HealthCheck, started: Instant, healthy: bool, now: Instant) -> Self {
-        let counts_at = match healthy {
-            true => now,
-            false => started + check.start_period.max(check.interval),
-        };
+        let counts_at =
+            if healthy { now } else { started + check.start_period.max(check.interval) };
         HealthState {
             counts_at,
             failures: 0,

@@ -45,14 +45,14 @@ pub fn launch(
 ) -> Result<TaskLaunch, String> {
     let spec = &task.spec;
     // As with Docker: programs that watch a machine tell its name.
-    let hostname = match spec.options.host_network && spec.hostname.is_none() {
-        true => node.hostname.clone(),
-        false => task.hostname(node.id, &node.hostname),
+    let hostname = if spec.options.host_network && spec.hostname.is_none() {
+        node.hostname.clone()
+    } else {
+        task.hostname(node.id, &node.hostname)
     };
     let env = environment(task, node);
     let files = templates::build_files(task, node, &env, lookup)?;
-    let image = spec.image.as_ref();
-    let image = image.map(|image| container::container(task, image, node));
+    let image = spec.image.as_ref().map(|image| container::container(task, image, node));
     // An image has its own programs, and its engine makes the mounts.
     let (mounts, options) = match image {
         Some(_) => (Vec::new(), LaunchOptions::default()),
@@ -116,8 +116,8 @@ fn environment(task: &Task, node: &NodeFacts) -> BTreeMap<String, String> {
         ("WEFT_SERVICE_NAME", task.service_name.to_string()),
         ("WEFT_NODE_NAME", node.hostname.clone()),
         ("WEFT_NODE_ID", node.id.to_string()),
-    ];
-    let facts = facts.map(|(name, value)| (name.to_owned(), value));
+    ]
+    .map(|(name, value)| (name.to_owned(), value));
     defaults.into_iter().chain(asked).chain(facts).collect()
 }
 

@@ -39,10 +39,11 @@ pub(super) fn build_files(
         let Some(record) = lookup(file) else {
             return Err(format!("{} {} is not at hand", file.kind, file.name));
         };
-        let data = match record.template {
-            true => expand_file(record, task, node, env, lookup)
-                .map_err(|problem| format!("{} {}: {problem}", file.kind, file.name))?,
-            false => record.data.clone(),
+        let data = if record.template {
+            expand_file(record, task, node, env, lookup)
+                .map_err(|problem| format!("{} {}: {problem}", file.kind, file.name))?
+        } else {
+            record.data.clone()
         };
         files.push(TaskFile {
             target: PathBuf::from(&file.target),

@@ -22,10 +22,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use targets::{Location, Target};
 use tracing::warn;
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{Netlink, NetlinkError};
 use weft_kernel::netns::Netns;
 use weft_proto::NodeId;
+use weft_proto::error_chain::error_chain;
 use weft_proto::object::VipBackend;
 use weft_proto::trace::{
     ConnectionQuery, NameAnswer, NetworkPath, PathElement, PortQuery, PortTrace, Trace,

@@ -11,9 +11,9 @@ use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use tracing::warn;
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netns::Netns;
 use weft_proto::addr::IngressSlice;
+use weft_proto::error_chain::error_chain;
 use weft_proto::spec::Protocol;
 use weft_proto::trace::{NetworkPath, PathElement, PortQuery, PortTrace, ProbeResult};
 use weft_proto::{NodeId, TaskId};
@@ -76,8 +76,7 @@ impl KernelTracer {
             Location::Local(task) => PathEnd::Local(task),
             Location::Direct(node) | Location::Tunnel(_, node) => PathEnd::Remote(node),
         };
-        let road =
-            ingress::check_path(&self.run_dir, &known.desired, self.me, (*to.ip(), end)).await;
+        let road = ingress::check_path(&self.run_dir, &known.desired, self.me, *to.ip(), end).await;
         let mut lacks = road.missing;
         if let Location::Tunnel(_, node) = location
             && !peers.contains(&node)
@@ -105,9 +104,10 @@ impl KernelTracer {
     ) -> ProbeResult {
         if let (Protocol::Udp | Protocol::Sctp, Location::Local(task)) = (protocol, location) {
             let open = self.runtime.open_ports(task);
-            return match open.contains(&(protocol, to.port())) {
-                true => ProbeResult::Answers,
-                false => ProbeResult::Refuses,
+            return if open.contains(&(protocol, to.port())) {
+                ProbeResult::Answers
+            } else {
+                ProbeResult::Refuses
             };
         }
         let reached = connect::test_connection(host, (*to.ip()).into(), Some(to.port())).await;
@@ -152,9 +152,10 @@ fn location(desired: &Desired, me: NodeId, task: TaskId, to: SocketAddrV4) -> Op
         let slice = IngressSlice::of(pool, peer.number);
         slice.is_some_and(|slice| slice.net().contains(to.ip()))
     })?;
-    Some(match peer.encrypted {
-        true => Location::Tunnel(peer.node, encryption::tunnel_address(peer.number).into()),
-        false => Location::Direct(peer.data_addr),
+    Some(if peer.encrypted {
+        Location::Tunnel(peer.node, encryption::tunnel_address(peer.number).into())
+    } else {
+        Location::Direct(peer.data_addr)
     })
 }
 

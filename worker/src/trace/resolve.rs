@@ -46,10 +46,7 @@ async fn query_both(netns: &Netns, name: &str) -> io::Result<NameAnswer> {
             Err(code) => return Ok(NameAnswer::Failed(format!("the resolver says: {code}"))),
         }
     }
-    Ok(match found.is_empty() {
-        true => NameAnswer::NoAddress,
-        false => NameAnswer::Found(found),
-    })
+    Ok(if found.is_empty() { NameAnswer::NoAddress } else { NameAnswer::Found(found) })
 }
 
 async fn query(

@@ -48,12 +48,8 @@ impl VolumeKeeper {
             tasks.mark_unchanged();
             let wanted = removals.borrow_and_update().clone();
             let done = self.round(wanted.as_ref()).await;
-            let retry = async {
-                match done {
-                    true => std::future::pending().await,
-                    false => sleep(RETRY).await,
-                }
-            };
+            let retry =
+                async { if done { std::future::pending().await } else { sleep(RETRY).await } };
             tokio::select! {
                 () = shutdown.cancelled() => return,
                 Ok(()) = removals.changed() => {}

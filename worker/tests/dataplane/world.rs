@@ -15,8 +15,8 @@ use weft_proto::addr::Vni;
 use weft_proto::assignment::{
     EndpointRecord, EpochsRecord, NetworkRecord, PeerRecord, ServiceRecord, TunnelRecord,
 };
-use weft_proto::key::SecretKey;
 use weft_proto::fixture::{self, TaskFixture};
+use weft_proto::key::SecretKey;
 use weft_proto::object::{Task, VipBackend, WireguardKind};
 use weft_proto::spec::{NetworkRef, TaskSpec, VipScheduler};
 use weft_proto::task_state::TaskState;
@@ -79,8 +79,9 @@ impl Placed {
                 .iter()
                 .map(|(network, address)| (network_id(*network), ip(address)))
                 .collect(),
-..fixture::task(0, &fixture::service(1, 1))
-        }.state(TaskState::Running)
+            ..fixture::task(0, &fixture::service(1, 1))
+        }
+        .state(TaskState::Running)
     }
 }
 

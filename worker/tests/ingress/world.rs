@@ -259,8 +259,9 @@ fn record(id: TaskId, node: NodeId, addr: Ipv4Addr, networks: &[NetworkId]) -> T
         spec: TaskSpec::of(["serve"]).into(),
         addresses: networks.iter().enumerate().map(on).collect(),
         ingress_addr: Some(addr),
-..fixture::task(0, &fixture::service(1, 1))
-    }.state(TaskState::Running)
+        ..fixture::task(0, &fixture::service(1, 1))
+    }
+    .state(TaskState::Running)
 }
 
 pub(crate) fn write_sysctl(netns: &Netns, key: &str, value: &str) {

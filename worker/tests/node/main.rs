@@ -53,8 +53,9 @@ fn task(n: u8, script: &str) -> Task {
         node: Some(node_id()),
         spec: TaskSpec { stop_grace: Duration::from_secs(5), ..TaskSpec::of(["sh", "-c", script]) }
             .into(),
-..fixture::task(0, &fixture::service(1, 1))
-    }.state(TaskState::Assigned)
+        ..fixture::task(0, &fixture::service(1, 1))
+    }
+    .state(TaskState::Assigned)
 }
 
 struct Node {

@@ -48,7 +48,8 @@ impl Ipvs {
         let mut ipvs = Self { socket: socket.map_err(IpvsError::Open)?, kind: CONTROL, seq: 0 };
         let mut number = None;
         ipvs.talk(
-            (GET_FAMILY, 0),
+            GET_FAMILY,
+            0,
             |wire| wire.text(FAMILY_NAME, "IPVS"),
             |answer| number = answer.get(FAMILY_ID).and_then(|id| id.try_into().ok()),
         )?
@@ -65,7 +66,7 @@ impl Ipvs {
     pub fn services(&mut self) -> Result<Vec<Service>, IpvsError> {
         let mut found = Vec::new();
         let each = |answer: Attributes<'_>| found.extend(codec::read_service(answer));
-        self.talk((command::GET_SERVICE, wire::DUMP), |_| {}, each)?
+        self.talk(command::GET_SERVICE, wire::DUMP, |_| {}, each)?
             .map_err(|source| IpvsError::List { what: "services".to_owned(), source })?;
         Ok(found)
     }
@@ -77,7 +78,8 @@ impl Ipvs {
     pub fn backends(&mut self, of: ServiceKey) -> Result<Vec<Backend>, IpvsError> {
         let mut found = Vec::new();
         self.talk(
-            (command::GET_BACKEND, wire::DUMP),
+            command::GET_BACKEND,
+            wire::DUMP,
             |wire| codec::write_service(of, wire),
             |answer| found.extend(codec::read_backend(answer, of.family)),
         )?
@@ -92,7 +94,8 @@ impl Ipvs {
     pub fn timeouts(&mut self) -> Result<Timeouts, IpvsError> {
         let mut found = None;
         self.talk(
-            (command::GET_CONFIG, 0),
+            command::GET_CONFIG,
+            0,
             |_| {},
             |answer| found = codec::read_timeouts(answer).or(found),
         )?
@@ -105,7 +108,7 @@ impl Ipvs {
     /// # Errors
     /// [`IpvsError::Refused`] names it.
     pub fn apply(&mut self, change: &Change) -> Result<(), IpvsError> {
-        self.talk((codec::command_of(change), 0), |wire| codec::write(change, wire), |_| {})?
+        self.talk(codec::command_of(change), 0, |wire| codec::write(change, wire), |_| {})?
             .map_err(|source| IpvsError::Refused { change: *change, source })
     }
 
@@ -113,7 +116,8 @@ impl Ipvs {
     /// means that communication failed, the inner one that the kernel refused.
     fn talk(
         &mut self,
-        (command, flags): (u8, u16),
+        command: u8,
+        flags: u16,
         body: impl FnOnce(&mut Wire),
         mut each: impl FnMut(Attributes<'_>),
     ) -> Result<Result<(), Errno>, IpvsError> {

@@ -166,10 +166,10 @@ impl Encoder {
                 self.message(DELETE_ELEMENTS, 0, table, |wire| wire.text(2, set));
             }
             Step::AddElements(table, set, elements) => {
-                self.elements(NEW_ELEMENTS, wire::CREATE, table, (set, None), elements);
+                self.elements(NEW_ELEMENTS, wire::CREATE, table, set, None, elements);
             }
             Step::DeleteElements(table, set, elements) => {
-                self.elements(DELETE_ELEMENTS, 0, table, (set, None), elements);
+                self.elements(DELETE_ELEMENTS, 0, table, set, None, elements);
             }
         }
     }
@@ -179,7 +179,8 @@ impl Encoder {
         kind: u16,
         flags: u16,
         table: &Table,
-        (set, id): (&str, Option<u32>),
+        set: &str,
+        id: Option<u32>,
         elements: &[Element],
     ) {
         for chunk in elements.chunks(ELEMENTS_PER_MESSAGE) {
@@ -239,7 +240,7 @@ impl Encoder {
         });
         let elements: Vec<Element> =
             values.iter().map(|value| Element::key(vec![value.clone()])).collect();
-        self.elements(NEW_ELEMENTS, wire::CREATE, table, (ANONYMOUS, Some(id)), &elements);
+        self.elements(NEW_ELEMENTS, wire::CREATE, table, ANONYMOUS, Some(id), &elements);
         id
     }
 }

@@ -59,14 +59,14 @@ impl Nft {
     pub fn forward_chains(&mut self) -> Result<Vec<ForwardChain>, NftError> {
         self.list(
             "chains of all tables",
-            (GET_CHAIN, 0),
+            GET_CHAIN,
+            0,
             |_| {},
             |found, message| {
                 let Some((family, chain)) = message.object() else {
                     return;
                 };
-                let family = Family::from_number(family);
-                let family = family
+                let family = Family::from_number(family)
                     .filter(|family| matches!(family, Family::Inet | Family::Ip | Family::Ip6));
                 let hook = chain.nested(4).and_then(|hook| hook.get(1));
                 if let (Some(family), Some(table), Some(name)) =
@@ -93,7 +93,8 @@ impl Nft {
     pub fn mentions_interface(&mut self, table: &Table, interface: &str) -> Result<bool, NftError> {
         let found = self.list(
             &format!("rules of {table}"),
-            (GET_RULE, table.family.number()),
+            GET_RULE,
+            table.family.number(),
             |wire| wire.text(1, &table.name),
             |found, message| {
                 let named = message.object().and_then(|(_, rule)| rule.text(1));

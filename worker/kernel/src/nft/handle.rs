@@ -121,7 +121,8 @@ impl Nft {
     pub(super) fn list<T>(
         &mut self,
         what: &str,
-        (kind, family): (u16, u8),
+        kind: u16,
+        family: u8,
         body: impl Fn(&mut Wire),
         mut each: impl FnMut(&mut Vec<T>, Message<'_>),
     ) -> Result<Vec<T>, NftError> {

@@ -13,7 +13,8 @@ impl Nft {
     pub fn tables(&mut self) -> Result<Vec<Table>, NftError> {
         self.list(
             "tables",
-            (GET_TABLE, 0),
+            GET_TABLE,
+            0,
             |_| {},
             |found, message| {
                 let Some((family, attributes)) = message.object() else {
@@ -48,17 +49,17 @@ impl Nft {
     /// of other fields.
     pub fn elements(&mut self, table: &Table, set: &Set) -> Result<Vec<Element>, NftError> {
         let what = format!("{table} {}", set.name);
-        let request = (GET_ELEMENTS, table.family.number());
         let name = |wire: &mut super::wire::Wire| {
             wire.text(1, &table.name);
             wire.text(2, &set.name);
         };
-        let found = self.list(&what, request, name, |found, message| {
-            let list = message.object().and_then(|(_, attributes)| attributes.nested(3));
-            for (_, element) in list.into_iter().flatten() {
-                found.push(read(set, super::wire::attributes(element)));
-            }
-        })?;
+        let found =
+            self.list(&what, GET_ELEMENTS, table.family.number(), name, |found, message| {
+                let list = message.object().and_then(|(_, attributes)| attributes.nested(3));
+                for (_, element) in list.into_iter().flatten() {
+                    found.push(read(set, super::wire::attributes(element)));
+                }
+            })?;
         found.into_iter().collect::<Option<_>>().ok_or(NftError::Shape { what })
     }
 
@@ -69,10 +70,10 @@ impl Nft {
         name: u16,
         table: &Table,
     ) -> Result<Vec<String>, NftError> {
-        let request = (kind, table.family.number());
         self.list(
             what,
-            request,
+            kind,
+            table.family.number(),
             |_| {},
             |found, message| {
                 let Some((_, attributes)) = message.object() else {

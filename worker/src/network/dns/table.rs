@@ -150,10 +150,7 @@ impl DnsTable {
         // itself.
         let mut subnets = self.networks.iter().flat_map(|of| &of.own_subnets);
         let ours = address.is_loopback() || subnets.any(|subnet| subnet.contains(&address));
-        match ours {
-            true => Outcome::NoSuchName,
-            false => Outcome::NotOurs,
-        }
+        if ours { Outcome::NoSuchName } else { Outcome::NotOurs }
     }
 
     /// Returns the name by which this task finds something on a network: with the network's name

@@ -1,7 +1,7 @@
 //! Monitors netlink notifications in every managed network namespace.
 
 use super::ManagedNetns;
-use super::repair_tracker::{Repair, RepairTracker};
+use super::repair_tracker::{Repair, RepairTracker, Round};
 use crate::network::rules::invalidate;
 use futures::future::select_all;
 use std::collections::btree_map::Entry;
@@ -67,7 +67,7 @@ impl DriftMonitor {
     pub fn end(&mut self, managed: BTreeMap<ManagedNetns, Netns>, news: bool) {
         let now = Instant::now();
         for (netns, monitor) in &mut self.monitors {
-            let round = (self.looking.contains(netns), news);
+            let round = Round { checked: self.looking.contains(netns), desired_changed: news };
             let repair = self.tracker.record_own(*netns, monitor.notices.take(), round, now);
             if let Some(repair) = repair {
                 self.repairs.send_modify(|repairs| *repairs += 1);

@@ -23,6 +23,15 @@ const REPAIR_BURST: u32 = 5;
 const BACKOFF_RESET: Duration = Duration::from_secs(60);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
+/// A reconcile round, as seen from one namespace.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Round {
+    /// The round checked this namespace for missing objects.
+    pub(super) checked: bool,
+    /// The desired state differed from that of the previous round.
+    pub(super) desired_changed: bool,
+}
+
 /// Objects that were restored in one namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Repair {
@@ -103,14 +112,13 @@ impl RepairTracker {
         due
     }
 
-    /// Records notifications from within a round. `looked`: the round checked this namespace.
-    /// `news`: the desired state had changed. A missing object that came back was repaired; one
+    /// Records notifications from within a round. A missing object that came back was repaired; one
     /// that did not was not Weft's.
     pub(super) fn record_own(
         &mut self,
         netns: ManagedNetns,
         notices: Vec<KernelEvent>,
-        (looked, news): (bool, bool),
+        round: Round,
         now: Instant,
     ) -> Option<Repair> {
         let drift = self.0.entry(netns).or_default();
@@ -122,12 +130,15 @@ impl RepairTracker {
                     gone.remove(&thing);
                     // Objects that the daemon deleted itself come back when they are wanted again:
                     // no repair.
-                    let unconfirmed = drift.unconfirmed.take(&thing).filter(|_| looked && !news);
+                    let unconfirmed = drift
+                        .unconfirmed
+                        .take(&thing)
+                        .filter(|_| round.checked && !round.desired_changed);
                     things.extend(drift.missing.take(&thing).or(unconfirmed));
                 }
             }
         }
-        if looked {
+        if round.checked {
             drift.missing.clear();
             drift.unconfirmed.clear();
             drift.nothing_found = things.is_empty().then_some(now);
@@ -174,6 +185,8 @@ mod tests {
     use super::*;
 
     const NETNS: ManagedNetns = ManagedNetns::Ingress;
+    const CHECKED: Round = Round { checked: true, desired_changed: false };
+    const UNCHECKED: Round = Round { checked: false, desired_changed: false };
 
     fn link(name: &str) -> KernelObject {
         KernelObject::Link(name.to_owned())
@@ -197,7 +210,7 @@ mod tests {
         assert!(tracker.begin(now).is_empty(), "perhaps more goes");
         let due = tracker.begin(at);
         assert_eq!(due[&NETNS], [link("theirs"), link("vxi")].into());
-        let repair = tracker.record_own(NETNS, came("vxi"), (true, false), at).unwrap();
+        let repair = tracker.record_own(NETNS, came("vxi"), CHECKED, at).unwrap();
         assert_eq!(repair.things, [link("vxi")].into());
         assert_eq!((repair.backoff, tracker.next_check()), (Duration::ZERO, None));
     }
@@ -206,16 +219,16 @@ mod tests {
     fn changes_by_the_daemon_itself_are_no_repairs() {
         let (mut tracker, now) = (RepairTracker::default(), Instant::now());
         let replaced = [went("a"), came("a"), came("b")].concat();
-        assert_eq!(tracker.record_own(NETNS, replaced, (false, false), now), None);
+        assert_eq!(tracker.record_own(NETNS, replaced, UNCHECKED, now), None);
         assert_eq!(tracker.next_check(), None);
         // The daemon deleted this one; a second later it is certain that no other program did.
-        assert_eq!(tracker.record_own(NETNS, went("b"), (false, false), now), None);
-        assert_eq!(tracker.record_own(NETNS, came("b"), (false, false), now), None);
-        assert_eq!(tracker.record_own(NETNS, went("b"), (false, false), now), None);
+        assert_eq!(tracker.record_own(NETNS, went("b"), UNCHECKED, now), None);
+        assert_eq!(tracker.record_own(NETNS, came("b"), UNCHECKED, now), None);
+        assert_eq!(tracker.record_own(NETNS, went("b"), UNCHECKED, now), None);
         let at = tracker.next_check().unwrap();
         assert_eq!(at, now + RECHECK_DELAY);
         assert_eq!(tracker.begin(at).len(), 1);
-        assert_eq!(tracker.record_own(NETNS, Vec::new(), (true, false), at), None);
+        assert_eq!(tracker.record_own(NETNS, Vec::new(), CHECKED, at), None);
         assert_eq!(tracker.next_check(), None);
     }
 
@@ -238,8 +251,7 @@ mod tests {
             tracker.record_foreign(NETNS, went("vxi"), now);
             now = tracker.next_check().unwrap();
             tracker.begin(now);
-            pauses
-                .push(tracker.record_own(NETNS, came("vxi"), (true, false), now).unwrap().backoff);
+            pauses.push(tracker.record_own(NETNS, came("vxi"), CHECKED, now).unwrap().backoff);
         }
         assert_eq!(pauses[3], Duration::ZERO);
         assert!(pauses.is_sorted() && pauses[13] == BACKOFF_MAX, "{pauses:?}");

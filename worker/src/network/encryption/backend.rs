@@ -4,10 +4,10 @@ use super::addresses::WG0;
 use async_recursion::async_recursion as boxed;
 use std::path::Path;
 use std::str::FromStr;
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{Alias, IfName, Netlink};
 use weft_kernel::netns::Netns;
 use weft_kernel::wireguard::Wireguard;
+use weft_proto::error_chain::error_chain;
 use weft_proto::object::WireguardKind;
 use weft_wireguard::device::create_tun;
 

@@ -263,7 +263,8 @@ fn protect_tasks(rules: &mut Ruleset) {
 }
 
 /// Encodes a published port as a number that seeds the order of its slots.
-fn service_number((protocol, port): (Protocol, u16)) -> u128 {
+fn service_number(published: (Protocol, u16)) -> u128 {
+    let (protocol, port) = published;
     let protocol = match protocol {
         Protocol::Tcp => 0,
         Protocol::Udp => 1 << 16,
@@ -273,7 +274,8 @@ fn service_number((protocol, port): (Protocol, u16)) -> u128 {
 }
 
 /// Returns the key of a published port in sets and maps.
-pub(super) fn service_key((protocol, port): (Protocol, u16)) -> Vec<Value> {
+pub(super) fn service_key(published: (Protocol, u16)) -> Vec<Value> {
+    let (protocol, port) = published;
     let protocol = match protocol {
         Protocol::Tcp => Value::TCP,
         Protocol::Udp => Value::UDP,

@@ -36,11 +36,11 @@ use std::path::PathBuf;
 
 use nix::errno::Errno;
 use tracing::warn;
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{IfName, Netlink};
 use weft_kernel::netns::{Netns, NetnsId};
 use weft_kernel::nft::{Batch, Nft};
 use weft_proto::defaults::VXLAN_PORT;
+use weft_proto::error_chain::error_chain;
 use weft_proto::{NodeId, TaskId};
 
 use crate::desired::Desired;

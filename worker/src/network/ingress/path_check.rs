@@ -7,9 +7,9 @@ use std::path::Path;
 
 use ipnet::IpNet;
 use tracing::warn;
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{FdbVia, IfName, Link, Netlink, OperState, RouteFilter};
 use weft_kernel::netns::Netns;
+use weft_proto::error_chain::error_chain;
 use weft_proto::trace::PathElement;
 use weft_proto::{NodeId, TaskId};
 
@@ -46,7 +46,8 @@ pub async fn check_path(
     run_dir: &Path,
     desired: &Desired,
     me: NodeId,
-    (to, end): (Ipv4Addr, PathEnd),
+    to: Ipv4Addr,
+    end: PathEnd,
 ) -> MeshPath {
     let nothing = MeshPath { missing: vec![PathElement::MeshLink], mtu: 0 };
     let Ok((mesh, _)) = Mesh::of(desired, me, &[], &BTreeSet::new()) else {

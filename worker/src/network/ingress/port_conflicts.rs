@@ -36,9 +36,10 @@ impl PortConflicts {
 pub(super) fn port_in_use<'own>(
     host: &Netns,
     own: impl IntoIterator<Item = &'own IpAddr>,
-    (protocol, port): (Protocol, u16),
+    published: (Protocol, u16),
     address: Option<IpNet>,
 ) -> bool {
+    let (protocol, port) = published;
     let bind = |addr: IpAddr| match protocol {
         Protocol::Tcp => TcpListener::bind((addr, port)).map(drop),
         Protocol::Udp => UdpSocket::bind((addr, port)).map(drop),

@@ -55,10 +55,8 @@ impl ReplyRouting {
                 .map(|mark| rule(family, (mark, u32::MAX), mark))
                 .collect(),
         };
-        let families = match mesh.has_ipv6() {
-            true => vec![Family::V4, Family::V6],
-            false => vec![Family::V4],
-        };
+        let families =
+            if mesh.has_ipv6() { vec![Family::V4, Family::V6] } else { vec![Family::V4] };
         families.into_iter().flat_map(of).collect()
     }
 }

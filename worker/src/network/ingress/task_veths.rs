@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{
     Device, Family, IfName, Link, LinkIndex, Netlink, OperState, Route, Rule, VethEnd,
 };
 use weft_kernel::netns::{Netns, NetnsId};
 use weft_kernel::sysctl;
 use weft_proto::TaskId;
+use weft_proto::error_chain::error_chain;
 
 use super::devices::{delete_own_link, ensure_up, set_only_address, wait_for_carrier};
 use super::error::MeshError;

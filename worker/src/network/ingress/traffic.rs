@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use tracing::debug;
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{Counters, IfName, Netlink};
 use weft_kernel::netns::Netns;
+use weft_proto::error_chain::error_chain;
 
 use super::error::MeshError;
 use super::names::{VXI, netns_path};

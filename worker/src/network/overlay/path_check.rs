@@ -40,15 +40,17 @@ pub async fn missing_pieces(
     if let PathEnd::Local(task) = to {
         ports.push(port_name(task).map_err(named)?);
     }
-    let names = [IfName::new(BRIDGE).map_err(named)?, tunnel_name().map_err(named)?];
-    check(&netlink, &names, &ports, to)
+    let bridge = IfName::new(BRIDGE).map_err(named)?;
+    let tunnel = tunnel_name().map_err(named)?;
+    check(&netlink, &bridge, &tunnel, &ports, to)
         .await
         .map_err(|cause| NetworkError::Link { of: of(), cause: Box::new(cause) })
 }
 
 async fn check(
     netlink: &Netlink,
-    [bridge, tunnel]: &[IfName; 2],
+    bridge: &IfName,
+    tunnel: &IfName,
     ports: &[IfName],
     to: PathEnd,
 ) -> Result<Vec<PathElement>, NetlinkError> {
@@ -69,7 +71,7 @@ async fn check(
                 bridge: netlink.device(&bridge.name).await?,
                 tunnel: netlink.device(tunnel).await?,
             };
-            missing.extend(missing_entries(&read_forwarding(&devices).await?, (addr, mac), node));
+            missing.extend(missing_entries(&read_forwarding(&devices).await?, addr, mac, node));
         } else {
             missing.push(PathElement::Vxlan);
         }
@@ -80,7 +82,8 @@ async fn check(
 /// Returns the missing neighbour and forwarding entries of an address. Pure.
 fn missing_entries(
     known: &ForwardingState,
-    (addr, mac): (IpAddr, Mac),
+    addr: IpAddr,
+    mac: Mac,
     node: IpAddr,
 ) -> Vec<PathElement> {
     let mut missing = Vec::new();
@@ -104,15 +107,15 @@ mod tests {
         let mac = mac_of(addr);
         let mut known = ForwardingState::default();
         assert_eq!(
-            missing_entries(&known, (addr, mac), node),
+            missing_entries(&known, addr, mac, node),
             [PathElement::Neighbour, PathElement::Forwarding]
         );
         known.neighbours.insert(addr, mac);
         known.tunnels.insert(mac, node);
-        assert_eq!(missing_entries(&known, (addr, mac), node), [PathElement::Forwarding]);
+        assert_eq!(missing_entries(&known, addr, mac, node), [PathElement::Forwarding]);
         known.behind_tunnel.insert(mac);
-        assert_eq!(missing_entries(&known, (addr, mac), node), []);
+        assert_eq!(missing_entries(&known, addr, mac, node), []);
         let moved = IpAddr::from([192, 0, 2, 3]);
-        assert_eq!(missing_entries(&known, (addr, mac), moved), [PathElement::Forwarding]);
+        assert_eq!(missing_entries(&known, addr, mac, moved), [PathElement::Forwarding]);
     }
 }

@@ -98,10 +98,7 @@ fn sync_table(
     };
     let update = |nft: &mut Nft, batch: &Batch| -> Result<TableChange, NftError> {
         nft.commit(batch)?;
-        Ok(match batch.is_empty() {
-            true => TableChange::None,
-            false => TableChange::Elements,
-        })
+        Ok(if batch.is_empty() { TableChange::None } else { TableChange::Elements })
     };
     let chains = nft.chains(&wanted.table)?;
     if !wanted.expected_chains().all(|chain| chains.contains(&chain)) {

@@ -1,6 +1,6 @@
 //! Manages one peer: its keys, its sessions, and which session is used for sending.
 
-use super::session::{Session, tunn};
+use super::session::{EpochKey, HandshakeRole, Session, tunn};
 use super::{Context, DeviceKeys, PeerStatus, Sink, count};
 use crate::key::{PublicKey, Secret};
 use crate::spec::PeerSpec;
@@ -95,7 +95,7 @@ impl Peer {
         }
         state.active = spec.active;
         state.active_since = cx.now;
-        if state.sending().is_some_and(|session| session.initiated) {
+        if state.sending().is_some_and(|session| session.is_initiator()) {
             state.start_handshake(this, cx);
         }
     }
@@ -180,9 +180,10 @@ impl Peer {
         let state = &mut *state;
         let active = state.keys.get_key_value(&state.active);
         let others = state.keys.iter().rev().filter(|(epoch, _)| **epoch != state.active);
-        for (epoch, key) in active.into_iter().chain(others) {
+        for (&epoch, secret) in active.into_iter().chain(others) {
+            let key = EpochKey { epoch, secret };
             let mut session =
-                Session::new(cx.me, this.key, (*epoch, key), false, (cx.indices, cx.now));
+                Session::new(cx.me, this.key, key, HandshakeRole::Responder, cx.indices, cx.now);
             let answer = session.tunn.decapsulate(None, datagram, cx.buffer);
             if let TunnResult::WriteToNetwork(answer) = answer {
                 cx.out.datagram(state.endpoint, answer);
@@ -190,7 +191,8 @@ impl Peer {
                 state.sessions.push(session);
             }
         }
-        let unconfirmed = |session: &Session| !session.initiated && session.confirmed.is_none();
+        let unconfirmed =
+            |session: &Session| !session.is_initiator() && session.confirmed.is_none();
         let mut surplus = state
             .sessions
             .iter()
@@ -220,7 +222,7 @@ impl Peer {
             };
             session.alive =
                 session.confirmed.is_some() && session.tunn.time_since_last_handshake().is_some();
-            let begins = session.initiated && session.confirmed.is_none();
+            let begins = session.is_initiator() && session.confirmed.is_none();
             let in_use = sending == Some(session.index);
             let due = due.filter(|due| match due.first() {
                 Some(&INITIATION) => begins || in_use && state.keys.contains_key(&session.epoch),
@@ -272,7 +274,7 @@ impl State {
     fn start_handshake<S: Sink>(&mut self, this: &Arc<Peer>, cx: &mut Context<'_, S>) {
         let active = self.active;
         let begun = |session: &Session| {
-            session.initiated && session.confirmed.is_none() && session.epoch == active
+            session.is_initiator() && session.confirmed.is_none() && session.epoch == active
         };
         if self.sessions.iter().any(begun) {
             return;
@@ -293,7 +295,7 @@ impl State {
         this: &Arc<Peer>,
         cx: &mut Context<'_, S>,
     ) -> Option<&mut Session> {
-        let begun = |session: &Session| session.initiated && session.confirmed.is_none();
+        let begun = |session: &Session| session.is_initiator() && session.confirmed.is_none();
         match self.sessions.iter().rposition(begun) {
             Some(at) => self.sessions.get_mut(at),
             None => self.add_initiated(this, cx),
@@ -305,8 +307,9 @@ impl State {
         this: &Arc<Peer>,
         cx: &mut Context<'_, S>,
     ) -> Option<&mut Session> {
-        let (epoch, key) = self.keys.get_key_value(&self.active)?;
-        let session = Session::new(cx.me, this.key, (*epoch, key), true, (cx.indices, cx.now));
+        let key = EpochKey { epoch: self.active, secret: self.keys.get(&self.active)? };
+        let session =
+            Session::new(cx.me, this.key, key, HandshakeRole::Initiator, cx.indices, cx.now);
         cx.indices.write().insert(session.index, Arc::clone(this));
         self.sessions.push(session);
         self.sessions.last_mut()

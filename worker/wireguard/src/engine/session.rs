@@ -17,14 +17,27 @@ const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// Maximum lifetime of a replaced session, from the protocol's constant of that name.
 const REJECT_AFTER_TIME: Duration = Duration::from_secs(180);
 
+/// A pre-shared key and the epoch it belongs to.
+#[derive(Clone, Copy)]
+pub(super) struct EpochKey<'a> {
+    pub(super) epoch: u64,
+    pub(super) secret: &'a Secret,
+}
+
+/// This side's role in the handshake of a session.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum HandshakeRole {
+    Initiator,
+    Responder,
+}
+
 /// A session with one pre-shared key, based on boringtun's `Tunn`.
 pub(super) struct Session {
     pub(super) tunn: Box<Tunn>,
     /// Upper 24 bits of its session indices.
     pub(super) index: u32,
     pub(super) epoch: u64,
-    /// True if this side started the handshake.
-    pub(super) initiated: bool,
+    role: HandshakeRole,
     born: Instant,
     /// Time when the other side proved that it has the same key (key confirmation).
     pub(super) confirmed: Option<Instant>,
@@ -42,9 +55,10 @@ impl Session {
     pub(super) fn new(
         me: &DeviceKeys,
         peer: PublicKey,
-        (epoch, key): (u64, &Secret),
-        initiated: bool,
-        (indices, now): (&SessionIndices, Instant),
+        key: EpochKey<'_>,
+        role: HandshakeRole,
+        indices: &SessionIndices,
+        now: Instant,
     ) -> Session {
         let taken = indices.read();
         let mut index = rand::random::<u32>() >> 8;
@@ -53,16 +67,21 @@ impl Session {
         }
         drop(taken);
         Session {
-            tunn: Box::new(tunn(me, peer, Some(*key.expose()), index)),
+            tunn: Box::new(tunn(me, peer, Some(*key.secret.expose()), index)),
             index,
-            epoch,
-            initiated,
+            epoch: key.epoch,
+            role,
             born: now,
             confirmed: None,
             alive: false,
             heard: now,
             replaced: None,
         }
+    }
+
+    /// Returns true if this side started the handshake.
+    pub(super) fn is_initiator(&self) -> bool {
+        self.role == HandshakeRole::Initiator
     }
 
     /// Records an authenticated packet. Returns true if it confirms the session.
@@ -78,10 +97,10 @@ impl Session {
     pub(super) fn is_finished(&self, now: Instant, known: bool) -> bool {
         let age = |since| now.saturating_duration_since(since);
         if self.confirmed.is_none() {
-            return match self.initiated {
+            return match self.role {
                 // Its key can start no new handshake.
-                true => !known || self.tunn.is_expired(),
-                false => age(self.born) > UNCONFIRMED_MAX_AGE,
+                HandshakeRole::Initiator => !known || self.tunn.is_expired(),
+                HandshakeRole::Responder => age(self.born) > UNCONFIRMED_MAX_AGE,
             };
         }
         let replaced = self.replaced.is_some_and(|since| {

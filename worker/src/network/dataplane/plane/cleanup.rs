@@ -6,8 +6,8 @@ use crate::network::node_networks::NodeNetworks;
 use crate::network::{NetnsPaths, overlay};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netns::Netns;
+use weft_proto::error_chain::error_chain;
 use weft_proto::{NetworkId, TaskId};
 
 impl<I: IngressPlane> DataPlane<I> {

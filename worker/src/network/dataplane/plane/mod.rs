@@ -25,9 +25,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tunnel::{needs_encryption, tunnel};
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{Family, Netlink, vxlan_overhead};
 use weft_kernel::netns::Netns;
+use weft_proto::error_chain::error_chain;
 use weft_proto::object::{DataPorts, VipBackend};
 use weft_proto::{NetworkId, NodeId, TaskId};
 
@@ -179,9 +179,9 @@ impl<I: IngressPlane> DataPlane<I> {
         // their networks.
         let unknown: BTreeSet<TaskId> =
             active.iter().filter(|id| !wanted.tasks.contains_key(id)).copied().collect();
-        let secure = self.apply_encryption(desired, &wanted, (&tunnels, mesh), &mut problems).await;
+        let secure = self.apply_encryption(desired, &wanted, &tunnels, mesh, &mut problems).await;
         if let (Ok(tunnels), Ok(inside)) = (&tunnels, &secure) {
-            self.probe_peers((everybody, &*silent), desired, tunnels, inside);
+            self.probe_peers(everybody, &silent, desired, tunnels, inside);
         }
         self.join_overlays(&wanted, &unknown, secure.as_ref(), &mut problems).await;
         let mut tasks = self.attach_tasks(&wanted, &unknown).await;

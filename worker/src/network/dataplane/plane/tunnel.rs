@@ -2,16 +2,16 @@
 
 use super::DataPlane;
 use crate::desired::Desired;
+use crate::network::NetworkError;
 use crate::network::dataplane::{IngressPlane, MeshUnderlay, TunnelUnderlay};
 use crate::network::encryption::{SharedNetworks, Tunnels};
 use crate::network::node_networks::{NodeNetworks, Overlay, Tunnel};
 use crate::network::peers::{Peer, PeerHealth, PeerState};
-use crate::network::NetworkError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use weft_proto::error_chain::error_chain;
 use weft_kernel::netlink::{Family, Netlink, vxlan_overhead};
 use weft_proto::addr::Vni;
+use weft_proto::error_chain::error_chain;
 use weft_proto::{NodeId, TaskId};
 
 impl<I: IngressPlane> DataPlane<I> {
@@ -21,7 +21,8 @@ impl<I: IngressPlane> DataPlane<I> {
         &mut self,
         desired: &Desired,
         wanted: &NodeNetworks,
-        (tunnels, mesh): (&Result<Tunnels, String>, bool),
+        tunnels: &Result<Tunnels, String>,
+        mesh: bool,
         problems: &mut Vec<String>,
     ) -> Result<Netlink, String> {
         if !mesh && !needs_encryption(wanted) {
@@ -57,7 +58,8 @@ impl<I: IngressPlane> DataPlane<I> {
     /// replies; while there is none, the last result stands.
     pub(super) fn probe_peers(
         &mut self,
-        (nodes, silent): (BTreeSet<NodeId>, &BTreeSet<NodeId>),
+        nodes: BTreeSet<NodeId>,
+        silent: &BTreeSet<NodeId>,
         desired: &Desired,
         tunnels: &Tunnels,
         inside: &Netlink,
